@@ -140,7 +140,13 @@ class Engine:
 
     # Proposing and applying log entries
     def bootstrap_entry(
-        self, *, cluster_id: bytes, secret: bytes, first_session: int, now_ms: int
+        self,
+        *,
+        cluster_id: bytes,
+        secret: bytes,
+        first_session: int,
+        now_ms: int,
+        hold: bool = False,
     ) -> bytes:
         """Return the payload of a new cluster's first entry.
 
@@ -149,8 +155,11 @@ class Engine:
             secret: The 32-byte key from which session passwords are derived.
             first_session: The first session ID to assign.
             now_ms: The entry's timestamp.
+            hold: Keep clients out until a migration releases the ensemble.
         """
 
+    held: Final[bool]
+    """Whether a migration keeps clients out of the ensemble."""
     bootstrapped: Final[bool]
     def take_entry(self, now_ms: int) -> bytes | None:
         """Return the payload of the next log entry (see `next_entry`), for tools and tests that run without Raft."""
@@ -966,9 +975,39 @@ class StateImport:
         """Start from an empty tree, for logs that have no snapshot."""
 
     def open(self, kind: str) -> None:
-        """Start reading a file. `kind` is "zookeeper snapshot" or "zookeeper log"."""
+        """Start reading a file. `kind` is "zookeeper snapshot", "zookeeper snapshot body" or "zookeeper log"."""
 
     def feed(self, data: bytes) -> None: ...
+    def rest(self) -> bytes | None:
+        """Return the bytes that were fed after the end of a snapshot body, or None if the body is incomplete."""
+
+    def replay(self, transaction: bytes) -> None:
+        """Apply one of ZooKeeper's transactions, unless it is already applied. Raises EngineError if it is invalid."""
+
+    def begin_journal(self) -> None:
+        """Mark every znode and session as unsent, and record changes from now on."""
+
+    def take_changes(
+        self, bytes_max: int
+    ) -> tuple[list[str], list[tuple[int, int]], list[tuple[str, bytes, int, int]], bool] | None:
+        """Return the next unsent changes, or None if the journal has overflowed or has not begun.
+
+        Returns:
+            The deleted paths, sessions as (ID, timeout in ms or 0 if closed), about `bytes_max` bytes of import
+            records, and whether nothing is left.
+        """
+
+    def contents(self) -> tuple[int, int]:
+        """Return the numbers of znodes and sessions that a release must find."""
+
+    @property
+    def digests_compared(self) -> int: ...
+    def verify(self) -> None:
+        """Raise EngineError if the state is incomplete or inconsistent."""
+
+    def end_dead_sessions(self) -> None:
+        """Delete the ephemeral znodes whose session does not exist."""
+
     def end(self) -> str | None:
         """Finish the current file. Return a warning for the operator, or None if there is nothing to report."""
 

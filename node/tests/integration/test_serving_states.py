@@ -42,6 +42,12 @@ def healthy(directory: Path) -> Iterator[Node]:
 
 
 @contextmanager
+def awaiting_a_migration(directory: Path) -> Iterator[Node]:
+    with AdminEnsemble(directory, ensemble_hold="true", client_read_only_mode="true") as ensemble:
+        yield ensemble.nodes[2]
+
+
+@contextmanager
 def loading_forever(directory: Path) -> Iterator[Node]:
     with Node(directory, admin=True, **AS_IN_THE_IMAGES) as node:
         node.kill()
@@ -151,6 +157,7 @@ STAGES: list[tuple[str, Stage, str, str]] = [
     # The state, how to reach it, part of its reason, and `isro`, which says what a new client gets.
     ("serving", healthy, "", "rw"),
     ("read_only", partial(last_of_three, client_read_only_mode="true"), "no leader", "ro"),
+    ("held", awaiting_a_migration, "migration", "null"),
     ("starting", loading_forever, "reading the data", "null"),
     ("waiting_to_join", first_of_three, "waiting for an ensemble", "null"),
     (
@@ -179,6 +186,7 @@ def test_every_surface_agrees_with_the_clients(
     tmp_path: Path, state: str, stage: Stage, reason: str, isro: str
 ) -> None:
     serves, has_mode = isro == "rw", isro != "null"
+    is_ready = serves or state == "held"
     expected = {
         "client": serves,
         "read-only client": has_mode,
@@ -189,9 +197,9 @@ def test_every_surface_agrees_with_the_clients(
         "ruok": "imok",
         "/commands/ruok": None,
         "/health/live": True,
-        "/health/ready": (200 if serves else 503, state, True),
+        "/health/ready": (200 if is_ready else 503, state, True),
         "/metrics": (float(serves), [state]),
-        "/v1/status": (serves, state, True),
+        "/v1/status": (is_ready, state, True),
         "/v1/summary": (serves, state, True),
         "raftkeeper status": serves,
     }

@@ -145,7 +145,7 @@ impl Engine {
 
     // Proposing and applying log entries
 
-    #[pyo3(signature = (*, cluster_id, secret, first_session, now_ms))]
+    #[pyo3(signature = (*, cluster_id, secret, first_session, now_ms, hold = false))]
     fn bootstrap_entry<'py>(
         &mut self,
         py: Python<'py>,
@@ -153,10 +153,16 @@ impl Engine {
         secret: &[u8],
         first_session: i64,
         now_ms: i64,
+        hold: bool,
     ) -> Bound<'py, PyBytes> {
-        let entry =
-            self.with(|front| front.bootstrap_entry(cluster_id, secret, first_session, now_ms));
+        let entry = self
+            .with(|front| front.bootstrap_entry(cluster_id, secret, first_session, now_ms, hold));
         PyBytes::new(py, &entry)
+    }
+
+    #[getter]
+    fn held(&mut self) -> bool {
+        self.with(|front| front.machine().is_held())
     }
 
     #[getter]

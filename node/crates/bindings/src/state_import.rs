@@ -1,12 +1,13 @@
 //! Bindings for importing another server's data (`StateImport`) and exporting to ZooKeeper (`ZookeeperSnapshot`).
 
+use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyDict};
 use raftkeeper_engine::auth::AuthId;
 use raftkeeper_engine::entry::Request;
-use raftkeeper_engine::machine::{ClusterIdentity, StateImport as State};
+use raftkeeper_engine::machine::{Changes, ClusterIdentity, StateImport as State};
 use raftkeeper_engine::store::Meta;
 use raftkeeper_engine::zookeeper_format::{self, FileReader, ZookeeperExport, format_named};
 
@@ -47,6 +48,46 @@ impl StateImport {
         let file = self.file.as_mut().ok_or_else(no_file)?;
         let state = &mut self.state;
         py.detach(|| file.feed(data, state)).map_err(to_engine_error)
+    }
+
+    fn rest<'py>(&self, py: Python<'py>) -> Option<Bound<'py, PyBytes>> {
+        Some(PyBytes::new(py, self.file.as_ref()?.rest()?))
+    }
+
+    fn replay(&mut self, transaction: &[u8]) -> PyResult<()> {
+        zookeeper_format::replay(transaction, &mut self.state).map_err(EngineError::new_err)?;
+        Ok(())
+    }
+
+    fn begin_journal(&mut self) {
+        self.state.begin_journal();
+    }
+
+    fn take_changes<'py>(
+        &mut self,
+        py: Python<'py>,
+        bytes_max: usize,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let changes = self.state.take_changes(bytes_max);
+        let fields = |all: Changes| (all.deleted, all.sessions, all.written, all.is_last);
+        changes.map(fields).into_bound_py_any(py)
+    }
+
+    fn contents(&self) -> (u64, u64) {
+        self.state.contents()
+    }
+
+    #[getter]
+    const fn digests_compared(&self) -> u64 {
+        self.state.digests_compared()
+    }
+
+    fn verify(&self) -> PyResult<()> {
+        self.state.verify().map_err(EngineError::new_err)
+    }
+
+    fn end_dead_sessions(&mut self) {
+        self.state.end_dead_sessions();
     }
 
     fn end(&mut self) -> PyResult<Option<String>> {

@@ -157,7 +157,7 @@ impl Node {
             apply_steps_max: APPLY_STEPS_MAX,
         });
         let mut node = Self { front, index: 0 };
-        let first = node.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1);
+        let first = node.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1, false);
         node.apply(&first);
         node
     }

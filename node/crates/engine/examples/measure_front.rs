@@ -96,7 +96,7 @@ struct Bench {
 impl Bench {
     fn new() -> Self {
         let mut bench = Self { front: Front::new(config()), conns: Vec::new(), index: 0 };
-        let first = bench.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1);
+        let first = bench.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1, false);
         bench.apply(&first);
         let mut hello = Vec::new();
         hello.put_i32(0);

@@ -63,12 +63,12 @@ class HttpApi:
         return _json(body, status=503 if reason else 200)
 
     async def _ready(self, _request: web.Request) -> web.Response:
-        """Report whether a new client can open a session. An unready node may still serve existing sessions."""
+        """Report whether new clients should be routed here. An unready node may still serve existing sessions."""
         view = self._view
         serving = assess_serving(view)
         parts = view.parts
         body = {
-            "ready": serving.state.is_serving,
+            "ready": serving.state.is_ready,
             "state": serving.state,
             "reason": serving.reason,
             "mode": describe_mode(view),
@@ -76,7 +76,7 @@ class HttpApi:
             "applied_index": parts.engine.applied_index if parts is not None else 0,
             "leader_id": parts.core.leader_id if parts is not None else 0,
         }
-        return _json(body, status=200 if serving.state.is_serving else 503)
+        return _json(body, status=200 if serving.state.is_ready else 503)
 
     async def _index(self, _request: web.Request) -> web.Response:
         links = "".join(f'<a href="/commands/{name}">{name}</a>\n<br/>\n' for name in COMMANDS)

@@ -28,6 +28,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.live import supervised
 from raftkeeper.migration.live.migration import Migration, MigrationOptions
+from raftkeeper.migration.live.ownership import ALREADY_COMPLETE
 from raftkeeper.protocol.addresses import PORT_MAX, format_address
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
 
@@ -167,7 +168,7 @@ def migrate(
         _finish(
             result_file, EXIT_FAILED, str(error), cutover_failed=migration.changes.writers_stopped
         )
-    if summary == supervised.ALREADY_COMPLETE:
+    if summary == ALREADY_COMPLETE:
         print_result({"done": True, "message": summary}, summary, as_json=as_json)
     else:
         print_result(outcome.as_json(), outcome.as_text(), as_json=as_json)

@@ -316,7 +316,7 @@ def _find_member_problem(member: MemberCondition) -> Problem | None:
         phrase = f"is unreachable ({member.error})"
     elif state is None:
         phrase = "is not serving clients"
-    elif not state.is_serving:
+    elif not state.is_ready:
         phrase, runbook = state.fault or DRAINED, _STATE_RUNBOOKS.get(state, runbook)
     elif member.in_sync is False:
         phrase, runbook = "is not in sync with the leader", Runbook.MEMBER_LAGGING
@@ -330,7 +330,10 @@ def _explain_outage(members: Sequence[MemberCondition], problems: Sequence[Probl
     voters = {member.name: member for member in members if member.voter}.values()
     reached, quorum = sum(voter.responded for voter in voters), len(voters) // 2 + 1
     votes = f"{reached} of {count(len(voters), 'voter')}, {quorum} needed"
-    # Only a member that has a leader reports that it is drained.
+    # Only a member that has a leader reports that it is held or drained.
+    if any(member.state is ServingState.HELD for member in members):
+        message = "the ensemble is held for a migration, so it accepts no clients"
+        return Problem(runbook=Runbook.IMPORTING, message=message)
     has_leader = any(member.state is ServingState.DRAINING for member in members)
     if not any(member.responded for member in members):
         return Problem(runbook=Runbook.QUORUM_LOST, message="no member responded")

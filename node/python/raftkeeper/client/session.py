@@ -101,6 +101,8 @@ class Server:
     """The default is long enough to survive a garbage collection pause on a JVM server."""
     allows_read_only: bool = False
     """Whether to accept a member that has no quorum and serves only reads."""
+    passes_hold: bool = False
+    """Whether to connect to an ensemble that is held for a migration. Only an importer does."""
 
     def endpoints(self, *, allows_chroot: bool = False) -> list[tuple[str, int]]:
         """Parse `addresses` into hosts and ports. Raises ClientError if an address is malformed."""
@@ -126,7 +128,9 @@ def handshake(
     payload = yield wire.connect_frame(
         server.session_timeout_ms,
         previous.session,
-        previous.password,
+        wire.IMPORTER_PASSWORD
+        if server.passes_hold and not previous.session
+        else previous.password,
         last_zxid,
         read_only=server.allows_read_only,
     )

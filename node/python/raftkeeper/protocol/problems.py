@@ -27,6 +27,7 @@ class Runbook(StrEnum):
     MEMBER_DOWN = "member-down"
     MEMBER_LAGGING = "member-lagging"
     CERTIFICATE_EXPIRED = "certificate-expired"
+    IMPORTING = "importing"
     MEMBER_DRAINED = "member-drained"
     VOLUME_NEARLY_FULL = "volume-nearly-full"
     MEMORY_NEARLY_FULL = "memory-nearly-full"

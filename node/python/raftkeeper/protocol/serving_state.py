@@ -43,6 +43,7 @@ class ServingState(StrEnum):
     ELECTING = "electing", Service.CONNECTED_CLIENTS, NO_LEADER
     DISK_FULL = "disk_full", Service.CONNECTED_CLIENTS, "cannot write to its log"
     LOG_STALLED = "log_stalled", Service.CONNECTED_CLIENTS, "has a stalled log"
+    HELD = "held", Service.NONE, ""
     STARTING = "starting", Service.NONE, "is starting"
     WAITING_TO_JOIN = "waiting_to_join", Service.NONE, "is waiting to join an ensemble"
     CATCHING_UP = "catching_up", Service.NONE, "is catching up"
@@ -59,6 +60,11 @@ class ServingState(StrEnum):
     def is_serving(self) -> bool:
         """Whether an ordinary client can open a session, read and write."""
         return self.service is Service.FULL
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether clients should be routed to the member. They must reach a held one as soon as it is released."""
+        return self.is_serving or self is ServingState.HELD
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,7 @@ PERSISTENT_RECURSIVE = 1
 
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
 SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, NOT_READ_ONLY = -1, -4, -7, -119
-AUTHENTICATION_REQUIRED = -124
+RUNTIME_INCONSISTENCY, AUTHENTICATION_REQUIRED = -2, -124
 ERRORS: Final = {
     SYSTEM_ERROR: "the server rejected the write: check its log for a memory alarm or a full disk",
     CONNECTION_LOSS: "the connection was lost",
@@ -49,6 +49,8 @@ _EMPTY_ACL: Final = bytes(4)
 PERMISSIONS: Final = {"create": 4, "delete": 8, "read": 1, "write": 2, "admin": 16}
 """The bit that represents each ACL permission. In text, a permission is abbreviated to its first letter."""
 NO_PASSWORD: Final = bytes(16)
+IMPORTER_PASSWORD: Final = b"raftkeeperimport"
+"""Sent instead of NO_PASSWORD, to open a session with a held ensemble. Only a superuser can use that session."""
 SASL_SCHEME: Final = "sasl"
 """The auth scheme for SASL. Its credentials are sent in a DIGEST-MD5 exchange instead of an auth request."""
 

@@ -349,7 +349,9 @@ class Node:
             snapshots=SnapshotsInThread(directory.snapshots),
             settings=build_settings(config),
             record_bytes_max=config.record_bytes_max,
-            first_entry=lambda: build_first_entry(data.engine, data.identity, clock),
+            first_entry=lambda: build_first_entry(
+                data.engine, data.identity, clock, hold=config.ensemble.hold
+            ),
             on_fatal=on_fatal,
         )
 

@@ -12,6 +12,8 @@ NO_LEASE = (
 
 DRAINING = "this node is draining: clients are redirected to other members"
 
+HELD = "no clients are admitted until the migration into this ensemble is complete"
+
 
 def assess_serving(view: NodeView) -> Serving:
     """Return the member's current state with its reason.
@@ -46,7 +48,7 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
             cause = Serving(ServingState.DISK_STALLED, health.behind)
         else:
             cause = Serving(ServingState.NO_LEASE, NO_LEASE)
-        if read_only_mode and not driver.draining:
+        if read_only_mode and not (driver.draining or parts.engine.held):
             return Serving(ServingState.READ_ONLY, cause.reason)
         return cause
     if not has_leader:
@@ -57,4 +59,6 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
         return Serving(ServingState.LOG_STALLED, health.stalled)
     if driver.draining:
         return Serving(ServingState.DRAINING, DRAINING)
+    if parts.engine.held:
+        return Serving(ServingState.HELD, HELD)
     return Serving(ServingState.SERVING)

@@ -251,7 +251,7 @@ def _apply_recovery_setting(config: Config, directory: DataDirectory) -> None:
     )
 
 
-def build_first_entry(engine: Engine, identity: Identity, clock: Clock) -> bytes:
+def build_first_entry(engine: Engine, identity: Identity, clock: Clock, *, hold: bool) -> bytes:
     """Build the first log entry of a new ensemble, which sets its cluster ID, secret and first session ID.
 
     As in ZooKeeper, the first session ID combines the member ID and the time, so that different
@@ -264,6 +264,7 @@ def build_first_entry(engine: Engine, identity: Identity, clock: Clock) -> bytes
         secret=os.urandom(SECRET_BYTES),
         first_session=first_session,
         now_ms=now_ms,
+        hold=hold,
     )
 
 

@@ -5,10 +5,13 @@ from typing import Final, NamedTuple
 from zlib import crc32
 
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.system_paths import IMPORT_RECORD
 from raftkeeper.protocol.wire import STAT_BYTES, Stat, ZnodeMetadata
 
 DELETE, CONDITIONAL, APPEND, UPDATE_PARENT, KEEP_COUNTER, KEEP_DATA = 1, 2, 4, 8, 16, 32
 NEW_WRITE, NEW_CHILD = 64, 128
+CONTROL: Final = b"\xff"
+"""The options of a control record. `crates/engine/src/machine/hold.rs` defines these records."""
 UNCHANGED, CREATED, UPDATED, DELETED = range(4)
 
 STAMP_SHIFT: Final = 32
@@ -36,6 +39,9 @@ class Record(NamedTuple):
     zxid: int
     """The highest zxid in the record."""
 
+
+HOLD: Final = Record("the hold", bytes([1]), 0, 0)
+"""The control record that holds the target, and closes all imported sessions."""
 
 Result = tuple[int, int, int, int]
 """The target's result for one import record: error code, kind of change, number of children and digest.
@@ -69,6 +75,25 @@ def encode_znode(path: str, head: ZnodeMetadata, content: bytes, counter_min: in
 def encode_deletion(path: str) -> Record:
     """Encode the deletion of a znode. The record must be sent with the DELETE flag."""
     return Record(path, wire.buffer(path.encode()), 0, 0)
+
+
+def encode_session(session: int, timeout_ms: int) -> Record:
+    """Encode the control record that opens a session, or closes it if `timeout_ms` is 0."""
+    body = struct.pack(">Bqi", 2, session, timeout_ms)
+    return Record(f"session {wire.format_hex(session)}", body, 0, 0)
+
+
+def encode_release(data: bytes, version: int, zxid: int, contents: tuple[int, int]) -> Record:
+    """Encode the control record that lifts the hold and writes `data` to that version of the import record.
+
+    Args:
+        data: The complete import record.
+        version: The expected version of the import record.
+        zxid: The highest zxid that a client of an imported session may have seen.
+        contents: The numbers of znodes and sessions that the target must have, or zeros.
+    """
+    write = wire.buffer(IMPORT_RECORD.encode()) + wire.buffer(data) + _LENGTH.pack(version)
+    return Record("the release", struct.pack(">BqQQ", 3, zxid, *contents) + write, 0, zxid)
 
 
 def encode_options(flags: int, stamp: int | None = None) -> bytes:

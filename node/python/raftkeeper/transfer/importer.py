@@ -71,7 +71,9 @@ def connected_as_superuser(
     server: Server, timeout_s: float, on_event: Callable[[int, str], None] = lambda *_: None
 ) -> AbstractAsyncContextManager[Session]:
     """Open a session with a member that accepts imports from this process."""
-    return connected(server, timeout_s, on_event, partial(_authorize, server))
+    return connected(
+        replace(server, passes_hold=True), timeout_s, on_event, partial(_authorize, server)
+    )
 
 
 async def _authorize(server: Server, session: Session) -> None:

@@ -86,6 +86,7 @@ class AdminNode:
                 last_zxid=0x2A,
                 applied_index=42,
                 read_only=False,
+                held=False,
                 znode_data=lambda _: None,
                 digest=lambda: (42, 0x2A, 0xD16E57),
                 state_size=lambda: (90, 80),

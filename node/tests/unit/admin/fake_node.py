@@ -37,6 +37,7 @@ class FixedEngine:
 
     applied_index = 9
     read_only = False
+    held = False
     last_zxid = 0x100000004
 
     def __init__(self) -> None:

@@ -65,7 +65,7 @@ def test_only_the_voter_that_is_out_of_sync_can_be_stopped(field: str) -> None:
     assert overview.stop_checks[0].reason.endswith("member 3 is not in sync with the leader")
 
 
-@pytest.mark.parametrize("state", sorted({*ServingState} - {"serving", "draining"}))
+@pytest.mark.parametrize("state", sorted({*ServingState} - {"serving", "draining", "held"}))
 def test_voter_with_a_fault_does_not_count_toward_the_quorum(state: ServingState) -> None:
     results = ensemble()
     results[2] = replace(results[2], serving=False, state=state)

@@ -99,7 +99,7 @@ fn drive(engine: &SharedEngine<RoutedEngine>, mut key: LoopKey, tasks: &Receiver
 impl Node {
     pub fn start(threads: usize, bug: Option<Bug>, settings: Settings) -> Self {
         let mut front = Front::new(config());
-        let first = front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1);
+        let first = front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1, false);
         assert_eq!(front.apply(1, &first, 1), Ok(true));
         let mut front = RoutedEngine::new(front);
         front.is_admitting = true;

@@ -265,6 +265,7 @@ impl Front {
             self.proposals.note_collected();
         }
         self.end_sessions(request, &effects);
+        self.sessions.start_imported(&effects, &self.machine);
         // Do not wait for the next tick, so that a mass expiry proceeds as fast as the log allows.
         if ours && request.op == ops::EXPIRE_SESSIONS && self.proposals.note_expired() {
             self.expire_sessions();

@@ -83,8 +83,9 @@ impl Front {
         secret: &[u8],
         first_session: i64,
         now_ms: i64,
+        is_held: bool,
     ) -> Vec<u8> {
-        bootstrap_entry(self.config.origin, cluster_id, secret, first_session, now_ms)
+        bootstrap_entry(self.config.origin, cluster_id, secret, first_session, now_ms, is_held)
     }
 
     /// On the leader: proposes the removal of a bounded number of empty containers and expired TTL znodes.

@@ -24,6 +24,11 @@ use crate::jute::{Reader, Writer};
 use crate::machine::{CONFIG_PATH, zookeeper_password};
 use crate::ops;
 
+/// What an importer sends as the unused password of a new session, to connect to a held ensemble. It is not a secret:
+/// the session is useless unless it authenticates as a superuser.
+const IMPORTER_PASSWORD: &[u8] = b"raftkeeperimport";
+const HELD: &str = "the ensemble is held for a migration";
+
 impl Front {
     /// Handles the handshake: proposes to create or attach a session, or rejects the client.
     pub(super) fn on_connect_request(&mut self, id: u64, frame: &[u8], now_us: i64) {
@@ -185,6 +190,10 @@ impl Front {
         if !self.machine.bootstrapped() {
             return Some("the cluster is not bootstrapped".into());
         }
+        if self.machine.is_held() && (request.session != 0 || request.password != IMPORTER_PASSWORD)
+        {
+            return Some(HELD.into());
+        }
         if self.connections.is_draining() {
             return Some("the node is being drained".into());
         }
@@ -232,9 +241,11 @@ impl Front {
     }
 
     /// Rejects a handshake by reporting the session as expired, and closes the connection. The client then has to
-    /// create a new session.
+    /// create a new session. A held ensemble sends no response, because the session may still be imported.
     pub(super) fn reject_session(&mut self, id: u64, reason: &'static str) {
-        self.connections.write_connect_response(id, &ConnectResponse::EXPIRED);
+        if !self.machine.is_held() {
+            self.connections.write_connect_response(id, &ConnectResponse::EXPIRED);
+        }
         self.metrics.handshakes_rejected += 1;
         self.close(id, Action::Close, reason);
     }
@@ -245,6 +256,12 @@ impl Front {
         };
         if !matches!(op, ops::AUTH | ops::SASL) && !self.has_required_scheme(id) {
             return self.reject_unauthenticated(id, xid, op, now_us);
+        }
+        if self.machine.is_held()
+            && !matches!(op, ops::AUTH | ops::SASL | ops::IMPORT_STATUS | ops::CLOSE_SESSION)
+            && !self.is_superuser(id)
+        {
+            return self.close(id, Action::Close, HELD);
         }
         if is_extension(op)
             && let Some(connection) = self.connections.get_mut(id)
@@ -357,10 +374,10 @@ impl Front {
             let response = StatusResponse::error(ErrorCode::SYSTEM_ERROR);
             return self.queue_status(id, xid, op, response, now_us);
         }
-        if op == ops::IMPORT
-            && let Some(error) = self.check_import(id)
-        {
-            return self.queue_status(id, xid, op, StatusResponse::error(error), now_us);
+        if op == ops::IMPORT && !self.is_superuser(id) {
+            self.metrics.auth_failed += 1;
+            let response = StatusResponse::error(ErrorCode::NO_AUTH);
+            return self.queue_status(id, xid, op, response, now_us);
         }
         if op == ops::RECONFIG && self.config.reconfig_enabled {
             return self.on_reconfig(id, xid, body, now_us);
@@ -390,14 +407,8 @@ impl Front {
         }
     }
 
-    /// Checks that this connection may import znodes. Returns `NO_AUTH` unless the client is a superuser.
-    fn check_import(&mut self, id: u64) -> Option<ErrorCode> {
-        let ids = self.auth.ids(self.connections.get(id)?.auth);
-        if is_superuser(&self.config, ids) {
-            return None;
-        }
-        self.metrics.auth_failed += 1;
-        Some(ErrorCode::NO_AUTH)
+    fn is_superuser(&self, id: u64) -> bool {
+        self.connections.get(id).is_some_and(|c| is_superuser(&self.config, self.auth.ids(c.auth)))
     }
 
     /// Handles an auth packet. The new identities apply immediately to all later requests, but the response

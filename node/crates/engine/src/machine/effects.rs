@@ -76,6 +76,8 @@ pub struct Effects {
     /// Whether the request exceeded the size limit of an atomic write.
     pub too_large: bool,
     pub sessions_closed: Vec<i64>,
+    /// The sessions that an import has opened or released. Their timeouts start now.
+    pub sessions_imported: Vec<i64>,
     pub session_opened: Option<SessionOpened>,
     pub attached: Option<Attached>,
     /// Whether the session has moved to another connection. The requesting connection must then be closed without a
@@ -96,6 +98,7 @@ impl Default for Effects {
             detached: Vec::new(),
             too_large: false,
             sessions_closed: Vec::new(),
+            sessions_imported: Vec::new(),
             session_opened: None,
             attached: None,
             moved: false,
@@ -117,6 +120,7 @@ impl Effects {
         reset(&mut self.body);
         self.clear_events();
         self.sessions_closed.clear();
+        self.sessions_imported.clear();
         self.session_opened = None;
         self.attached = None;
         self.moved = false;

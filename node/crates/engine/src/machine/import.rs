@@ -1,7 +1,7 @@
 //! The import operation: writes znodes with the metadata that they have in another ensemble (ADR 19).
 //!
 //! ```text
-//! request  = epoch u32, record…
+//! request  = epoch u32, (record | control)…       see `hold` for control records
 //! record   = flags u8, [CONDITIONAL: stamp u32], path, [unless DELETE: versions, rest]
 //! versions = czxid i64, mzxid i64, ctime i64, mtime i64, version i32, aversion i32
 //! rest     = owner i64, creates u64, pzxid i64, data, ACL
@@ -21,6 +21,8 @@ use crate::store::{Meta, NodeId};
 use super::acl_list::{LIST_BYTES_MAX, RawAcl};
 use super::context::Context;
 use super::effects::{Effects, EventKind};
+use super::hold::{CONTROL, Control, Hold};
+use super::sessions::Sessions;
 use super::stat::Kind;
 use super::tree::{Tree, data_length};
 use super::work::{self, Turn};
@@ -67,6 +69,24 @@ pub enum Change {
     Deleted = 3,
 }
 
+/// A record without its flags, as (path, bytes, stamp and checksum, highest zxid).
+pub type EncodedRecord = (String, Vec<u8>, u64, i64);
+
+/// One item of an import request.
+pub(super) enum Item<'a> {
+    Record(Record<'a>),
+    Control(Control<'a>),
+}
+
+impl<'a> Item<'a> {
+    pub fn read(body: &mut Reader<'a>) -> Result<Self, Malformed> {
+        match body.u8()? {
+            CONTROL => Control::read(body).map(Self::Control),
+            flags => Record::read(flags, body).map(Self::Record),
+        }
+    }
+}
+
 /// One record of an import request: a znode to write or delete.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record<'a> {
@@ -86,8 +106,7 @@ struct Imported<'a> {
 }
 
 impl<'a> Record<'a> {
-    pub fn read(body: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let flags = body.u8()?;
+    fn read(flags: u8, body: &mut Reader<'a>) -> Result<Self, Malformed> {
         let stamp = (flags & CONDITIONAL != 0).then(|| body.u32()).transpose()?;
         let path = body.path()?;
         if flags & DELETE != 0 {
@@ -151,7 +170,7 @@ impl Import {
     pub fn decode(&mut self, tree: &Tree, body: &[u8], turn: Turn) -> Result<bool, Malformed> {
         let mut reader = Reader::new(body.get(self.decoded_bytes..).unwrap_or_default());
         while !reader.is_empty() && !tree.is_over(turn) {
-            Record::read(&mut reader)?;
+            Item::read(&mut reader)?;
             let end = body.len() - reader.rest().len();
             tree.store.meter().charge_processing(end - self.decoded_bytes);
             self.decoded_bytes = end;
@@ -163,21 +182,31 @@ impl Import {
     pub fn resume(
         &mut self,
         tree: &mut Tree,
+        sessions: &mut Sessions,
         body: &[u8],
         context: &Context<'_>,
         effects: &mut Effects,
         turn: Turn,
     ) -> bool {
         let mut reader = Reader::new(body.get(self.done_bytes..).unwrap_or_default());
-        while !tree.is_over(turn) {
+        while quota::resume(tree, turn) && !tree.is_over(turn) {
             // Every record has already been validated, so decoding fails only at the end of the body.
-            let Ok(record) = Record::read(&mut reader) else { return true };
+            let Ok(item) = Item::read(&mut reader) else { return true };
             let end = body.len() - reader.rest().len();
             tree.store.meter().charge(work::OPERATION);
             tree.store.meter().charge_processing(2 * (end - self.done_bytes));
             self.done_bytes = end;
-            let outcome = self.apply(&record, tree, context, effects);
-            put_result(tree, &record, outcome, &mut effects.body);
+            match item {
+                Item::Record(record) => {
+                    let outcome = self.apply(&record, tree, sessions, context, effects);
+                    put_result(tree, &record, outcome, &mut effects.body);
+                }
+                Item::Control(control) => {
+                    let error = control.apply(tree, sessions, context, effects).err();
+                    effects.body.put_i32(error.unwrap_or(ErrorCode::OK).0);
+                    effects.body.extend_from_slice(&[0; 13]);
+                }
+            }
         }
         reader.is_empty()
     }
@@ -187,11 +216,15 @@ impl Import {
         &self,
         record: &Record<'_>,
         tree: &mut Tree,
+        sessions: &Sessions,
         context: &Context<'_>,
         effects: &mut Effects,
     ) -> Result<(Change, Option<NodeId>), ErrorCode> {
         path::validate(record.path)?;
-        if path::is_managed(record.path) {
+        let is_held = sessions.hold == Hold::Held;
+        if path::is_within(record.path, path::CONFIG)
+            || !is_held && path::is_within(record.path, path::QUOTA)
+        {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
         let existing = tree.find(record.path).ok();
@@ -205,7 +238,7 @@ impl Import {
             remove(record, id, tree, context, effects)?;
             return Ok((Change::Deleted, None));
         };
-        let mut meta = self.checked_meta(record.path, &znode, tree)?;
+        let mut meta = self.checked_meta(record.path, &znode, tree, sessions)?;
         if record.flags & NEW_WRITE != 0 {
             meta.mzxid = context.zxid;
             match existing {
@@ -214,7 +247,14 @@ impl Import {
             }
         }
         let write = Write { record, data: znode.data, meta, context };
+        let is_ephemeral = |meta: Meta| matches!(Kind::of(meta.owner), Kind::Ephemeral(_));
         match existing {
+            Some(id) if !is_held && is_ephemeral(tree.store.meta(id)) => {
+                Err(ErrorCode::NODE_EXISTS)
+            }
+            Some(id) if is_ephemeral(meta) && tree.store.num_children(id) > 0 => {
+                Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS)
+            }
             Some(id) => Ok((write.update(id, tree, effects)?, Some(id))),
             None => Ok((Change::Created, Some(write.create(tree, effects)?))),
         }
@@ -226,11 +266,17 @@ impl Import {
         path: &str,
         znode: &Imported<'_>,
         tree: &mut Tree,
+        sessions: &Sessions,
     ) -> Result<Meta, ErrorCode> {
         let Meta { czxid, mzxid, pzxid, owner, .. } = znode.meta;
         let is_valid_kind = match Kind::of(owner) {
             Kind::Persistent => true,
-            Kind::Ephemeral(_) | Kind::Ttl(0) => false,
+            Kind::Ttl(0) => false,
+            Kind::Ephemeral(session) => {
+                sessions.hold == Hold::Held
+                    && sessions.get(session).is_some()
+                    && !path::is_special(path)
+            }
             Kind::Container | Kind::Ttl(_) => !path::is_special(path),
         };
         let is_earlier = |zxid| (0..self.zxid_floor).contains(zxid);
@@ -290,16 +336,14 @@ impl Write<'_> {
     ) -> Result<Change, ErrorCode> {
         let Record { path, flags, .. } = *self.record;
         let (before, old_data) = (tree.store.meta(id), tree.store.data(id));
-        if matches!(Kind::of(before.owner), Kind::Ephemeral(_)) {
-            return Err(ErrorCode::NODE_EXISTS);
-        }
         let (mut meta, mut data) = (self.meta, self.data);
         if flags & KEEP_COUNTER != 0 {
             meta.creates = meta.creates.max(before.creates);
             meta.pzxid = meta.pzxid.max(before.pzxid);
         }
         let (kept, joined);
-        if flags & KEEP_DATA != 0 {
+        // This ensemble counts the usage of a quota itself.
+        if flags & KEEP_DATA != 0 || quota::is_stats(path) {
             // `resume` charges each record against the work limit by the record's own size. This record also copies
             // and checksums the znode's existing data, so charge for that too.
             tree.store.meter().charge_processing(2 * old_data.map_or(0, <[u8]>::len));
@@ -383,16 +427,36 @@ fn put_result(
     if let Some(sent) = record.znode.filter(|_| record.flags & NEW_WRITE != 0) {
         (meta.mzxid, meta.mtime, meta.pzxid) = (sent.meta.mzxid, sent.meta.mtime, sent.meta.pzxid);
     }
+    let sent = record.znode.filter(|_| quota::is_stats(record.path));
+    let data = sent.map_or(znode.data, |sent| sent.data);
     let (stamp, mut checksum) = stamp_of(record.path, &meta);
     checksum.update(&meta.owner.to_be_bytes());
     checksum.update(&meta.creates.to_be_bytes());
     checksum.update(&meta.pzxid.to_be_bytes());
-    checksum.update(&znode.data.map_or(-1, |data| data.len() as i32).to_be_bytes());
-    checksum.update(znode.data.unwrap_or_default());
+    checksum.update(&data.map_or(-1, |data| data.len() as i32).to_be_bytes());
+    checksum.update(data.unwrap_or_default());
     checksum.update(tree.acls.encoded(meta.acl));
     out.put_u32(znode.num_children);
     out.put_u32(stamp);
     out.put_u32(checksum.finalize());
+}
+
+/// Encodes the record that writes a znode into another ensemble.
+pub(super) fn encode(tree: &Tree, id: NodeId, path: String) -> EncodedRecord {
+    let (meta, mut out) = (tree.store.meta(id), Vec::new());
+    out.put_string(&path);
+    for number in [meta.czxid, meta.mzxid, meta.ctime, meta.mtime] {
+        out.put_i64(number);
+    }
+    out.put_i32(meta.version);
+    out.put_i32(meta.aversion);
+    out.put_i64(meta.owner);
+    out.put_u64(meta.creates);
+    out.put_i64(meta.pzxid);
+    out.put_buf(tree.store.data(id));
+    out.extend_from_slice(tree.acls.encoded(meta.acl));
+    let digest = u64::from(stamp_of(&path, &meta).0) << 32 | u64::from(crc32fast::hash(&out));
+    (path, out, digest, meta.czxid.max(meta.mzxid).max(meta.pzxid))
 }
 
 /// Returns the CRC-32 of a znode's path and versions (its *stamp*). Also returns the hasher, so that the

@@ -10,6 +10,7 @@
 //! | `create` `delete` `set` `multi` | write operations |
 //! | `conditions` `delete_subtree` | ClickHouse Keeper's additional write operations |
 //! | `import` | writing znodes with their metadata from another ensemble |
+//! | `hold` | keeping clients out during a migration |
 //! | `sessions` `ttl` | sessions, and the expiration of containers and TTL znodes |
 //! | `sequence` | the numbers of sequential znodes |
 //! | `applied_batches` | deduplication of resent batches |
@@ -21,7 +22,7 @@
 //! | `path` `stat` `quota` | path validation, `Stat` encoding and quotas |
 //! | `snapshot` | serializing and restoring the state |
 //! | `fork` | turning the state into that of a new cluster |
-//! | `state_import` | building the state from another server's files |
+//! | `state_import` `journal` | building the state from another server's data, and sending it to an ensemble |
 //! | `work` | limits on the work per engine call and per atomic write |
 //! | `publish` | generating watch events and freeing deleted znodes |
 
@@ -40,9 +41,11 @@ mod digest;
 mod effects;
 mod estimate;
 mod fork;
+mod hold;
 mod import;
 mod inspect;
 mod ip;
+mod journal;
 mod list_cache;
 mod lists;
 mod multi;
@@ -68,7 +71,7 @@ use core::cell::RefCell;
 use core::fmt;
 use std::collections::BTreeSet;
 
-use crate::auth::AuthId;
+use crate::auth::{AuthId, has_superuser};
 use crate::entry::{BatchId, Request, Rules};
 use crate::error::ErrorCode;
 use crate::jute::Reader;
@@ -76,6 +79,7 @@ use crate::ops;
 use crate::store::{NodeId, Store};
 
 use context::Context;
+use hold::Hold;
 use tree::Tree;
 
 pub use acl::OPEN as OPEN_ACL;
@@ -89,6 +93,7 @@ pub use inspect::{
     ChildCursor, ChildInfo, ChildListUsage, ChildPage, ChildQuery, InspectError, SubtreeUsage,
     Usage, UsageScan, ZnodeInfo,
 };
+pub use journal::Changes;
 pub use lists::Listing;
 pub(crate) use multi::Operation;
 pub use multi::{put_end, put_error, put_header, read_header};
@@ -266,7 +271,7 @@ impl Machine {
     pub fn digest(&self) -> u64 {
         digest::of_words(&[
             self.tree.digest.wrapping_add(self.tree.reserve.digest),
-            self.sessions.digest,
+            self.sessions.digest.wrapping_add((self.sessions.hold as u64) << 32),
             self.sessions.next_id as u64,
             self.capacities
                 .iter()
@@ -336,12 +341,15 @@ impl Machine {
         turn: Turn,
     ) -> Result<bool, ErrorCode> {
         let owner = (request.origin, request.conn);
+        // A write that was in flight when the hold began is dropped, and its connection is closed.
+        let is_barred = self.is_held() && !has_superuser(auth);
+        let session = self.sessions.check(request.session, owner);
         let context = Context {
             zxid: self.zxid,
             time_ms: self.time_ms,
-            session: self.sessions.check(request.session, owner),
+            session: if is_barred { Err(ErrorCode::SESSION_MOVED) } else { session },
             auth,
-            enforces_quotas: self.rules.enforces_quotas,
+            enforces_quotas: self.rules.enforces_quotas && !self.is_held(),
             rejects_ttl: request.op == ops::MULTI_WITHOUT_TTL,
             numbering: if request.is_clickhouse {
                 Numbering::ClickHouse
@@ -414,7 +422,8 @@ impl Machine {
         if import.decode(&self.tree, request.body, turn)? {
             self.zxid = self.zxid.max(import.zxid_floor);
             (context.zxid, effects.zxid) = (self.zxid, self.zxid);
-            if import.resume(&mut self.tree, request.body, &context, effects, turn) {
+            let (tree, sessions) = (&mut self.tree, &mut self.sessions);
+            if import.resume(tree, sessions, request.body, &context, effects, turn) {
                 return Ok(true);
             }
         }
@@ -424,6 +433,11 @@ impl Machine {
 
     fn remove_closed_importers(&mut self) {
         self.importers.retain(|session| self.sessions.live.contains_key(session));
+    }
+
+    /// Returns whether a migration keeps clients out of the ensemble.
+    pub const fn is_held(&self) -> bool {
+        matches!(self.sessions.hold, Hold::Held)
     }
 
     pub const fn last_zxid(&self) -> i64 {
@@ -489,8 +503,8 @@ impl Machine {
     ///
     /// A container that never had a child may be deleted after `unused_ms`, or never if `unused_ms` is 0.
     ///
-    /// Returns `None` while an import session is alive. A container is imported before its children, so it may be
-    /// empty only temporarily.
+    /// Returns `None` while the ensemble is held or an import session is alive. A container is imported before its
+    /// children, so it may be empty only temporarily.
     pub fn next_collectable(
         &mut self,
         now_ms: i64,
@@ -498,7 +512,7 @@ impl Machine {
         budget: &mut usize,
     ) -> Option<(String, i64)> {
         self.remove_closed_importers();
-        if !self.importers.is_empty() {
+        if self.is_held() || !self.importers.is_empty() {
             return None;
         }
         ttl::search(&self.tree, &mut self.round, now_ms, unused_ms, budget)

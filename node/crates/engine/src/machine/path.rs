@@ -54,12 +54,9 @@ pub fn is_special(path: &str) -> bool {
     matches!(path, "/" | PROC | QUOTA | CONFIG)
 }
 
-/// Returns whether the path is in `/zookeeper/quota` or `/zookeeper/config`, whose content the server maintains.
-pub fn is_managed(path: &str) -> bool {
-    let is_within = |top| {
-        path.strip_prefix(top).is_some_and(|rest: &str| rest.is_empty() || rest.starts_with('/'))
-    };
-    is_within(QUOTA) || is_within(CONFIG)
+/// Returns whether the path is `top` or one of its descendants.
+pub fn is_within(path: &str, top: &str) -> bool {
+    path.strip_prefix(top).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Returns whether a non-root znode could exist at this path. Callers use it to skip the lookup of a

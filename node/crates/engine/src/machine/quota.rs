@@ -118,6 +118,11 @@ pub(super) fn is_definition(path: &str) -> bool {
     subject_of(path, LIMITS).or_else(|| subject_of(path, STATS)).is_some()
 }
 
+/// Returns whether the znode at `path` holds the statistics of a quota.
+pub(super) fn is_stats(path: &str) -> bool {
+    subject_of(path, STATS).is_some()
+}
+
 /// Returns the path that a znode under `/zookeeper/quota` refers to.
 fn subject_path(quota_path: &str) -> Option<&str> {
     quota_path.strip_prefix(path::QUOTA).filter(|rest| rest.starts_with('/'))

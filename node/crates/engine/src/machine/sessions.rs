@@ -13,6 +13,7 @@ use crate::jute::{Malformed, Reader, Writer};
 
 use super::digest;
 use super::effects::{Attached, Effects, SessionOpened};
+use super::hold::Hold;
 
 /// Size of the cluster ID.
 pub const CLUSTER_ID_BYTES: usize = 16;
@@ -58,11 +59,12 @@ pub struct Sessions {
     pub(super) live: BTreeMap<i64, SessionView>,
     /// Sum of the digests of all sessions.
     pub(super) digest: u64,
+    pub(super) hold: Hold,
 }
 
 impl Sessions {
-    /// Applies the `BOOTSTRAP` request, which sets the cluster identity and the first session ID. Fails if the cluster
-    /// is already bootstrapped.
+    /// Applies the `BOOTSTRAP` request, which sets the cluster identity, the first session ID and optionally the hold.
+    /// Fails if the cluster is already bootstrapped.
     pub fn bootstrap(&mut self, body: &[u8]) -> Result<(), ErrorCode> {
         let mut reader = Reader::new(body);
         let identity =
@@ -73,6 +75,9 @@ impl Sessions {
         }
         self.identity = Some(identity);
         self.next_id = first;
+        if reader.bool() == Ok(true) {
+            self.hold = Hold::Held;
+        }
         Ok(())
     }
 
@@ -144,6 +149,10 @@ impl Sessions {
         if self.identity.is_none() {
             return Err(ErrorCode::SYSTEM_ERROR);
         }
+        // An imported session may have any ID.
+        while self.live.contains_key(&self.next_id) {
+            self.next_id = self.next_id.wrapping_add(1);
+        }
         let session = self.next_id;
         self.next_id = session.wrapping_add(1);
         let view = SessionView::new(timeout_ms, owner);
@@ -204,6 +213,11 @@ impl Sessions {
             }
         }
         Ok(())
+    }
+
+    /// Iterates over the imported sessions whose clients have not reconnected yet.
+    pub(super) fn imported(&self) -> impl Iterator<Item = i64> + '_ {
+        self.live.iter().filter(|(_, view)| view.awaits_client()).map(|(session, _)| *session)
     }
 
     /// Inserts or replaces an imported session.

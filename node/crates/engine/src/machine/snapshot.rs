@@ -12,6 +12,7 @@
 //! 6 member   id u32, run u32, origin u64, last batch u64
 //! 7 capacities  as in `capacity.rs`; omitted if there are none
 //! 8 loans    as in `reserve.rs`; omitted if there are none
+//! 9 hold     released bool; omitted if the ensemble was never held
 //! ```
 //!
 //! A snapshot captures the state at the moment when it begins. Sessions and member records are small, so they are
@@ -26,6 +27,7 @@ use std::sync::Arc;
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
 use super::applied_batches::MEMBER_BYTES;
+use super::hold::Hold;
 use super::sessions::{ClusterIdentity, Sessions};
 use super::tree::{RestoreError, Tree};
 use super::{CLUSTER_ID_BYTES, Capacity, Machine, SECRET_BYTES};
@@ -39,6 +41,7 @@ const TRAILER: u8 = 5;
 const MEMBER: u8 = 6;
 const CAPACITIES: u8 = 7;
 const LOANS: u8 = 8;
+const HOLD: u8 = 9;
 /// The size of a snapshot frame's header: a one-byte tag and a four-byte payload length.
 const FRAME_HEADER_BYTES: usize = 5;
 /// Maximum size of a snapshot frame. A valid frame holds at most about one snapshot chunk or one large znode,
@@ -144,6 +147,9 @@ impl Machine {
         }
         if self.reserve_used_bytes() > 0 {
             put_frame(LOANS, &mut after_acls, |out| self.tree.reserve.put(out));
+        }
+        if self.sessions.hold != Hold::Never {
+            put_frame(HOLD, &mut after_acls, |out| out.put_bool(!self.is_held()));
         }
         self.tree.store.walk_begin();
         let digest = self.digest();
@@ -363,6 +369,10 @@ impl Machine {
                     Capacity::decode(&mut record).map_err(|_| "malformed member capacities")?;
             }
             LOANS => self.tree.reserve.restore(&mut record).map_err(|_| "malformed loans")?,
+            HOLD => {
+                let is_released = record.bool().map_err(|_| "malformed hold")?;
+                self.sessions.hold = if is_released { Hold::Released } else { Hold::Held };
+            }
             TRAILER => {
                 reading.trailer = Some(read_trailer(&mut record).map_err(|_| "malformed trailer")?);
             }
@@ -412,7 +422,7 @@ fn next_frame(pending: &[u8]) -> Result<Option<(u8, &[u8])>, &'static str> {
     let mut reader = Reader::new(pending);
     let (Ok(tag), Ok(length)) = (reader.u8(), reader.u32()) else { return Ok(None) };
     let length = length as usize;
-    if length > FRAME_BYTES_MAX || !(HEADER..=LOANS).contains(&tag) {
+    if length > FRAME_BYTES_MAX || !(HEADER..=HOLD).contains(&tag) {
         return Err("invalid frame header");
     }
     Ok(reader.take(length).ok().map(|payload| (tag, payload)))

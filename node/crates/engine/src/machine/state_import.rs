@@ -15,6 +15,8 @@ use crate::store::{Meta, NodeId, ROOT, Znode};
 
 use super::acl_list::RawAcl;
 use super::effects::Effects;
+use super::hold::count_contents;
+use super::journal::{Changes, Journal};
 use super::path::CONFIG;
 use super::sessions::ClusterIdentity;
 use super::tree::Tree;
@@ -69,6 +71,8 @@ pub struct StateImport {
     znodes_read: u64,
     /// The number of ephemeral znodes that `finish` removed because their session had ended.
     ephemerals_expired: u64,
+    /// `None` until `begin_journal`, and after the journal has overflowed.
+    journal: Option<Journal>,
 }
 
 impl StateImport {
@@ -87,6 +91,7 @@ impl StateImport {
             transactions: 0,
             znodes_read: 0,
             ephemerals_expired: 0,
+            journal: None,
         }
     }
 
@@ -150,6 +155,13 @@ impl StateImport {
 
     pub fn put_session(&mut self, session: i64, timeout_ms: i32) {
         self.machine.sessions.insert_imported(session, timeout_ms);
+        self.note(|journal, tree| {
+            journal.change_session(session);
+            // A fuzzy snapshot can have a session's znodes before the session.
+            for id in tree.ephemerals.get(&session).into_iter().flatten() {
+                journal.write(tree.path_of(*id));
+            }
+        });
     }
 
     // Methods for replaying a ZooKeeper transaction log.
@@ -177,6 +189,7 @@ impl StateImport {
     ) -> Result<(), ImportError> {
         let id = self.link(parent, name, data, meta)?;
         self.digest = self.digest.wrapping_add(self.hash_of(id));
+        self.note(|journal, tree| journal.write(tree.path_of(id)));
         Ok(())
     }
 
@@ -193,6 +206,7 @@ impl StateImport {
         let old = self.hash_of(id);
         self.machine.tree.store.set_data(id, data, meta).map_err(|_| STORE_FULL)?;
         self.digest = self.digest.wrapping_sub(old).wrapping_add(self.hash_of(id));
+        self.note(|journal, tree| journal.write(tree.path_of(id)));
         Ok(())
     }
 
@@ -204,6 +218,7 @@ impl StateImport {
         tree.store.set_meta(id, meta);
         tree.acls.drop_use(before.acl);
         self.digest = self.digest.wrapping_sub(old).wrapping_add(self.hash_of(id));
+        self.note(|journal, tree| journal.write(tree.path_of(id)));
     }
 
     /// Sets a znode's ACL and ACL version, and removes the znode from the set of znodes with a missing ACL.
@@ -230,6 +245,7 @@ impl StateImport {
     /// Ends a session, and deletes its ephemeral znodes.
     pub fn end_session(&mut self, session: i64, zxid: i64) {
         self.machine.sessions.remove_imported(session);
+        self.note(|journal, _| journal.change_session(session));
         let tree = &self.machine.tree;
         let owned = tree.ephemerals.get(&session).into_iter().flatten();
         let paths: Vec<String> = owned.map(|id| tree.path_of(*id)).collect();
@@ -262,6 +278,30 @@ impl StateImport {
         match request.op {
             ops::MULTI => multi::first_error(&effects.body).unwrap_or(effects.error),
             _ => effects.error,
+        }
+    }
+
+    // Methods for sending the state to a running ensemble while transactions are replayed.
+
+    /// Marks every znode and session as unsent, and records changes from now on.
+    pub fn begin_journal(&mut self) {
+        self.journal = Some(Journal::new(&self.machine));
+    }
+
+    /// Returns the next unsent changes, or `None` if the journal has to begin again.
+    pub fn take_changes(&mut self, bytes_max: usize) -> Option<Changes> {
+        Some(self.journal.as_mut()?.take(&self.machine, bytes_max))
+    }
+
+    /// Returns the numbers of znodes and sessions that the ensemble has once all changes are sent.
+    pub fn contents(&self) -> (u64, u64) {
+        count_contents(&self.machine.tree, &self.machine.sessions)
+    }
+
+    fn note(&mut self, change: impl FnOnce(&mut Journal, &Tree)) {
+        if let Some(journal) = &mut self.journal {
+            change(journal, &self.machine.tree);
+            self.journal.take_if(|journal| journal.is_full());
         }
     }
 
@@ -311,11 +351,16 @@ impl StateImport {
         Ok(())
     }
 
-    /// Verifies the imported state and converts it to RaftKeeper's representation.
+    /// Returns the number of the source's digests that matched.
+    pub const fn digests_compared(&self) -> u64 {
+        self.check.compared
+    }
+
+    /// Verifies that the imported state is complete.
     ///
     /// # Errors
     /// Fails if parents, ACLs or transactions are missing, or the digest does not match.
-    pub fn finish(&mut self) -> Result<(), String> {
+    pub fn verify(&self) -> Result<(), String> {
         if !self.placeholders.is_empty() {
             return Err(format!(
                 "found orphaned znodes; these parents are missing: {}. Convert another \
@@ -340,6 +385,15 @@ impl StateImport {
         if self.check.mismatch {
             return Err(DIGEST_MISMATCH.into());
         }
+        Ok(())
+    }
+
+    /// Verifies the imported state and converts it to RaftKeeper's representation.
+    ///
+    /// # Errors
+    /// Same as [`Self::verify`].
+    pub fn finish(&mut self) -> Result<(), String> {
+        self.verify()?;
         self.znodes_read = self.machine.tree.store.node_count();
         self.end_dead_sessions();
         self.ephemerals_expired = self.znodes_read - self.machine.tree.store.node_count();
@@ -413,6 +467,7 @@ impl StateImport {
             open.pop();
             self.digest = self.digest.wrapping_sub(self.hash_of(last));
             self.without_acl.remove(&last);
+            self.note(|journal, tree| journal.delete(tree.path_of(last)));
             let tree = &mut self.machine.tree;
             let meta = tree.store.meta(last);
             if let Some(parent) = tree.store.parent(last) {
@@ -422,7 +477,7 @@ impl StateImport {
     }
 
     /// Deletes ephemeral znodes whose session no longer exists, as ZooKeeper does at startup.
-    fn end_dead_sessions(&mut self) {
+    pub fn end_dead_sessions(&mut self) {
         let owners = self.machine.tree.ephemerals.keys().copied();
         let dead: Vec<i64> = owners.filter(|id| self.machine.session(*id).is_none()).collect();
         for session in dead {

@@ -115,10 +115,7 @@ impl LogFormat {
             }
             _ => return Err(ParseError::Corrupt("missing end-of-entry marker")),
         }
-        let is_epoch_open = replay_transaction(entry, state).map_err(|stop| match stop {
-            ParseError::Incomplete => ParseError::Corrupt("malformed transaction"),
-            corrupt @ ParseError::Corrupt(_) => corrupt,
-        })?;
+        let is_epoch_open = replay(entry, state)?;
         if is_epoch_open && !self.warnings.contains(&OPEN_EPOCH) {
             self.warnings.push(OPEN_EPOCH);
         }
@@ -128,6 +125,16 @@ impl LogFormat {
 
 /// Replays one transaction. Returns true if a gap before it would go undetected, because it starts a new epoch and
 /// carries no digest.
+///
+/// # Errors
+/// Fails if the transaction is malformed or does not follow the previous one, or if its digest does not match.
+pub fn replay(entry: &[u8], state: &mut StateImport) -> Result<bool, &'static str> {
+    replay_transaction(entry, state).map_err(|stop| match stop {
+        ParseError::Incomplete => "malformed transaction",
+        ParseError::Corrupt(reason) => reason,
+    })
+}
+
 fn replay_transaction(entry: &[u8], state: &mut StateImport) -> Result<bool, ParseError> {
     let mut reader = Reader::new(entry);
     let header = Header::read(&mut reader)?;

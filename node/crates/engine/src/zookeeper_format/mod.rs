@@ -25,6 +25,7 @@ use crate::jute::Malformed;
 use crate::machine::{StateImport, ZnodeHash, no_hash};
 
 pub use export::ZookeeperExport;
+pub use log::replay;
 pub use snappy::uncompress as uncompress_snappy;
 
 /// Limit on a record's size, which bounds the memory that a corrupt length field can consume. ZooKeeper's default
@@ -82,12 +83,18 @@ pub trait Format: Send {
     fn warning(&self) -> Option<String> {
         None
     }
+
+    /// Returns whether the last record of a stream that continues with other data has been read.
+    fn is_complete(&self) -> bool {
+        false
+    }
 }
 
 /// Returns the parser for the file format with this name, or `None` if the name is unknown.
 pub fn format_named(name: &str) -> Option<Box<dyn Format>> {
     Some(match name {
         "zookeeper snapshot" => Box::new(snapshot::SnapshotFormat::default()),
+        "zookeeper snapshot body" => Box::new(snapshot::SnapshotFormat::of_body()),
         "zookeeper log" => Box::new(log::LogFormat::default()),
         _ => return None,
     })
@@ -139,6 +146,11 @@ impl FileReader {
         self.pending.drain(..used);
         self.offset += used as u64;
         result.map_err(|reason| Corrupt { offset: self.offset, reason })
+    }
+
+    /// Returns the bytes that follow a complete stream, or `None` if the stream is incomplete.
+    pub fn rest(&self) -> Option<&[u8]> {
+        self.format.is_complete().then_some(&self.pending)
     }
 
     /// Finishes reading the file. Returns a warning for the user if there is one, for example about an

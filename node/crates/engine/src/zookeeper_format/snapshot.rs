@@ -45,6 +45,8 @@ enum Stage {
 #[derive(Debug, Default)]
 pub struct SnapshotFormat {
     stage: Stage,
+    /// Whether the input has no header, checksum or trailer, as when a leader sends its state to a learner.
+    is_body: bool,
     /// Checksum of all records read so far.
     checksum: Adler32,
     /// Maps the ACL IDs in the snapshot file to IDs in RaftKeeper's ACL table.
@@ -70,9 +72,17 @@ impl Format for SnapshotFormat {
             ParseError::Corrupt(reason) => reason,
         })
     }
+
+    fn is_complete(&self) -> bool {
+        self.is_body && matches!(self.stage, Stage::Checksum)
+    }
 }
 
 impl SnapshotFormat {
+    pub fn of_body() -> Self {
+        Self { stage: Stage::SessionCount, is_body: true, ..Self::default() }
+    }
+
     /// Reads one record and returns the next stage.
     fn read(
         &mut self,
@@ -106,6 +116,7 @@ impl SnapshotFormat {
                 left(count - 1, Stage::Acls, Stage::Znodes)
             }
             Stage::Znodes => self.read_znode(reader, state)?,
+            Stage::Checksum if self.is_body => return Err(ParseError::Incomplete),
             Stage::Checksum => {
                 self.read_checksum(reader)?;
                 Stage::Trailer

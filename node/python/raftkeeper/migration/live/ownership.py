@@ -7,7 +7,7 @@ replacement.
 Each process therefore claims the import record, a znode on the target, with compare-and-swap, and then starts a new
 import epoch. The target rejects requests from earlier epochs. In each new epoch, `Importer` checks that it still
 owns the record before it sends any znode. Once the record is marked complete, it can be claimed again only for a
-subtree that is empty on the target.
+subtree that is empty on the target. The request that completes the record also lifts the target's hold, if it has one.
 """
 
 import secrets
@@ -17,16 +17,18 @@ from dataclasses import replace
 from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
-from raftkeeper.client.session import CONNECT_S, RequestSender, Server
+from raftkeeper.client.session import CONNECT_S, RequestSender, Server, SingleSession
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.import_record import ImportRecord, Phase
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
-from raftkeeper.transfer.importer import connected_as_superuser
+from raftkeeper.transfer import import_format
+from raftkeeper.transfer.importer import Importer, connected_as_superuser
 
 CONNECT_TIMEOUT_S: Final = 60.0
 ATTEMPTS_MAX: Final = 10
 """Maximum number of attempts to write the import record. Lost connections and write conflicts are retried."""
 MESSAGE_CHARACTERS_MAX: Final = 1000
+ALREADY_COMPLETE: Final = "the target has already completed this migration; nothing was written"
 USE_EMPTY_TARGET: Final = "Use an empty target, or select another subtree with --path"
 RESUME: Final = (
     "To continue the unfinished migration, add --resume, which overwrites znodes that differ and"
@@ -36,6 +38,14 @@ RESUME: Final = (
 
 class Superseded(ClientError):
     """Another process has taken over the import."""
+
+
+class AlreadyComplete(Superseded):
+    """The import is complete, so clients may be using the target. `is_own` tells whether this process completed it."""
+
+    def __init__(self, message: str = ALREADY_COMPLETE, *, is_own: bool = False) -> None:
+        super().__init__(message)
+        self.is_own = is_own
 
 
 class Ownership:
@@ -52,6 +62,7 @@ class Ownership:
         *,
         resume: bool = True,
         dry_run: bool = False,
+        timeout_s: float = CONNECT_TIMEOUT_S,
     ) -> bool:
         """Start the import, or take it over from an earlier process. Return False if it is already complete.
 
@@ -60,6 +71,7 @@ class Ownership:
                 the user. It is skipped only if an import of `root` is resumed.
             resume: Continue the recorded import of `root`, if there is one.
             dry_run: Only run the checks.
+            timeout_s: How long the target may be unreachable if `resume` is set.
         """
 
         async def attempt(session: RequestSender) -> bool:
@@ -82,14 +94,17 @@ class Ownership:
             return True
 
         # A first attempt fails sooner, because the address may be wrong.
-        return await self._retry(attempt, CONNECT_TIMEOUT_S if resume else CONNECT_S)
+        return await self._retry(attempt, timeout_s if resume else CONNECT_S)
 
     async def check(self, session: RequestSender) -> int:
-        """Return the znode version of the import record. Raise Superseded if another process owns the import."""
+        """Return the znode version of the import record. Raise Superseded unless this process may still write."""
         record, version = await _read(session)
-        if record is None or record.importer != self._initial.importer:
-            if record is None:
-                raise Superseded(f"another client deleted the import record {IMPORT_RECORD}")
+        if record is None:
+            raise Superseded(f"another client deleted the import record {IMPORT_RECORD}")
+        is_own = record.importer == self._initial.importer
+        if record.phase == "complete":
+            raise AlreadyComplete(f"the import was completed by {record.importer}", is_own=is_own)
+        if not is_own:
             raise Superseded(f"the import was taken over by {record.importer}")
         return version
 
@@ -107,14 +122,40 @@ class Ownership:
     async def complete(self, znodes: int, message: str) -> None:
         """Mark the import as complete, permanently. This process must not write afterward."""
 
-        async def attempt(session: RequestSender) -> bool:
-            await self.report(session, "complete", znodes, message)
+        async def attempt(session: SingleSession) -> bool:
+            await self.release(await Importer.begin(session, 0, self.check), znodes, message)
             return True
 
-        await self._retry(attempt, CONNECT_TIMEOUT_S)
+        try:
+            await self._retry(attempt, CONNECT_TIMEOUT_S)
+        except AlreadyComplete as complete:  # the response to an earlier attempt may have been lost
+            if not complete.is_own:
+                raise
+
+    async def release(
+        self,
+        importer: Importer,
+        znodes: int,
+        message: str,
+        zxid: int = 0,
+        contents: tuple[int, int] = (0, 0),
+    ) -> None:
+        """Make one attempt to complete the record and lift the hold. `encode_release` describes the last arguments."""
+        message = message[:MESSAGE_CHARACTERS_MAX]
+        data = replace(self._initial, phase="complete", znodes=znodes, message=message).encode()
+        record = import_format.encode_release(
+            data, await self.check(importer.session), zxid, contents
+        )
+        ((error, *_),) = await importer.write([(import_format.CONTROL, record)])
+        if error == wire.RUNTIME_INCONSISTENCY:
+            raise ClientError(
+                f"the target does not have exactly the source's {contents[0]:,} znodes and {contents[1]:,} sessions,"
+                " so another superuser has changed it. Run the migration again with --resume"
+            )
+        _check_written(error)
 
     async def _retry(
-        self, attempt: Callable[[RequestSender], Awaitable[bool]], timeout_s: float
+        self, attempt: Callable[[SingleSession], Awaitable[bool]], timeout_s: float
     ) -> bool:
         for _ in range(ATTEMPTS_MAX):
             try:
@@ -146,15 +187,17 @@ async def _read(session: RequestSender) -> tuple[ImportRecord | None, int]:
 
 
 async def _write(session: RequestSender, record: ImportRecord, version: int) -> None:
-    """Write the import record with compare-and-swap on `version`.
-
-    A conflict raises ConnectionLost, so that the caller retries.
-    """
+    """Write the import record with compare-and-swap on `version`."""
     if version < 0:
         request = wire.create_request(IMPORT_RECORD, wire.Znode(record.encode(), wire.READ_ACL))
     else:
         request = wire.set_data_request(IMPORT_RECORD, record.encode(), version)
     ((error, _),) = await session.send_batch([request])
+    _check_written(error)
+
+
+def _check_written(error: int) -> None:
+    """Raise the error of a write to the import record. A conflict raises ConnectionLost, so that the caller retries."""
     if error in {wire.BAD_VERSION, wire.NODE_EXISTS}:
         raise ConnectionLost
     if error != wire.OK:

@@ -11,7 +11,7 @@ from typing import Final
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CannotReach, RequestSender, SingleSession, connected
 from raftkeeper.migration.live.migration import FIRST_CONNECT_TIMEOUT_S, Migration
-from raftkeeper.migration.live.ownership import CONNECT_TIMEOUT_S, Ownership
+from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, CONNECT_TIMEOUT_S, Ownership
 from raftkeeper.migration.live.source_scan import QUOTAS
 from raftkeeper.protocol.import_record import Phase
 from raftkeeper.transfer.findings import Findings, Outcome
@@ -20,7 +20,6 @@ from raftkeeper.transfer.preparation import check_is_empty, copy_once
 
 REPORT_S: Final = 2.0
 """Minimum interval between progress reports, each of which is a write to the target."""
-ALREADY_COMPLETE: Final = "the target has already completed this migration; nothing was written"
 
 Progress = Callable[[], tuple[Phase, int, str]]
 

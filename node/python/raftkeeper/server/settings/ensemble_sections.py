@@ -64,6 +64,12 @@ class Ensemble(Section):
         "reachable and none belongs to an existing one. Only the member with the lowest ID "
         "does this, and only if its data directory is empty.",
     )
+    hold: bool = Field(
+        False,
+        description="Create the ensemble in the state held, so that it admits no clients and never tells one that its "
+        "session has expired until a migration into it is complete. Set it on all members. "
+        "It has no effect on an existing ensemble.",
+    )
     join: bool = Field(
         False,
         description="If the data directory is empty, wait to be added to an existing ensemble through the admin API.",

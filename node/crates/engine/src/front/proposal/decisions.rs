@@ -16,11 +16,15 @@ pub fn bootstrap_entry(
     secret: &[u8],
     first_session: i64,
     now_ms: i64,
+    is_held: bool,
 ) -> Vec<u8> {
     let mut body = Vec::with_capacity(64);
     body.put_buf(Some(cluster_id));
     body.put_buf(Some(secret));
     body.put_i64(first_session);
+    if is_held {
+        body.put_bool(true);
+    }
     let mut batch = BatchBuilder::default();
     let auth = batch.add_auth(&[], None).unwrap_or_default();
     batch.push(0, 0, 0, ops::BOOTSTRAP, auth, &body);

@@ -120,6 +120,15 @@ impl Sessions {
         attached.previous_owner.filter(|&(origin, _)| origin == config.origin).map(|(_, id)| id)
     }
 
+    /// Starts the timeouts of the sessions that an import has opened or released.
+    pub fn start_imported(&mut self, effects: &Effects, machine: &Machine) {
+        for &session in &effects.sessions_imported {
+            if let Some(view) = machine.session(session) {
+                self.tracker.open(session, view.timeout_ms);
+            }
+        }
+    }
+
     /// Stops tracking a session that has ended. Returns its local connection, if it has one.
     pub fn close(&mut self, session: i64) -> Option<u64> {
         let id = self.tracker.conn(session);
@@ -137,6 +146,9 @@ impl Sessions {
         machine: &Machine,
         leading: bool,
     ) -> Option<Vec<u8>> {
+        if machine.is_held() {
+            self.extend_all();
+        }
         let mut expired = Vec::new();
         let touched = |id| connections.get(id).map(|c| c.touched_us);
         self.tracker.expired(touched, |session| machine.ephemerals_of(session), &mut expired);

@@ -300,7 +300,7 @@ fn malformed_batch_is_rejected() {
 #[test]
 fn unsupported_entry_format_error_names_the_format_and_the_fix() {
     let mut node = Node::new();
-    let mut entry = node.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1);
+    let mut entry = node.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1, false);
     entry[0] = FORMAT_MAX + 1;
     let error = node.front.apply(2, &entry, 1);
     let text = error.err().map(|error| error.0.into_owned()).unwrap_or_default();

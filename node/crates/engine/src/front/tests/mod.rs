@@ -127,7 +127,7 @@ impl Node {
 
     fn with(config: Config) -> Self {
         let mut node = Self { front: Front::new(config), index: 0, now_us: 1_000_000 };
-        let first = node.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1);
+        let first = node.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1, false);
         assert_eq!(node.apply(&first), BTreeMap::new());
         node
     }
