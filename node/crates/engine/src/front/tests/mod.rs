@@ -16,6 +16,7 @@ mod entry_time;
 mod fairness;
 mod flow;
 mod forwarding;
+mod hold;
 mod import;
 mod inspect_sessions;
 mod inspect_tree;

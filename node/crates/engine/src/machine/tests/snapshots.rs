@@ -138,7 +138,7 @@ fn corrupt_snapshot_is_rejected_with_a_specific_reason() {
         reason(&[&bytes[..], &bytes[..]].concat()),
         Some("unexpected frame after the trailer")
     );
-    assert_eq!(reason(b"\x09\0\0\0\0"), Some("invalid frame header"));
+    assert_eq!(reason(b"\x0a\0\0\0\0"), Some("invalid frame header"));
     assert_eq!(reason(b"\x01\0\0\0\x02\0\x63"), Some("unsupported snapshot version"));
     let mut without_session = Vec::new();
     let mut reader = Reader::new(&bytes);

@@ -1,0 +1,76 @@
+"""Mirrors a model of ZooKeeper into real members that require TLS and SASL, while they fail and restart."""
+
+import asyncio
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from tests.unit.migration.live.test_mirror import SESSION, with_a_lock
+from tests.unit.migration.offline.zookeeper_files import zookeeper_password
+
+from harness.cluster import Node
+from harness.cluster.admin import AdminEnsemble
+from harness.polling import wait_until
+from raftkeeper.client.errors import ConnectionLost
+from raftkeeper.client.health import Health, assess_reports, probe_ensemble
+from raftkeeper.client.session import Server, Session, connected
+from raftkeeper.migration.live.mirror import mirroring
+from raftkeeper.protocol import wire
+
+pytestmark = pytest.mark.slow
+
+LARGEST = bytes(range(256)) * 4095 + bytes(200)
+"""Data that ZooKeeper accepts, but that does not fit into one import request."""
+
+
+async def resume(server: Server, node: Node, zxid: int) -> Session:
+    session = Session()
+    granted = wire.ConnectResponse(30_000, SESSION, zookeeper_password(SESSION))
+    await session.connect(server, (node.host, node.tls_port), granted, zxid)
+    return session
+
+
+async def test_session_arrives_despite_a_leader_change_and_restarts(tmp_path: Path) -> None:
+    (users := tmp_path / "users").write_text("ann:secret\n")
+    ensemble = AdminEnsemble(
+        tmp_path, tls=True, auth_sasl_users_file=users, auth_required_schemes="sasl"
+    )
+    source = with_a_lock()
+    source.add("/large", LARGEST, owner=SESSION)
+    source.send_transactions()
+    with ensemble:
+        number = ensemble.leader()
+        leader, other = ensemble.nodes[number], ensemble.nodes[number % 3 + 1]
+        addresses = ",".join(f"{node.host}:{node.tls_port}" for node in (leader, other))
+        server = Server(addresses, (("sasl", "ann:secret"),), ensemble.authority.client_context())
+        async with connected(server, 60) as early, mirroring(server, print, resume=False) as mirror:
+            await mirror.push(source.shadow)
+            with pytest.raises(ConnectionLost):
+                await early.send_batch([wire.read_request(wire.EXISTS, "/lock")])
+            ensemble.client().ask(ensemble.endpoint(number), "POST", "/v1/snapshot")
+            leader.kill()
+            source.add("/later")
+            source.send_transactions()
+            await mirror.push(source.shadow)
+            await asyncio.to_thread(leader.start)
+            assert leader.readiness()[1]["state"] == "held"
+            for node in ensemble.members:
+                with pytest.raises(ConnectionLost):
+                    await resume(server, node, source.zxid)
+            async with connected(replace(server, passes_hold=True), 60) as ordinary:
+                with pytest.raises(ConnectionLost):
+                    await ordinary.send_batch([wire.read_request(wire.EXISTS, "/lock")])
+            health = assess_reports(probe_ensemble([other.address], 60))
+            assert (health.health, "held" in health.reason) == (Health.UNAVAILABLE, True)
+            await mirror.release(source.shadow, "done")
+        wait_until(lambda: leader.readiness()[1]["state"] == "serving")
+        session = await resume(server, leader, source.zxid)
+        large, later = await session.send_batch(
+            [wire.read_request(wire.GET_DATA, path) for path in ("/large", "/later")]
+        )
+        await session.close()
+        assert (wire.parse_data(large.body), wire.parse_stat(large.body).owner) == (
+            LARGEST,
+            SESSION,
+        )
+        assert wire.parse_stat(later.body).czxid == source.zxid
