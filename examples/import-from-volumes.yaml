@@ -22,5 +22,5 @@ spec:
         - data: {claimName: data-zookeeper-2, path: zookeeper}
         # The fsGroup of ZooKeeper's pods. The default suits the official (1000) and Bitnami (1001) images.
         # supplementalGroups: [2000]
-      # The volumes are not read, and the Service `keeper` routes no clients, until this is true.
+      # The volumes are not read, and the cluster admits no clients, until this is true.
       cutOver: false

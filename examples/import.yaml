@@ -20,5 +20,5 @@ spec:
         - zookeeper-2.zookeeper:2181
         # If ACLs hide some znodes, store `digest:super:PASSWORD` in a Secret:
         # credentials: {name: zookeeper-superuser, key: credentials}
-      # The Service `keeper` routes no clients until this is true and the copy has been verified.
+      # The cluster admits no clients until this is true and the copy has been verified.
       cutOver: false

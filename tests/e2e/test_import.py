@@ -51,7 +51,7 @@ def test_clickhouse_inserts_survive_import_from_zookeeper(
         ensemble.wait("another importer", lambda: set(import_pods(ensemble)) - {first})
         ensemble.wait_for_import("ReadyForCutOver")
         before.wait_for_progress()
-    assert not service_addresses(ensemble)
+    assert service_addresses(ensemble), "the hold keeps clients out, not the Service"
     assert ensemble.condition("Ready")["reason"] == "Importing"
 
     server.stop()

@@ -1,16 +1,21 @@
-"""Mirrors a model of ZooKeeper into real members that require TLS and SASL, while they fail and restart."""
+"""Migrations into real members that are held, also while they fail or require TLS and SASL."""
 
 import asyncio
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from tests.unit.migration.live.test_mirror import SESSION, with_a_lock
+from tests.unit.migration.offline.test_members import write_zookeeper
 from tests.unit.migration.offline.zookeeper_files import zookeeper_password
+from typer.testing import CliRunner
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
 from harness.polling import wait_until
+from harness.raw_client import RawClient
+from raftkeeper.cli.app import app
 from raftkeeper.client.errors import ConnectionLost
 from raftkeeper.client.health import Health, assess_reports, probe_ensemble
 from raftkeeper.client.session import Server, Session, connected
@@ -74,3 +79,25 @@ async def test_session_arrives_despite_a_leader_change_and_restarts(tmp_path: Pa
             SESSION,
         )
         assert wire.parse_stat(later.body).czxid == source.zxid
+
+
+@pytest.mark.parametrize("method", ["directory", "client"])
+def test_every_kind_of_import_releases_an_ensemble_that_starts_held(
+    tmp_path: Path, method: str
+) -> None:
+    with ExitStack() as stack:
+        target = stack.enter_context(Node(tmp_path / "target", ensemble_hold="true"))
+        if method == "directory":
+            write_zookeeper(tmp_path / "old", writes=1, epoch=1)
+            command = ["import", "directory", str(tmp_path / "old"), target.address]
+        else:
+            source = stack.enter_context(Node(tmp_path / "source"))
+            with RawClient(source.port, 60).handshake() as client:
+                client.create("/0")
+            command = ["migrate", source.address, target.address, "--cut-over"]
+        with RawClient(target.port, 60) as client, pytest.raises((EOFError, ConnectionResetError)):
+            client.handshake()
+        assert CliRunner().invoke(app, command, catch_exceptions=False).exit_code == 0
+        target.restart()
+        with RawClient(target.port, 60).handshake() as client:
+            assert client.exists("/0").error == wire.OK

@@ -108,6 +108,7 @@ class Keepers:
         by_address = {node.address: node for node in bootstrapping if self._resolves(node.address)}
         if all(a in by_address and not by_address[a].disk.member_id for a in listed.values()):
             self.bootstrapped += 1
+            self.held = bootstrapping[0].bootstrap.get("hold") == "true"
             assert self.bootstrapped == 1, "bootstrapped twice"
             for number, address in listed.items():
                 node = by_address[address]
@@ -139,6 +140,7 @@ class Keepers:
     # Handling admin API requests
 
     import_record: dict[str, Any] | None = None
+    held = False
 
     def status(self, node: Node) -> dict[str, Any]:
         row = next((r for r in self.rows if r.incarnation == node.disk.incarnation), None)
@@ -163,6 +165,7 @@ class Keepers:
             "config_index": self.config_index,
             "config": self._config() if row is not None else [],
             "transferring_to": 0,
+            "state": "held" if self.held else "serving",
             "import": self.import_record,
             "disk": {"writes_rejected": "", "free_bytes": 1 << 30},
         }

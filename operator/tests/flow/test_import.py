@@ -33,7 +33,8 @@ async def reach(world: World, phase: str, text: str = "") -> None:
 def admits_clients(world: World) -> bool:
     selector = world.controllers.of("services")["zoo"]["spec"]["selector"].items()
     pods = world.controllers.of("pods").values()
-    return any(selector <= pod["metadata"]["labels"].items() for pod in pods)
+    assert any(selector <= pod["metadata"]["labels"].items() for pod in pods)
+    return not world.keepers.held
 
 
 def start_pod(world: World, name: str) -> Object:
@@ -66,6 +67,7 @@ def finish(world: World, pod: Object, code: int, result: Object) -> None:
 
 def record(world: World, pod: Object, phase: str) -> None:
     importer = f"{pod['metadata']['name']}/1234"
+    world.keepers.held &= phase != "complete"
     world.keepers.import_record = {
         "importer": importer,
         "phase": phase,

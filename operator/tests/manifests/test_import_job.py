@@ -1,4 +1,4 @@
-"""Tests for the import Jobs, and for the objects that block client access until the import is complete."""
+"""Tests for the import Jobs, and for the objects that give clients and the importer access during an import."""
 
 from dataclasses import replace
 from typing import Any
@@ -7,8 +7,8 @@ import pytest
 from tests.manifests.clusters import OPERATOR
 
 from raftkeeper_operator.api.cluster import ClusterSpec
+from raftkeeper_operator.api.names import ADMIN_PORT
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
-from raftkeeper_operator.manifests.discovery import build_discovery_config
 from raftkeeper_operator.manifests.import_job import (
     build_copy_job,
     build_inspection_job,
@@ -61,27 +61,24 @@ def test_import_job_digest_ignores_the_cutover_field() -> None:
     assert digest_of(importing({"ensemble": LIVE}, jobPodTemplate=overrides)) != before
 
 
-def test_network_policy_admits_only_the_importer_during_an_import() -> None:
+def test_network_policy_admits_the_importer_only_during_an_import() -> None:
     cluster = importing({"ensemble": LIVE}, networkPolicy={"enabled": True})
-    rules = build_network_policy(cluster)["spec"]["ingress"]
-    (rule,) = (rule for rule in rules if any(port["port"] == 2181 for port in rule["ports"]))
-    assert rule["from"] == [{"podSelector": {"matchLabels": import_selector("zoo")}}]
+    importers = {"podSelector": {"matchLabels": import_selector("zoo")}}
 
-
-def test_client_services_select_no_pods_during_an_import() -> None:
-    cluster = importing({"ensemble": LIVE}, services={"members": {}})
-    pod = build_pod_template(cluster).template["metadata"]["labels"]
-    pod |= {"statefulset.kubernetes.io/pod-name": "zoo-0"}
-
-    def routing(cluster: ClusterContext) -> set[str]:
-        services = (body for body in wanted_objects(cluster) if body["kind"] == "Service")
+    def ports(cluster: ClusterContext) -> set[int]:
+        rules = build_network_policy(cluster)["spec"]["ingress"]
         return {
-            s["metadata"]["name"] for s in services if s["spec"]["selector"].items() <= pod.items()
+            p["port"] for rule in rules if importers in rule.get("from", ()) for p in rule["ports"]
         }
 
-    assert routing(cluster) == {"zoo-members"}
-    assert routing(replace(cluster, importing=False)) == {"zoo-members", "zoo", "zoo-0"}
-    assert not build_discovery_config(cluster)["data"]["members"]
+    assert ports(cluster) == {2181, ADMIN_PORT}
+    assert not ports(replace(cluster, importing=False))
+
+
+def test_clients_are_routed_to_the_members_before_the_import_releases_them() -> None:
+    """The operator is too slow to take part in the cut-over."""
+    cluster = importing({"ensemble": LIVE}, services={"members": {}})
+    assert list(wanted_objects(cluster)) == list(wanted_objects(replace(cluster, importing=False)))
 
 
 @pytest.mark.parametrize(

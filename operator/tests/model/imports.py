@@ -1,6 +1,6 @@
 """An extension of the operator's test model that covers an import from ZooKeeper.
 
-It adds the source ensemble, the import Jobs, the replicated import record and the client Service. As in a real
+It adds the source ensemble, the import Jobs, and the replicated import record and hold. As in a real
 ensemble, only the pod named in the import record can write, and a completed import is final. The operator is
 responsible for all other safety properties, and this module checks them.
 """
@@ -21,7 +21,7 @@ from raftkeeper_operator.observe.observed_import import (
     ImportRequest,
     ObservedImport,
 )
-from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedState
+from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.import_status import import_status
 
 EVENTS = ("cut over", "cut over", "source", "kill importer", "edit source", "lose status")
@@ -59,8 +59,8 @@ class ImportWorld(World):
         self.importers: dict[int, Importer] = {}
         self.zombies: list[Importer] = []
         self.record: ImportRecord | None = None
-        self.service_open: bool | None = None
-        """Whether the client Service has endpoints, or None if it does not exist."""
+        self.began_held = True
+        """False if the cluster adopted the volumes of an ensemble that was created without an import."""
         self.must_cancel = False
         """True from a failed cut-over until the user cancels it."""
 
@@ -72,6 +72,10 @@ class ImportWorld(World):
     @property
     def complete(self) -> bool:
         return self.record is not None and self.record.complete
+
+    @property
+    def held(self) -> bool:
+        return self.began_held and not self.complete
 
     def set_cut_over(self, *, requested: bool) -> None:
         self.must_cancel &= requested
@@ -120,29 +124,29 @@ class ImportWorld(World):
     def delete_cluster_and_apply_again(self) -> None:
         super().delete_cluster_and_apply_again()
         self.zombies += self.importers.values()
-        self.importers, self.service_open, self.must_cancel = {}, None, False
+        self.importers, self.must_cancel = {}, False
 
     # Building the state that the operator observes
 
     def observe(self) -> ObservedState:
         state = super().observe()
-        ensemble = state.ensemble and replace(state.ensemble, import_record=self.record)
+        ensemble = state.ensemble and replace(
+            state.ensemble,
+            import_record=self.record,
+            leader_state="held" if self.held else "serving",
+        )
         jobs = (replace(i.job, current=i.spec == self.spec) for i in self.importers.values())
         in_use = self.members and self.source_running and self.request.cut_over
         imports = ObservedImport(tuple(jobs), ("zookeeper-0",) if in_use else ())
-        state = replace(state, ensemble=ensemble, imports=imports)
-        if self.service_open is (not state.importing):
-            return state
-        service = DriftedObject("Service", "x", missing=self.service_open is None)
-        return replace(state, drifted=(service, *state.drifted))
+        return replace(state, ensemble=ensemble, imports=imports)
 
     def report(self, state: ObservedState, decided: acts.Plan) -> None:
         super().report(state, decided)
         status = import_status(Facts(state))
         assert status is not None
         if status.phase == "Completed":
-            if not self.service_open:
-                raise InvariantViolation("the import is Completed, but the Service is closed")
+            if self.held:
+                raise InvariantViolation("the import is Completed, but the ensemble is held")
             self.previous = replace(self.previous, completed_import=self.record)
         elif state.previous.completed_import is not None:
             raise InvariantViolation(f"a completed import became {status.phase}")
@@ -152,16 +156,8 @@ class ImportWorld(World):
 
     # Executing the operator's actions
 
-    def apply_service(self, state: ObservedState) -> None:
-        """Create or update the modeled client Service as the operator would build it from `state`."""
-        self.service_open = not state.importing
-        if self.service_open and not self.complete:
-            raise InvariantViolation("the Service is opened before the import is complete")
-
     def _change_kubernetes(self, action: acts.Action, *, late: bool, fresh: bool) -> None:
         match action:
-            case acts.ApplyObject("Service"):
-                self.apply_service(self.observe())
             case acts.InspectSource(member):
                 self._check_volumes_are_free(fresh=fresh)
                 self._create(member)
@@ -188,7 +184,7 @@ class ImportWorld(World):
             raise InvariantViolation("the volumes are read before the source has been stopped")
 
     def _check_start(self, position: tuple[int, ...]) -> None:
-        if self.service_open is not False or self.complete:
+        if not self.held:
             raise InvariantViolation("an import is started although clients are admitted")
         if self.members:
             self._check_volumes_are_free(fresh=True)
@@ -263,7 +259,5 @@ class ImportRun(Run):
     def check_converged(self) -> None:
         super().check_converged()
         world = self.world
-        if not (world.complete and world.service_open) or world.importers:
-            raise InvariantViolation(
-                f"record {world.record}, Service open: {world.service_open}, Jobs {world.importers}"
-            )
+        if not world.complete or world.importers:
+            raise InvariantViolation(f"record {world.record}, Jobs {world.importers}")

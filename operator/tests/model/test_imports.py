@@ -72,19 +72,16 @@ def test_recreated_cluster_does_not_repeat_a_completed_import(members: int) -> N
     run.delete_and_apply_again()
     run.history.clear()
     run_until(run, "Reconciled")
-    assert run.world.service_open
     assert not [line for line in run.history if "StartImport" in line or "InspectSource" in line]
 
 
 @SOURCES
-def test_client_service_stays_enabled_after_import_while_members_are_unreachable(
-    members: int,
-) -> None:
-    run = migrate(members)
-    run.world.unreachable_ticks = 10
-    for _ in range(5):
-        run.step()
-        assert run.world.service_open
+def test_import_never_starts_on_an_ensemble_that_admits_clients(members: int) -> None:
+    run = ImportRun(ImportWorld(first_desired(3, ()), members), decide)
+    run.world.began_held = run.world.source_running = False
+    run.world.set_cut_over(requested=True)
+    run_until(run, "ImportFailed")
+    assert not run.world.importers
 
 
 def with_jobs(state: ObservedState, **changes: object) -> ObservedState:

@@ -166,7 +166,6 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "zxid": f"0x{parts.engine.last_zxid:x}",
         "digest": {"index": index, "value": f"{digest:016x}"},
         "clients": parts.clients.connected,
-        "held": parts.engine.held,
         "import": asdict(record) if record is not None else None,
         "shed_rounds": [asdict(done) for done in node.operations().shed_rounds()],
         "disk": _disk(node, parts),

@@ -100,7 +100,7 @@ class SourceVolumes(ApiModel):
 class ImportSpec(ApiModel):
     """The source from which to initialize a new cluster. The source is never modified.
 
-    The cluster's Services route no clients until the cut-over has been verified. See
+    The cluster admits no clients until the cut-over has been verified. See
     docs/migrating/kubernetes.md.
     """
 

@@ -1,6 +1,6 @@
 """The rule that imports another ensemble's data into a new cluster.
 
-The cluster admits no clients until the import is complete.
+The ensemble is created held, so it admits no clients until the entry that completes the import.
 
 An import overwrites the cluster, so repeating it after clients have written would lose their writes. Recording its
 completion in a Kubernetes object is not enough to prevent that:
@@ -12,7 +12,7 @@ completion in a Kubernetes object is not enough to prevent that:
 Instead, the importer records its completion in the ensemble's own replicated state, and that record fences every other
 importer. The operator reads it from the leader. Creating or deleting a Job is therefore safe at any time:
 
-    live     copy Job: copying ──► following ── cutOver ──► verifying ──► record complete ──► Services open
+    live     copy Job: copying ──► following ── cutOver ──► verifying ──► record complete, hold lifted
     volumes  cutOver ──► one inspection Job per member ──► copy Job ──┘
 
 A failed Job is replaced after a delay, unless it failed during the cut-over. A failed cut-over usually means that a
@@ -47,8 +47,6 @@ RETRY_MS: Final = 30_000
 """How long a failed import Job is kept before it is replaced."""
 AWAITING_RECHECK_MS: Final = 10_000
 """Reconcile interval while waiting for the user to request the cut-over, which may take days."""
-GATES: Final = frozenset({"Service", "NetworkPolicy"})
-"""Kinds of Kubernetes objects that are configured to block client access until the import is complete."""
 HOW_TO_CUT_OVER: Final = "then set spec.bootstrap.import.cutOver to true"
 
 
@@ -63,8 +61,14 @@ def import_data(facts: Facts) -> Plan | None:
         return wait(STARTING, "the import is waiting for a leader")
     if (job := state.imports.job(COPY)) is not None:
         return _follow(state.ensemble, request, job)
-    if any(drifted.kind in GATES for drifted in state.drifted):
-        return wait(STARTING, "the import is waiting for the Services to be closed to clients")
+    if state.ensemble.leader_state == "serving":
+        return wait(
+            FAILED,
+            "the cluster adopted the volumes of an ensemble that admits clients, which an import would overwrite. "
+            "Delete the cluster, and apply it again without the import or without those volume claims",
+        )
+    if state.ensemble.leader_state != "held":
+        return wait(STARTING, "the import is waiting for the leader to become ready")
     if request.members:
         return _inspect_volumes(facts, state.ensemble, request)
     return act(StartImport(_targets(facts, state.ensemble)), STARTING, "starting the import Job")

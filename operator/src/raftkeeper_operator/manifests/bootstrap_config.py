@@ -11,6 +11,7 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 MEMBERS: Final = "members"
 BOOTSTRAP: Final = "bootstrap"
 JOIN: Final = "join"
+HOLD: Final = "hold"
 OPENED_MS: Final = "opened-ms"
 CLUSTER_ID: Final = "cluster-id"
 RECOVERY: Final = "recovery"
@@ -21,11 +22,12 @@ VARIABLES: Final = {
     "RAFTKEEPER__ENSEMBLE__MEMBERS": MEMBERS,
     "RAFTKEEPER__ENSEMBLE__BOOTSTRAP": BOOTSTRAP,
     "RAFTKEEPER__ENSEMBLE__JOIN": JOIN,
+    "RAFTKEEPER__ENSEMBLE__HOLD": HOLD,
     "RAFTKEEPER__ENSEMBLE__RECOVERY": RECOVERY,
 }
 """Maps each of the node's environment variables to its source key in the bootstrap ConfigMap."""
 
-OPTIONAL: Final = frozenset({RECOVERY})
+OPTIONAL: Final = frozenset({HOLD, RECOVERY})
 """Keys that may be absent from the ConfigMap."""
 
 
@@ -76,6 +78,9 @@ def build_recovery_config(
 
 
 def _config_map(cluster: ClusterContext, data: dict[str, str]) -> Object:
+    # The closed variants need this too, because a restarted member may be the one that writes the first entry.
+    if cluster.importing:
+        data = data | {HOLD: "true"}
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",

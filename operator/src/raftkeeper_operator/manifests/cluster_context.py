@@ -68,7 +68,7 @@ class ClusterContext:
     restore: BackupSource | None = None
     """The backup to restore, or None after bootstrap."""
     importing: bool = False
-    """Whether an import has yet to complete. Client access is blocked until it does."""
+    """Whether an import has yet to complete. A new ensemble is then created held."""
     served: frozenset[int] = frozenset()
     """The client ports used by the existing pods or the target pod template. If empty, the spec's ports are used."""
     existing_pods: frozenset[str] = frozenset()
@@ -170,10 +170,6 @@ class ClusterContext:
         """Whether any certificate comes from the operator's own CA."""
         own = self.names.tls_secret
         return self.peer_tls_secret == own or (self.serves_tls and self.client_tls_secret == own)
-
-    def for_clients(self, selector: dict[str, str]) -> dict[str, str]:
-        """Return the selector for a Service that clients use. It matches no pod during an import."""
-        return selector | ({labels.AWAITING_IMPORT: "true"} if self.importing else {})
 
     def owned(self, **more: str) -> dict[str, str]:
         """Return the labels for an object owned by the cluster."""

@@ -17,9 +17,6 @@ HBASE_TLS = {
 def build_discovery_config(cluster: ClusterContext) -> Object:
     """Build the ConfigMap `<cluster>-discovery`."""
     names, port = cluster.names, cluster.published_port
-    # During an import, the client Services have no endpoints, to keep clients out. Omit the pod names too, or
-    # clients could connect to the pods directly.
-    pods = () if cluster.importing else cluster.wanted_pods
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -28,7 +25,7 @@ def build_discovery_config(cluster: ClusterContext) -> Object:
             "connectString": names.connection_string(port),
             "host": names.client_host,
             "port": str(port),
-            "members": ",".join(f"{names.pod_host(pod)}:{port}" for pod in pods),
+            "members": ",".join(f"{names.pod_host(pod)}:{port}" for pod in cluster.wanted_pods),
             "clickhouse.xml": _clickhouse(names.client_host, port),
             "hbase-site.xml": _hbase(names.client_host, port),
         },

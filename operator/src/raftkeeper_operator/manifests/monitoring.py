@@ -44,7 +44,8 @@ ALERTS: Final = (
     ),
     Alert(
         "RaftKeeperMemberDown",
-        "up{SERIES} == 0 or raftkeeper_serving{SERIES} == 0",
+        "up{SERIES} == 0 or raftkeeper_serving{SERIES} == 0"
+        ' unless ignoring (state) raftkeeper_member_state{state="held"} == 1',
         "5m",
         "warning",
         "member {{ $labels.pod }} of {CLUSTER} is not serving clients",

@@ -66,11 +66,8 @@ def build_network_policy(cluster: ClusterContext) -> Object:
         }
     }
     consoles = {"podSelector": {"matchLabels": console_selector(cluster.name)}}
-    console_ports = [ADMIN_PORT, *(() if cluster.importing else cluster.client_ports)]
-    clients = _rule(list(cluster.client_ports), list(spec.clients))
-    if cluster.importing:
-        importers = {"podSelector": {"matchLabels": import_selector(cluster.name)}}
-        clients = _rule([*cluster.client_ports, ADMIN_PORT], [importers])
+    tool_ports = [ADMIN_PORT, *cluster.client_ports]
+    importers = {"podSelector": {"matchLabels": import_selector(cluster.name)}}
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
@@ -83,9 +80,9 @@ def build_network_policy(cluster: ClusterContext) -> Object:
                 _rule([PEER_PORT, ADMIN_PORT], [members]),
                 _rule([ADMIN_PORT, HTTP_PORT], [operator]),
                 _rule([ADMIN_PORT], [backups]),
-                clients,
+                _rule(list(cluster.client_ports), list(spec.clients)),
                 _rule([HTTP_PORT], list(spec.monitoring)),
-                _rule(console_ports, [consoles]),
+                _rule(tool_ports, [consoles, importers] if cluster.importing else [consoles]),
             ],
         },
     }
@@ -142,7 +139,7 @@ def _client_facing_service(
     cluster: ClusterContext, service: ServiceSpec, metadata: Object, pods: dict[str, str]
 ) -> Object:
     ports = [_port(CLIENT_PORT_NAMES[number], number) for number in cluster.client_ports]
-    spec: Object = {"type": service.type, "selector": cluster.for_clients(pods), "ports": ports}
+    spec: Object = {"type": service.type, "selector": pods, "ports": ports}
     if service.external_traffic_policy:
         spec["externalTrafficPolicy"] = service.external_traffic_policy
     if service.load_balancer_source_ranges and service.type == "LoadBalancer":

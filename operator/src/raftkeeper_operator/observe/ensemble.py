@@ -61,6 +61,8 @@ class Ensemble:
     """Epoch of the last forced recovery applied to this ensemble."""
     import_record: ImportRecord | None = None
     """The import progress in the leader's replicated state. None if no import has started."""
+    leader_state: str = ""
+    """The leader's member state. It is `held` while the ensemble keeps clients out until an import is complete."""
 
     @property
     def settled(self) -> bool:

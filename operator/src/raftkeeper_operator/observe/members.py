@@ -109,6 +109,7 @@ def read_ensemble(response: Mapping[str, Any], status: Mapping[str, Any]) -> Ens
         members=tuple(_read_member(row, leader_id) for row in response.get("members") or []),
         recovery_epoch=int(get_field(status, "identity", "recovery_epoch") or 0),
         import_record=_read_import_record(status.get("import")),
+        leader_state=str(status.get("state") or ""),
     )
 
 

@@ -19,10 +19,7 @@ PHASES: Final[dict[str, ImportPhase]] = {
 
 
 def import_status(facts: Facts) -> ImportStatus | None:
-    """Return the progress of the import, or None if the spec has no import.
-
-    The Completed phase is final. It is reported only after the client Service starts routing to the members.
-    """
+    """Return the progress of the import, or None if the spec has no import. The Completed phase is final."""
     state = facts.state
     if facts.desired.import_request is None:
         return None
@@ -32,9 +29,6 @@ def import_status(facts: Facts) -> ImportStatus | None:
     record = state.ensemble.import_record if state.ensemble is not None else None
     znodes = record.znodes if record is not None else None
     if record is not None and not state.importing:
-        if any(drifted.kind in imports.GATES for drifted in state.drifted):
-            message = "the copy is verified; opening the Services"
-            return ImportStatus(phase="CuttingOver", znodes=znodes, message=message)
         return ImportStatus(phase="Completed", znodes=znodes, message=record.message)
     plan = imports.import_data(facts)
     assert isinstance(plan, Plan)

@@ -393,7 +393,7 @@ spec:
         runbook: docs/runbook/quorum-lost.md
     - alert: RaftKeeperMemberDown
       expr: up{namespace="default",raftkeeper_cluster="zoo"} == 0 or raftkeeper_serving{namespace="default",raftkeeper_cluster="zoo"}
-        == 0
+        == 0 unless ignoring (state) raftkeeper_member_state{state="held"} == 1
       for: 5m
       labels:
         severity: warning
@@ -752,7 +752,7 @@ spec:
         team: storage
         raftkeeper.io/zone: b
       annotations:
-        raftkeeper.io/revision: 3b8f865d91
+        raftkeeper.io/revision: d756802cea
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -829,6 +829,12 @@ spec:
             configMapKeyRef:
               name: zoo-bootstrap
               key: join
+        - name: RAFTKEEPER__ENSEMBLE__HOLD
+          valueFrom:
+            configMapKeyRef:
+              name: zoo-bootstrap
+              key: hold
+              optional: true
         - name: RAFTKEEPER__ENSEMBLE__RECOVERY
           valueFrom:
             configMapKeyRef:

@@ -46,7 +46,7 @@ spec:
         team: storage
         raftkeeper.io/zone: observer
       annotations:
-        raftkeeper.io/revision: 3b8f865d91
+        raftkeeper.io/revision: d756802cea
         raftkeeper.io/placement: 0c712374ca
     spec:
       serviceAccountName: zoo
@@ -127,6 +127,12 @@ spec:
             configMapKeyRef:
               name: zoo-bootstrap
               key: join
+        - name: RAFTKEEPER__ENSEMBLE__HOLD
+          valueFrom:
+            configMapKeyRef:
+              name: zoo-bootstrap
+              key: hold
+              optional: true
         - name: RAFTKEEPER__ENSEMBLE__RECOVERY
           valueFrom:
             configMapKeyRef:

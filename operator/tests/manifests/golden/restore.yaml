@@ -45,7 +45,7 @@ spec:
         raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 5fc7814ae2
+        raftkeeper.io/revision: 9d399083c3
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -126,6 +126,12 @@ spec:
             configMapKeyRef:
               name: zoo-bootstrap
               key: join
+        - name: RAFTKEEPER__ENSEMBLE__HOLD
+          valueFrom:
+            configMapKeyRef:
+              name: zoo-bootstrap
+              key: hold
+              optional: true
         - name: RAFTKEEPER__ENSEMBLE__RECOVERY
           valueFrom:
             configMapKeyRef:
@@ -270,6 +276,12 @@ spec:
             configMapKeyRef:
               name: zoo-bootstrap
               key: join
+        - name: RAFTKEEPER__ENSEMBLE__HOLD
+          valueFrom:
+            configMapKeyRef:
+              name: zoo-bootstrap
+              key: hold
+              optional: true
         - name: RAFTKEEPER__ENSEMBLE__RECOVERY
           valueFrom:
             configMapKeyRef:
