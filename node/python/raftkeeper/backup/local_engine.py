@@ -73,7 +73,10 @@ class EngineClient:
         self._conn = engine.connect("inspect", 0)
         if not engine.bootstrapped:
             raise ValueError("the snapshot belongs to an ensemble that was never bootstrapped")
-        self._exchange(wire.connect_frame(1_000_000))
+        self._exchange(wire.connect_frame(1_000_000, password=wire.IMPORTER_PASSWORD))
+        if engine.held:  # only a superuser can read a held state
+            engine.set_superuser_token(token := secrets.token_bytes(16), "")
+            self.call(wire.auth_request("token", token))
 
     @property
     def zxid(self) -> int:

@@ -1,8 +1,8 @@
 """Keeps a held target equal to a `Shadow`, and releases it (ADR 22).
 
 A batch of changes is kept until the target has confirmed every record. After a lost connection, the batch is sent again
-in a new import epoch, which is safe because it is idempotent. The target's contents are unknown only for a new shadow.
-The mirror then closes the imported sessions, deletes the znodes that the shadow lacks, and sends everything.
+in a new import epoch, which is safe because it is idempotent. If the shadow is new, or the target has had a forced
+recovery, the mirror closes the imported sessions, deletes the znodes that the shadow lacks, and sends everything.
 """
 
 import asyncio
@@ -29,7 +29,13 @@ from raftkeeper.protocol.system_paths import CONFIG, IMPORT_RECORD, QUOTA, ZOOKE
 from raftkeeper.transfer import import_format
 from raftkeeper.transfer.findings import PathReport
 from raftkeeper.transfer.import_format import CONTROL, Record
-from raftkeeper.transfer.importer import BATCH_BYTES, Importer, Write, connected_as_superuser
+from raftkeeper.transfer.importer import (
+    BATCH_BYTES,
+    Importer,
+    Write,
+    connected_as_superuser,
+    read_status,
+)
 from raftkeeper.transfer.preparation import check_is_empty
 from raftkeeper.transfer.reading import TreeReader
 from raftkeeper.transfer.walk import CHUNK_ZNODES, Walk
@@ -101,6 +107,7 @@ class Mirror:
         self._ownership = ownership
         self._notify = notify
         self._target = ownership.target
+        self._cluster_id = ""
         self._lock = asyncio.Lock()
         self._stack = AsyncExitStack()
         self._session: Session | None = None
@@ -215,6 +222,9 @@ class Mirror:
         first, *others = (format_address(*endpoint) for endpoint in target.endpoints())
         self._target = replace(target, addresses=",".join([*others, first]))
         self._session = await self._stack.enter_async_context(connected_as_superuser(target, 0))
+        cluster_id = (await read_status(self._session)).cluster_id
+        if cluster_id != self._cluster_id:  # a forced recovery may have lost confirmed changes
+            self._cluster_id, self._shadow = cluster_id, None
         self._importer = await Importer.begin(self._session, 0, self._ownership.check)
         return self._importer
 

@@ -114,6 +114,12 @@ class FakeServer:
         self._listener.close()
         self.disconnect_all()
 
+    def replace_engine(self, engine: Engine) -> None:
+        """Continue with another held state, and drop all connections."""
+        self.engine, self.client = engine, EngineClient(engine)
+        self.call = self.client.call
+        self.disconnect_all()
+
     def disconnect_all(self) -> None:
         for writer in self._writers:
             writer.transport.abort()

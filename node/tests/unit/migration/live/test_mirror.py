@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 from tests.unit.migration.live.fake_server import FakeServer, create, read
+from tests.unit.migration.offline.test_sessions import restart
 from tests.unit.migration.offline.test_zookeeper_source import random_transaction, walk
 from tests.unit.migration.offline.zookeeper_files import (
     END,
@@ -214,6 +215,23 @@ async def test_target_that_another_superuser_changed_is_not_released(target: Fak
             await mirror.release(source.shadow, "")
         await mirror.revoke()
     assert (target.engine.held, phase(target)) == (True, "copying")
+
+
+async def test_changes_that_a_forced_recovery_of_the_target_lost_are_sent_again(
+    target: FakeServer,
+) -> None:
+    source = with_a_lock()
+    async with mirror_to(target) as mirror:
+        await mirror.push(source.shadow)
+        survivor = restart(target.engine)
+        source.begin()
+        source.record(*source.set_data("/lock", b"lost"))
+        source.send_transactions()
+        await mirror.push(source.shadow)
+        survivor.fork_cluster(cluster_id=bytes([1]) * 16, secret=bytes(32), now_ms=0)
+        target.replace_engine(survivor)
+        await mirror.release(source.shadow, "")
+    assert read(target.client, "/lock") == b"lost"
 
 
 async def test_target_with_data_is_not_held(target: FakeServer) -> None:
