@@ -10,8 +10,6 @@ use crate::ops;
 
 use super::create::Create;
 use super::delete::Delete;
-use super::hold::Control;
-use super::import::Item;
 use super::multi;
 use super::sessions::CLUSTER_ID_BYTES;
 use super::set::{Check, SetAcl, SetData};
@@ -60,13 +58,8 @@ fn try_describe(op: i32, body: &[u8]) -> Result<String, Malformed> {
         ops::IMPORT => {
             let (epoch, mut count, mut first) = (reader.u32()?, 0, "");
             while !reader.is_empty() {
-                let subject = match Item::read(&mut reader)? {
-                    Item::Record(record) => record.path,
-                    Item::Control(Control::Hold) => "(hold)",
-                    Item::Control(Control::Session { .. }) => "(session)",
-                    Item::Control(Control::Release { .. }) => "(release)",
-                };
-                first = if count == 0 { subject } else { first };
+                let item = super::import::Item::read(&mut reader)?;
+                first = if count == 0 { item.subject() } else { first };
                 count += 1;
             }
             format!("import in epoch {epoch:#x}, {count} records {first}").trim_end().into()

@@ -85,6 +85,16 @@ impl<'a> Item<'a> {
             flags => Record::read(flags, body).map(Self::Record),
         }
     }
+
+    /// Returns the path of a record, or the kind of a control record.
+    pub const fn subject(&self) -> &'a str {
+        match self {
+            Self::Record(record) => record.path,
+            Self::Control(Control::Hold) => "(hold)",
+            Self::Control(Control::Session { .. }) => "(session)",
+            Self::Control(Control::Release { .. }) => "(release)",
+        }
+    }
 }
 
 /// One record of an import request: a znode to write or delete.
@@ -92,7 +102,7 @@ impl<'a> Item<'a> {
 pub(super) struct Record<'a> {
     flags: u8,
     stamp: Option<u32>,
-    pub path: &'a str,
+    path: &'a str,
     /// The znode to write, or `None` for a deletion.
     znode: Option<Imported<'a>>,
 }
