@@ -4,8 +4,6 @@ import secrets
 
 from raftkeeper.protocol import sasl
 
-URI = sasl.SERVICE + sasl.REALM
-
 
 class PasswordLogin:
     """The client side of one DIGEST-MD5 exchange for a `user:password` credential.
@@ -14,26 +12,29 @@ class PasswordLogin:
     server's final token with `verify`.
     """
 
-    def __init__(self, credential: str) -> None:
+    def __init__(
+        self, credential: str, service: str = sasl.SERVICE, realm: str = sasl.REALM
+    ) -> None:
+        self._uri = service + realm
         self._user, _, self._password = credential.partition(":")
         self._fields = {
             "username": self._user.replace("\\", "\\\\").replace('"', '\\"'),
-            "realm": sasl.REALM,
+            "realm": realm,
             "cnonce": secrets.token_urlsafe(sasl.NONCE_BYTES),
             "nc": "00000001",
-            "digest-uri": URI,
+            "digest-uri": self._uri,
         }
 
     def respond(self, challenge: bytes) -> bytes:
         """Return the response to the server's challenge, which proves that the client knows the password."""
         self._fields["nonce"] = _field(challenge, "nonce")
-        fields = {**self._fields, "response": self._prove(f"AUTHENTICATE:{URI}")}
+        fields = {**self._fields, "response": self._prove(f"AUTHENTICATE:{self._uri}")}
         quoted = "".join(f'{name}="{value}",' for name, value in fields.items())
         return f"{quoted}qop=auth,charset=utf-8".encode()
 
     def verify(self, token: bytes) -> bool:
         """Return whether the server's final token proves that the server also knows the password."""
-        return _field(token, "rspauth") == self._prove(f":{URI}")
+        return _field(token, "rspauth") == self._prove(f":{self._uri}")
 
     def _prove(self, request: str) -> str:
         return sasl.prove(self._user, self._password, self._fields, request)

@@ -35,7 +35,7 @@ async def check_source(server: Server, session: Session) -> str:
         ClientError: The source is a member of a RaftKeeper 2.x ensemble, and may have clients.
     """
     member = format_address(*session.endpoint)
-    status = await _run_command(server, session, "srvr")
+    status = await ask_server(server, session.endpoint, "srvr")
     connections = re.search(r"^Connections: (\d+)", status, re.MULTILINE)
     if connections is None:
         if await _drops_unknown_requests(server):
@@ -78,8 +78,8 @@ async def _has_several_addresses(host: str, port: int) -> bool:
 async def _is_standalone(server: Server, session: Session, status: str) -> bool:
     # A RaftKeeper 2.x learner also reports "Mode: standalone", because it has no followers. Use `mntr` to tell it
     # apart from a standalone server.
-    return "Mode: standalone" in status and "zk_is_leader\t0" not in await _run_command(
-        server, session, "mntr"
+    return "Mode: standalone" in status and "zk_is_leader\t0" not in await ask_server(
+        server, session.endpoint, "mntr"
     )
 
 
@@ -94,9 +94,9 @@ async def _drops_unknown_requests(server: Server) -> bool:
         return probe.has_dropped_request
 
 
-async def _run_command(server: Server, session: Session, command: str) -> str:
-    """Send a four-letter command to the session's server, and return its response, or '' if there is none."""
-    address = format_address(*session.endpoint)
+async def ask_server(server: Server, endpoint: tuple[str, int], command: str) -> str:
+    """Send a four-letter command to one address of `server`, and return its response, or '' if there is none."""
+    address = format_address(*endpoint)
     with suppress(ProbeError):
         return await asyncio.to_thread(send_command, address, command, CONNECT_S, server.tls)
     return ""

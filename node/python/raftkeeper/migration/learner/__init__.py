@@ -1,0 +1,11 @@
+"""Migration as a learner of ZooKeeper's leader, which keeps sessions, locks and watches (ADR 31).
+
+| Module | Responsibility |
+|---|---|
+| `quorum_protocol.py` | The learner's side of ZooKeeper's quorum protocol, without I/O |
+| `link.py` | One connection to the leader |
+| `source_ensemble.py` | The source's members: finding the leader, checking them and restoring them |
+| `control.py` | Stopping and starting source servers, and switching the clients' address |
+| `fence.py` | The cutover |
+| `handover.py` | The phases: preflight, following and cutover |
+"""

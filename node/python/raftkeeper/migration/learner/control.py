@@ -1,0 +1,96 @@
+"""The actions of a cutover that depend on how the source is deployed."""
+
+import asyncio
+import os
+import shlex
+import signal
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final, Literal, Protocol
+
+from raftkeeper.client.errors import ClientError
+from raftkeeper.migration.config.members import Member
+
+OUTPUT_BYTES_SHOWN: Final = 500
+
+Side = Literal["source", "target"]
+
+
+class SourceControl(Protocol):
+    """Stops and starts the source's servers, and directs its clients.
+
+    Each method must be safe to repeat, and raises ClientError if it fails. The caller limits the time by canceling it.
+    """
+
+    async def stop(self, members: Sequence[Member]) -> None:
+        """Stop servers. Return only when their processes are dead and nothing will restart them."""
+
+    async def start(self, members: Sequence[Member]) -> None:
+        """Start those servers that are not running. They need not serve yet."""
+
+    async def switch(self, side: Side) -> None:
+        """Direct the clients' new connections to one side."""
+
+    def describe_switch(self) -> str:
+        """Return how clients will reach the target, for the preflight report."""
+
+
+@dataclass(frozen=True, slots=True)
+class ShellControl:
+    """A `SourceControl` that runs the user's shell commands, for several servers in parallel."""
+
+    stop_command: str
+    start_command: str
+    switch_command: str = ""
+
+    async def stop(self, members: Sequence[Member]) -> None:
+        await _run_for_each(self.stop_command, members)
+
+    async def start(self, members: Sequence[Member]) -> None:
+        await _run_for_each(self.start_command, members)
+
+    async def switch(self, side: Side) -> None:
+        if self.switch_command:
+            await _run_shell(self.switch_command.replace("{to}", side))
+
+    def describe_switch(self) -> str:
+        if self.switch_command:
+            return "--switch-command moves their address. It must not rely on DNS, which Java clients cache"
+        return (
+            "there is no --switch-command, so every connection string must already list the target"
+        )
+
+
+async def _run_for_each(template: str, members: Sequence[Member]) -> None:
+    lines = [
+        template.replace("{id}", str(member.number)).replace("{host}", shlex.quote(member.host))
+        for member in members
+    ]
+    # Wait for all commands even if one fails, so that no stop command overlaps the restart.
+    for result in await asyncio.gather(*map(_run_shell, lines), return_exceptions=True):
+        if result is not None:
+            raise result
+
+
+async def _run_shell(line: str) -> None:
+    # A server that the command starts would keep a pipe open. The new session keeps Ctrl-C away from that server.
+    with tempfile.TemporaryFile() as output:
+        try:
+            process = await asyncio.create_subprocess_shell(
+                line, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
+            )
+        except OSError as error:
+            raise ClientError(f"cannot run `{line}`: {error.strerror}") from error
+        try:
+            code = await process.wait()
+        except asyncio.CancelledError:
+            with suppress(ProcessLookupError, PermissionError):
+                os.killpg(process.pid, signal.SIGKILL)
+            raise
+        if code:
+            output.seek(max(0, output.tell() - OUTPUT_BYTES_SHOWN))
+            printed = output.read().decode(errors="replace").strip()
+            raise ClientError(f"`{line}` exited with code {code}: {printed or 'no output'}")

@@ -1,0 +1,182 @@
+"""The cutover, which stops the source so that the target has every write that was ever acknowledged.
+
+ADR 31 explains why each step is needed. `tests/model/test_fence.py` runs this code against a simulated ZooKeeper.
+"""
+
+import asyncio
+import socket
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
+from typing import Final
+
+from raftkeeper.client.errors import ClientError
+from raftkeeper.migration.config.members import Member
+from raftkeeper.migration.learner.link import LeaderLink
+from raftkeeper.migration.learner.quorum_protocol import QuorumObserver, QuorumWitness
+from raftkeeper.migration.learner.source_ensemble import CONTROL_S, ZooKeeperEnsemble, within
+from raftkeeper.migration.live.mirror import Mirror, ReleaseUnknown
+from raftkeeper.migration.live.ownership import AlreadyComplete, Superseded
+
+STEP_S: Final = 10.0
+"""The time limit for most steps. By default, the leader also waits this long for a follower (`syncLimit`)."""
+REVOKE_S: Final = 2.0
+"""How long an abort waits for the target if no release was sent. The source is down meanwhile."""
+CHECK_LATENCIES: Final = 3
+CHECK_S_MIN: Final = 0.1
+CHECK_S_MAX: Final = 2.0
+"""The bounds of the time for which the second marker must stay uncommitted."""
+
+
+class Fence:
+    """One attempt to cut over. Afterward, `observer` is closed and its shadow must not be used again."""
+
+    def __init__(
+        self,
+        source: ZooKeeperEnsemble,
+        observer: LeaderLink[QuorumObserver],
+        mirror: Mirror,
+        notify: Callable[[str], None],
+    ) -> None:
+        assert observer.learner.shadow is not None
+        self._source, self._observer, self._mirror, self._notify = source, observer, mirror, notify
+        self._shadow = observer.learner.shadow
+        self._loop = asyncio.get_running_loop()
+        self._witnesses: list[LeaderLink[QuorumWitness]] = []
+        self._connections = ExitStack()
+        self._connections.callback(observer.close)
+        self._has_sent_release = False
+        self._paused_at = 0.0
+        leader = observer.leader
+        # Starting with the most distant IDs keeps the rest consecutive, which is how a StatefulSet shrinks.
+        followers = [voter for voter in source.voters if voter != leader]
+        followers.sort(key=lambda voter: -abs(voter.number - leader.number))
+        spare = len(followers) // 2
+        self._spare, self._needed = followers[:spare], followers[spare : 2 * spare]
+        self._rest = [one for one in source.members if one not in followers[: 2 * spare]]
+
+    async def run(self, summarize: Callable[[], str]) -> float:
+        """Stop the source and release the target. Return for how many seconds neither accepted writes.
+
+        Raises:
+            ClientError: The cutover failed or was canceled. The message says whether the source serves again.
+        """
+        try:
+            with self._connections:
+                await self._stop_source()
+            self._has_sent_release = True
+            await self._mirror.release(self._shadow, summarize())
+        except (Exception, asyncio.CancelledError) as error:
+            abort = asyncio.create_task(self._abort(str(error) or "it was interrupted"))
+            while not abort.done():
+                with suppress(asyncio.CancelledError):  # a signal must not leave the source stopped
+                    await asyncio.wait([abort])
+            if failure := abort.result():
+                raise failure from error
+        return round(self._loop.time() - self._paused_at, 3)
+
+    async def _stop_source(self) -> None:
+        await self._stop_spare_followers()
+        async with within(STEP_S, "attaching in place of the stopped followers"):
+            # These sockets predate the marker, so they cannot lead to a later leader, which would count their votes.
+            sockets = [await self._dial() for _ in self._spare]
+            latency_s = await self._confirm_leader()
+            await self._attach_witnesses(sockets)
+        async with within(CONTROL_S, "switching the clients to the target"):
+            await self._source.control.switch("target")
+        await self._mirror.push(self._shadow, STEP_S)
+        self._paused_at = self._loop.time()
+        await self._stop_needed_followers()
+        async with within(STEP_S, "collecting the last proposals"):
+            marker = await self._find_end()
+            checked_at = self._loop.time() + min(
+                max(CHECK_LATENCIES * latency_s, CHECK_S_MIN), CHECK_S_MAX
+            )
+            await self._import_proposals(marker)
+            await self._mirror.push(self._shadow, STEP_S)
+        await self._check_no_quorum(marker, checked_at)
+        await self._stop_leader()
+        if self._shadow.zxid != marker:
+            raise ClientError(f"the last zxid is {self._shadow.zxid:#x}, expected {marker:#x}")
+
+    async def _stop_spare_followers(self) -> None:
+        await self._stop(self._spare, CONTROL_S)
+
+    async def _dial(self) -> socket.socket:
+        return self._connections.enter_context(await self._source.dial(self._observer.leader))
+
+    async def _confirm_leader(self) -> float:
+        """Prove that all running voters follow this leader. Return the latency of a commit."""
+        sent_at = self._loop.time()
+        await self._observer.mark()
+        return self._loop.time() - sent_at
+
+    async def _attach_witnesses(self, sockets: Sequence[socket.socket]) -> None:
+        for voter, sock in zip(self._spare, sockets, strict=True):
+            witness = QuorumWitness(voter.number, self._source.credential)
+            link = LeaderLink(self._observer.leader, witness)
+            self._connections.callback(link.close)
+            self._witnesses.append(link)
+            await link.open(sock, self._source.tls)
+            await link.synchronized()
+
+    async def _stop_needed_followers(self) -> None:
+        await self._stop(self._needed, STEP_S)
+
+    async def _find_end(self) -> int:
+        """Return the zxid of a proposal that can never commit, so that no later one can."""
+        return await self._witnesses[0].mark()
+
+    async def _import_proposals(self, marker: int) -> None:
+        witness = self._witnesses[0].learner
+        await self._observer.until(lambda: self._shadow.zxid >= witness.committed)
+        for zxid, transaction in witness.proposals.items():
+            if zxid <= marker:
+                self._shadow.apply(transaction)
+
+    async def _check_no_quorum(self, marker: int, until: float) -> None:
+        """Catch a stop command that succeeded without stopping its server."""
+        await asyncio.sleep(until - self._loop.time())
+        async with within(STEP_S, "checking that the source has no quorum"):
+            await self._witnesses[0].mark()  # a slow link would hide a commit
+        if self._witnesses[0].learner.committed >= marker:
+            raise ClientError(
+                "the source still commits writes, so the stop command returned before a server had stopped"
+            )
+
+    async def _stop_leader(self) -> None:
+        await self._stop(self._rest, STEP_S)
+        async with within(STEP_S, "waiting for the stopped leader's connection to close"):
+            await self._observer.until(lambda: self._observer.was_closed_by_leader)
+
+    async def _stop(self, members: Sequence[Member], timeout_s: float) -> None:
+        step = f"stopping {', '.join(f'server.{member.number}' for member in members)}"
+        self._notify(step)
+        async with within(timeout_s, step):
+            self._observer.check()
+            for link in self._witnesses:
+                link.check()
+            await self._source.control.stop(members)
+
+    async def _abort(self, reason: str) -> ClientError | None:
+        """Restore the source if that is safe. Return the error to report, or None if the release took effect."""
+        self._notify(f"aborting the cutover: {reason}")
+        try:
+            await self._mirror.revoke(CONTROL_S if self._has_sent_release else REVOKE_S)
+        except Superseded as error:
+            return None if isinstance(error, AlreadyComplete) and self._has_sent_release else error
+        except ReleaseUnknown:
+            if self._has_sent_release:
+                return ClientError(
+                    f"the target may or may not have been released: {reason}. Do not start ZooKeeper. When the"
+                    " target is available, run the command with --resume, which restores the source if that is safe"
+                )
+        try:
+            await self._source.restore()
+        except ClientError as error:
+            return ClientError(
+                f"the cutover was aborted ({reason}), and the source could not be restored: {error}. The target"
+                " was not released, so start every ZooKeeper server and direct the clients to them"
+            )
+        return ClientError(
+            f"the cutover was aborted: {reason}. The source serves again. To try again, use --resume"
+        )

@@ -1,0 +1,214 @@
+"""The ZooKeeper ensemble that a learner migrates from."""
+
+import asyncio
+import re
+import socket
+import ssl
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from raftkeeper.client.dial import open_socket
+from raftkeeper.client.errors import ClientError, ConnectionLost
+from raftkeeper.client.session import CONNECT_S, RETRY_S, CannotReach, Server, describe_failure
+from raftkeeper.migration.config.java_properties import parse_properties
+from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
+from raftkeeper.migration.config.translation import SettingReader, Translation
+from raftkeeper.migration.config.zookeeper_members import read_members
+from raftkeeper.migration.learner.control import SourceControl
+from raftkeeper.migration.learner.link import LeaderLink
+from raftkeeper.migration.learner.quorum_protocol import QuorumObserver
+from raftkeeper.migration.live.shadow import Shadow
+from raftkeeper.migration.live.source_check import ask_server
+from raftkeeper.protocol.addresses import format_address
+from raftkeeper.server.settings.sources import ConfigError
+
+VOTERS_MIN: Final = 3
+"""With fewer voters, none can be stopped while the source serves."""
+CONTROL_S: Final = 30.0
+"""The time limit for a stop, start or switch, unless writes are paused."""
+RESTORE_S: Final = 180.0
+"""How long the source may take to serve again. A server loads its snapshot first."""
+START_AGAIN_S: Final = 10.0
+"""The interval at which the start is repeated, because a stop command that timed out may still take effect."""
+
+
+def read_source_config(file: Path) -> list[Member]:
+    """Return the members in a zoo.cfg. Raise ClientError if the fence cannot work with them."""
+    try:
+        settings = parse_properties(file.read_text("latin-1"))
+        if dynamic := settings.pop("dynamicConfigFile", ""):
+            settings |= parse_properties((file.parent / dynamic).read_text("latin-1"))
+        members = _parse_majority(str(file), settings)
+    except OSError as error:
+        raise ClientError(f"cannot read {error.filename}: {error.strerror}") from error
+    except ConfigError as error:
+        raise ClientError(str(error)) from error
+    for member in members:
+        if member.host in ALL_ADDRESSES:
+            raise ClientError(
+                f"{file}: server.{member.number} has the wildcard address {member.host}. Put its"
+                " host name in a copy of the file"
+            )
+    return members
+
+
+def _parse_majority(origin: str, settings: dict[str, str]) -> list[Member]:
+    lines = read_members(SettingReader(origin, settings), Translation(origin), Path())
+    advice = "Convert it offline, or use --client-protocol"
+    for name in settings:
+        if name.startswith(("group.", "weight.", "oraclePath")):
+            raise ClientError(
+                f"{origin} sets {name}, but a cutover needs majority quorums. {advice}"
+            )
+    if (voters := sum(line.member.votes for line in lines)) < VOTERS_MIN:
+        raise ClientError(
+            f"{origin} lists {voters} voters, expected {VOTERS_MIN} or more. {advice}"
+        )
+    return [line.member for line in lines]
+
+
+async def zookeeper_modes(server: Server) -> dict[str, str]:
+    """Return the mode, such as `leader`, of each address that serves clients. Other products have the mode `other`."""
+    endpoints = server.endpoints()
+    responses = await asyncio.gather(*(ask_server(server, one, "srvr") for one in endpoints))
+    modes = {}
+    for endpoint, response in zip(endpoints, responses, strict=True):
+        if mode := re.search(r"^Mode: (\S+)", response, re.MULTILINE):
+            is_zookeeper = re.match(r"Zookeeper version: (?!\S*raftkeeper)", response)
+            modes[format_address(*endpoint)] = mode[1] if is_zookeeper else "other"
+    return modes
+
+
+@asynccontextmanager
+async def within(timeout_s: float, step: str) -> AsyncIterator[None]:
+    """Limit the time of a step, and name the step in its ClientError."""
+    try:
+        async with asyncio.timeout(timeout_s):
+            yield
+    except TimeoutError:
+        raise ClientError(f"{step} took more than {timeout_s:g} s") from None
+    except (OSError, ConnectionLost) as error:
+        raise ClientError(f"{step} failed: {describe_failure(error)}") from error
+
+
+@dataclass(frozen=True, slots=True)
+class ZooKeeperEnsemble:
+    """The source's servers, and the means to reach and control them."""
+
+    clients: Server
+    """The client address of every voter."""
+    members: Sequence[Member]
+    control: SourceControl
+    tls: ssl.SSLContext | None = None
+    """The TLS settings for the quorum port."""
+    credential: str = ""
+    """`user:password` for DIGEST-MD5 on the quorum port."""
+
+    @property
+    def voters(self) -> list[Member]:
+        return [member for member in self.members if member.votes]
+
+    async def dial(self, member: Member) -> socket.socket:
+        """Connect to a member's quorum port, on which only a leader listens."""
+        return await open_socket(member.host, member.port)
+
+    async def modes(self) -> dict[str, str]:
+        """Return the `zookeeper_modes` of the voters."""
+        return await zookeeper_modes(self.clients)
+
+    async def observe(
+        self, shadow: Shadow | None, new_shadow: Callable[[int], Shadow], timeout_s: float
+    ) -> LeaderLink[QuorumObserver]:
+        """Find the leader, and return a link that has brought `shadow`, or a new one, up to date.
+
+        Raises:
+            CannotReach: No attempt that began within `timeout_s` succeeded.
+            ClientError: The credentials, the members or the leader's data are wrong.
+        """
+        loop = asyncio.get_running_loop()
+        deadline, reasons = loop.time() + timeout_s, {}
+        while loop.time() <= deadline:
+            for member in self.voters:
+                link = LeaderLink(member, QuorumObserver(shadow, new_shadow, self.credential))
+                try:
+                    await self._attach(link)
+                except (OSError, ConnectionLost) as error:
+                    reasons[member] = f"{member.address}: {describe_failure(error)}"
+                    if link.learner.epoch:  # until UPTODATE, the state is fuzzy and may not commit
+                        shadow = None
+                    link.learner.shadow = None  # the link is cyclic garbage, and a tree is large
+                else:
+                    return link
+            await asyncio.sleep(RETRY_S)
+        raise CannotReach(
+            f"cannot follow the source's leader ({'; '.join(reasons.values())}). If its quorum port requires"
+            " TLS or SASL, pass --quorum-ca or --quorum-auth. If the port is closed, use --client-protocol"
+        )
+
+    async def _attach(self, link: LeaderLink[QuorumObserver]) -> None:
+        try:
+            async with asyncio.timeout(CONNECT_S):
+                await link.open(await self.dial(link.leader), self.tls)
+            await link.synchronized()
+            if link.learner.membership:
+                listed = _parse_majority("the leader", parse_properties(link.learner.membership))
+                actual = [member.number for member in listed if member.votes]
+                if actual != (expected := [member.number for member in self.voters]):
+                    raise ClientError(
+                        f"the source's voters are {actual}, but --source-config lists {expected}"
+                    )
+        except BaseException:
+            link.close()
+            raise
+
+    async def check_serving(self) -> None:
+        """Raise ClientError unless every voter serves. Otherwise, the first step of the fence could end the quorum."""
+        modes = await self.modes()
+        serving = [address for address, mode in modes.items() if mode in ("leader", "follower")]
+        if len(serving) != len(self.voters) or list(modes.values()).count("leader") != 1:
+            found = ", ".join(f"{address} as {mode}" for address, mode in modes.items())
+            raise ClientError(
+                f"expected a ZooKeeper leader and {len(self.voters) - 1} followers at"
+                f" {self.clients.addresses}, but found {found or 'none'}. List the client address of"
+                " every voter, and start those that are down"
+            )
+
+    async def restore(self) -> None:
+        """Direct clients to the source, start its servers, and wait until every voter serves, or raise ClientError."""
+        try:
+            async with within(CONTROL_S, "switching the clients to the source"):
+                await self.control.switch("source")
+        except ClientError:
+            await self._start_all()
+            raise
+        await self._start_all()
+
+    async def _start_all(self) -> None:
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + RESTORE_S
+        while True:
+            async with within(CONTROL_S, "starting the source's servers"):
+                await self.control.start(self.members)
+            again = loop.time() + START_AGAIN_S
+            while loop.time() < again:
+                with suppress(ClientError):
+                    return await self.check_serving()
+                await asyncio.sleep(RETRY_S)
+            if loop.time() > deadline:
+                return await self.check_serving()
+
+    async def check_stopped(self, duration_s: float) -> None:
+        """Raise ClientError if a source server serves clients within `duration_s`. Use it after the release."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + duration_s
+        while not (back := [one for one, mode in (await self.modes()).items() if mode != "other"]):
+            if loop.time() >= deadline:
+                return
+            await asyncio.sleep(RETRY_S)
+        raise ClientError(
+            f"the migration is complete, but ZooKeeper serves again at {', '.join(back)}. Clients that reach it"
+            " share no data or locks with the others. Stop and disable it now"
+        )

@@ -1,0 +1,316 @@
+"""A deterministic simulation of a migration as a learner (ADR 31).
+
+The shipped protocol, link, shadow, fence and restore run on simulated time. ZooKeeper, the user's commands and the
+target are models. A *step* is each point at which the tool acts on one of them, or an action completes. A scenario
+injects faults at given steps. When the tool ends without a release, the faults are repaired and it is resumed.
+
+Assumptions: the target applies a release atomically, and only from the process that owns the import. Disks are
+durable. A server that was stopped stays stopped until the start command. One tool runs at a time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Any, cast
+
+from tests.model.zab import NETWORK_US, SECOND_US, LearnerHandler, Peer, Violation, Zab
+
+from harness.sim.event_loop import SimEventLoop
+from harness.sim.loop import MachineLoop, SimLoop, Step
+from raftkeeper.client.errors import ClientError
+from raftkeeper.client.session import CannotReach, Server
+from raftkeeper.migration.config.members import Member
+from raftkeeper.migration.learner.control import Side
+from raftkeeper.migration.learner.fence import Fence
+from raftkeeper.migration.learner.handover import Handover
+from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
+from raftkeeper.migration.live.mirror import AlreadyComplete, Mirror, ReleaseUnknown
+from raftkeeper.migration.live.shadow import Shadow
+
+SESSION_TIMEOUT_US = 4 * SECOND_US
+"""ZooKeeper's default minimum. A client gives up its locks after two thirds of it without a response."""
+WRITE_INTERVAL_US = 250_000
+COMMAND_S = 0.01
+PARTITION_US = 20 * SECOND_US
+RUN_US_MAX = 600 * SECOND_US
+
+LOST_WRITE = "an acknowledged write is missing on the target"
+TWO_HOLDERS = "a lock has two holders"
+
+
+class Stop(Enum):
+    """How a stop command behaves."""
+
+    HONEST = auto()
+    SLOW = auto()
+    """It stops the servers at once, and returns after five seconds."""
+    HANGS = auto()
+    """It never returns, and the servers stop after the tool has given up."""
+    FAILS = auto()
+    """It stops one server, and reports an error."""
+    EARLY = auto()
+    """It returns half a second before the servers stop."""
+    MISSES_ONE = auto()
+    """It reports success, but leaves one server running."""
+    LIES = auto()
+    """It reports success, and does nothing."""
+
+
+Fault = Callable[["Cutover"], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Scenario:
+    voters: int
+    faults: tuple[tuple[int, Fault], ...] = ()
+    """Each fault with the number of the step at which it occurs."""
+    stops: tuple[Stop, Stop, Stop] = (Stop.HONEST,) * 3
+    """The behavior of the three stop commands of the first attempt."""
+    fence: type[Fence] = Fence
+
+
+class Cutover:
+    """One simulated migration. `run` raises Violation if it breaks a promise."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        self.scenario = scenario
+        self.loop = SimLoop()
+        self.zab = Zab(self.loop, scenario.voters, self.step)
+        self.steps = 0
+        self.stops = list(scenario.stops)
+        self.clients_reach: Side = "source"
+        self.is_target_up = True
+        self.owner: ModelMirror | None = None
+        self.released: set[int] | None = None
+        """The writes that the target had at the release."""
+        self.outcomes: list[str] = []
+        """How each run of the tool ended: '' after a release, and otherwise the error."""
+        self.tool = Tool(self)
+
+    def run(self) -> Cutover:
+        self._write_periodically()
+        for _ in range(len(self.scenario.faults) + 2):
+            self.tool.start()
+            while self.tool.machine.alive:
+                self.loop.run_until(self.loop.now_us + 100_000)
+                if self.loop.now_us > RUN_US_MAX:
+                    raise Violation("the tool hangs")
+            if self.released is not None:
+                break
+            self.zab.heal()
+            self.is_target_up, self.stops, self.tool = True, [], Tool(self)
+            self.loop.run_until(self.loop.now_us + SECOND_US)
+            if self.released is not None:  # it was in flight
+                break
+        else:
+            raise Violation(f"the migration never completes: {self.outcomes[-1]}")
+        # By now, a holder that still hears from the source would outlast its session on the target.
+        self.loop.run_until(self._released_us + SESSION_TIMEOUT_US // 3)
+        has_two_holders = bool(self.zab.reigns)
+        self.loop.run_until(self.loop.now_us + SECOND_US)
+        if self.zab.acknowledged - self.released - {0}:
+            raise Violation(LOST_WRITE)
+        if has_two_holders or self.zab.reigns:
+            raise Violation(TWO_HOLDERS)
+        if self.clients_reach != "target":
+            raise Violation("clients cannot reach the target")
+        return self
+
+    def step(self) -> None:
+        self.steps += 1
+        self.zab.write()
+        for step, fault in self.scenario.faults:
+            if step == self.steps:
+                self.loop.after(0, fault, self)
+
+    async def act(self, duration_s: float, effect: Callable[[], object] = lambda: None) -> None:
+        """Perform an action that takes effect halfway through its duration, even if the tool has died."""
+        self.step()
+        self.loop.after(round(duration_s * SECOND_US / 2), effect)
+        await asyncio.sleep(duration_s * 0.75)
+        self.step()
+        await asyncio.sleep(duration_s * 0.25)
+
+    def release(self, mirror: ModelMirror, writes: set[int]) -> None:
+        if self.owner is mirror and self.is_target_up and self.released is None:
+            self.released, self._released_us = writes, self.loop.now_us
+
+    def _write_periodically(self) -> None:
+        self.zab.write()
+        self.loop.after(WRITE_INTERVAL_US, self._write_periodically)
+
+    # Faults
+
+    def crash_tool(self) -> None:
+        self.tool.exit("crashed")
+
+    def interrupt_tool(self) -> None:
+        self.tool.machine.soon(self.tool.interrupt)
+
+    def crash_server(self, number: int) -> None:
+        self.zab.kill(self.zab.peers[number])
+
+    def isolate_leader(self) -> None:
+        """Partition the leader from its followers. The tool is descheduled long enough for them to elect another."""
+        for reign in self.zab.reigns[-1:]:
+            self.zab.isolate(reign.leader)
+        self.tool.machine.stalled_until_us = self.loop.now_us + SECOND_US
+        self.loop.after(PARTITION_US, self.zab.heal)
+
+    def elect_again(self) -> None:
+        for reign in self.zab.reigns:
+            reign.end()
+        self.tool.machine.stalled_until_us = self.loop.now_us + SECOND_US
+
+    def slow_links(self) -> None:
+        self.zab.link_delay_us = SECOND_US
+
+    def freeze_links(self) -> None:
+        for handler in self.tool.handlers:
+            handler.is_frozen = True
+
+    def reset_links(self) -> None:
+        for handler in self.tool.handlers:
+            handler.reset()
+
+    def lose_target(self) -> None:
+        self.is_target_up = False
+
+
+class ToolLoop(SimEventLoop):
+    async def create_connection(self, protocol_factory: Any, *, sock: Any, **_: Any) -> Any:  # type: ignore[override]
+        return await super().create_connection(protocol_factory, sock=sock)
+
+
+class Tool:
+    """One process of `raftkeeper migrate --resume --cut-over`."""
+
+    def __init__(self, world: Cutover) -> None:
+        self.machine = MachineLoop(world.loop, self._guard)
+        self.handlers: list[LearnerHandler] = []
+        self._world = world
+        self._event_loop = ToolLoop(self.machine, cast("Any", None))
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        self._task = self._event_loop.create_task(self._main())
+
+    def interrupt(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+
+    def exit(self, outcome: str) -> None:
+        if self.machine.alive:
+            self.machine.alive = False
+            self._world.outcomes.append(outcome)
+            self._guard(self._event_loop.close, ())
+            for handler in self.handlers:
+                handler.abort()
+
+    async def _main(self) -> None:
+        world, outcome = self._world, ""
+        members = [Member(number, f"zk-{number}", 2888) for number in world.zab.peers]
+        source = ModelEnsemble(Server("zk"), members, control := ModelControl(world))
+        handover = Handover(source, Server("rk"), lambda _: None, new_fence=world.scenario.fence)
+        handover.cut_over()
+        world.owner = ModelMirror(world)
+        try:
+            await handover.follow(cast("Mirror", world.owner))
+        except (ClientError, asyncio.CancelledError) as error:
+            outcome = str(error) or "interrupted"
+        if not outcome and world.released is None:
+            raise Violation("the tool reports a release that did not happen")
+        if "The source serves again" in outcome and world.clients_reach != "source":
+            raise Violation("the tool reports a source that clients cannot reach")
+        if control.has_stopped and world.released is None and "may or may not" not in outcome:
+            raise Violation("the tool exits without starting the source again")
+        world.loop.after(0, self.exit, outcome)
+
+    def _guard(self, step: Step, arguments: tuple[Any, ...]) -> None:
+        asyncio._set_running_loop(self._event_loop)
+        try:
+            step(*arguments)
+        finally:
+            asyncio._set_running_loop(None)
+
+
+class ModelControl:
+    def __init__(self, world: Cutover) -> None:
+        self.world = world
+        self.has_stopped = False
+
+    async def stop(self, members: Sequence[Member]) -> None:
+        world, self.has_stopped = self.world, True
+        behavior = world.stops.pop(0) if world.stops else Stop.HONEST
+        peers = [world.zab.peers[member.number] for member in members]
+        victims = {Stop.FAILS: peers[:1], Stop.MISSES_ONE: peers[:-1], Stop.LIES: []}
+        delays_us = {Stop.EARLY: SECOND_US // 2, Stop.HANGS: 10 * SECOND_US + 100_000}
+        for peer in victims.get(behavior, peers):
+            world.loop.after(delays_us.get(behavior, 5 * NETWORK_US), world.zab.kill, peer)
+        await world.act({Stop.SLOW: 5, Stop.HANGS: 3600}.get(behavior, COMMAND_S))
+        if behavior is Stop.FAILS:
+            raise ClientError("the stop command failed")
+
+    async def start(self, members: Sequence[Member]) -> None:
+        zab, self.has_stopped = self.world.zab, False
+        await self.world.act(COMMAND_S, lambda: [zab.start(zab.peers[m.number]) for m in members])
+
+    async def switch(self, side: Side) -> None:
+        await self.world.act(COMMAND_S, lambda: setattr(self.world, "clients_reach", side))
+
+    def describe_switch(self) -> str:
+        return ""
+
+
+class ModelEnsemble(ZooKeeperEnsemble):
+    @property
+    def _world(self) -> Cutover:
+        return cast("ModelControl", self.control).world
+
+    async def dial(self, member: Member) -> Any:
+        self._world.step()
+        await asyncio.sleep(NETWORK_US / SECOND_US)
+        peer = self._world.zab.peers[member.number]
+        if peer.reign is None or peer.reign.leader is not peer:
+            raise ConnectionRefusedError
+        self._world.tool.handlers.append(LearnerHandler(peer.reign, self._world.tool.machine))
+        self._world.step()
+        return self._world.tool.handlers[-1]
+
+    async def modes(self) -> dict[str, str]:
+        def mode(peer: Peer) -> str:
+            return "leader" if peer.reign and peer.reign.leader is peer else "follower"
+
+        peers: Mapping[int, Peer] = self._world.zab.peers
+        return {f"zk-{number}": mode(peer) for number, peer in peers.items() if peer.reign}
+
+
+class ModelMirror:
+    def __init__(self, world: Cutover) -> None:
+        self._world = world
+
+    async def report(self, *_: object) -> None:
+        pass
+
+    async def push(self, _shadow: Shadow, timeout_s: float = 60) -> None:
+        await self._call(lambda: None, timeout_s, CannotReach)
+
+    async def release(self, shadow: Shadow, _summary: str, timeout_s: float = 60) -> None:
+        writes = set(shadow.session_timeouts_ms())
+        await self._call(lambda: self._world.release(self, writes), timeout_s, ReleaseUnknown)
+
+    async def revoke(self, timeout_s: float = 60) -> None:
+        await self._call(lambda: setattr(self._world, "owner", None), timeout_s, ReleaseUnknown)
+        if self._world.released is not None:
+            raise AlreadyComplete("released")
+
+    async def _call(
+        self, effect: Callable[[], None], timeout_s: float, error: type[ClientError]
+    ) -> None:
+        await self._world.act(0.004, effect)
+        if not self._world.is_target_up:
+            await asyncio.sleep(timeout_s)
+            raise error("the target is unavailable")

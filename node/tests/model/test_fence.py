@@ -1,0 +1,174 @@
+"""Injects faults at every step of a simulated cutover (ADR 31). `cutover.py` states the assumptions."""
+
+import socket
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from itertools import product
+
+import pytest
+from tests.model.cutover import LOST_WRITE, TWO_HOLDERS, Cutover, Fault, Scenario, Stop
+from tests.model.zab import Violation
+
+from harness.sim.rng import RandomStream
+from raftkeeper.client.errors import ClientError
+from raftkeeper.migration.learner.fence import Fence
+
+HONEST = (Stop.HONEST,) * 3
+NEVER_COMPLETES = "the migration never completes"
+LIES = (Stop.EARLY, Stop.MISSES_ONE, Stop.LIES)
+NETWORK: list[Fault] = [Cutover.slow_links, Cutover.freeze_links, Cutover.reset_links]
+ELECTIONS: list[Fault] = [Cutover.isolate_leader, Cutover.elect_again]
+VOTERS = [3, *(pytest.param(size, marks=pytest.mark.slow) for size in (4, 5))]
+
+
+def crashes(voters: int) -> list[Fault]:
+    servers = [partial(Cutover.crash_server, number=n) for n in range(1, voters + 1)]
+    return [Cutover.crash_tool, Cutover.interrupt_tool, Cutover.lose_target, *servers]
+
+
+def stop_at(position: int, behavior: Stop) -> tuple[Stop, Stop, Stop]:
+    first, second, third = (behavior if at == position else Stop.HONEST for at in range(3))
+    return first, second, third
+
+
+def at_every_step(base: Scenario, faults: Iterable[Fault]) -> Iterator[Scenario]:
+    steps = Cutover(Scenario(base.voters)).run().steps
+    for fault, step in product(faults, range(1, steps + 1)):
+        yield replace(base, faults=((step, fault),))
+
+
+def violations(scenarios: Iterable[Scenario]) -> Iterator[str]:
+    for scenario in scenarios:
+        try:
+            Cutover(scenario).run()
+        except Violation as violation:
+            yield f"{violation}: {scenario}"
+
+
+@pytest.mark.parametrize("voters", [3, 4, 5, 7])
+@pytest.mark.parametrize("stops", [HONEST, (Stop.SLOW,) * 3], ids=["quick", "slow"])
+def test_first_attempt_succeeds_without_faults(voters: int, stops: tuple[Stop, Stop, Stop]) -> None:
+    run = Cutover(Scenario(voters, stops=stops)).run()
+    assert (run.outcomes, run.zab.snapshots) == ([""], 1)
+    assert len(run.zab.acknowledged) > 10
+
+
+@pytest.mark.parametrize("voters", VOTERS)
+def test_any_fault_at_any_step_is_safe(voters: int) -> None:
+    faults = [*crashes(voters), *NETWORK, *ELECTIONS]
+    assert next(violations(at_every_step(Scenario(voters), faults)), None) is None
+
+
+@pytest.mark.parametrize("behavior", [Stop.HANGS, Stop.FAILS, Stop.LIES])
+@pytest.mark.parametrize("position", range(3))
+def test_bad_stop_command_aborts_and_restores_the_source(behavior: Stop, position: int) -> None:
+    run = Cutover(Scenario(3, stops=stop_at(position, behavior))).run()
+    assert "The source serves again" in run.outcomes[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("voters", "behavior"),
+    [*((3, one) for one in (Stop.SLOW, Stop.EARLY, Stop.LIES)), (5, Stop.MISSES_ONE)],
+)
+def test_bad_stop_command_with_a_crash_at_any_step_is_safe(voters: int, behavior: Stop) -> None:
+    faults = [*crashes(voters), Cutover.slow_links]
+    for stops in (stop_at(position, behavior) for position in range(3)):
+        assert next(violations(at_every_step(Scenario(voters, stops=stops), faults)), None) is None
+
+
+@pytest.mark.slow
+def test_random_pairs_of_faults_are_safe() -> None:
+    rng = RandomStream(31)
+
+    def draw() -> Scenario:
+        voters = rng.between(3, 5)
+        faults = [*crashes(voters), *NETWORK, *ELECTIONS]
+        pair = tuple((rng.between(1, 50), rng.pick(faults)) for _ in range(2))
+        truthful = [one for one in Stop if one not in LIES]
+        return Scenario(voters, pair, stop_at(rng.below(3), rng.pick(truthful)))
+
+    assert next(violations(draw() for _ in range(500)), None) is None
+
+
+def test_lie_during_a_partition_loses_writes() -> None:
+    """ADR 31 assumes that this does not happen."""
+    scenarios = at_every_step(Scenario(3, stops=stop_at(0, Stop.LIES)), [Cutover.isolate_leader])
+    assert any(LOST_WRITE in found for found in violations(scenarios))
+
+
+class StopsAllFollowersAtOnce(Fence):
+    async def _stop_spare_followers(self) -> None:
+        pass
+
+    async def _stop_needed_followers(self) -> None:
+        await self._source.control.stop([*self._spare, *self._needed])
+
+
+class NoFirstMarker(Fence):
+    async def _confirm_leader(self) -> float:
+        return 0
+
+
+class DialsAfterTheMarker(Fence):
+    async def _attach_witnesses(self, sockets: Sequence[socket.socket]) -> None:
+        await super()._attach_witnesses([await self._dial() for _ in sockets])
+
+
+class KeepsTheQuorum(Fence):
+    async def _stop_needed_followers(self) -> None:
+        pass
+
+
+class NoSecondMarker(Fence):
+    """Takes whatever has arrived for the end of the stream. The check also needs the marker."""
+
+    async def _find_end(self) -> int:
+        witness = self._witnesses[0].learner
+        return max([witness.committed, *witness.proposals])
+
+    async def _check_no_quorum(self, marker: int, until: float) -> None:
+        pass
+
+
+class NoProposals(Fence):
+    async def _import_proposals(self, marker: int) -> None:
+        pass
+
+
+class NoCheck(Fence):
+    async def _check_no_quorum(self, marker: int, until: float) -> None:
+        pass
+
+
+class KeepsTheLeader(Fence):
+    async def _stop_leader(self) -> None:
+        pass
+
+
+class RestoresWithoutAskingTheTarget(Fence):
+    async def _abort(self, reason: str) -> ClientError:
+        await self._source.restore()
+        return ClientError(reason)
+
+
+@pytest.mark.parametrize(
+    ("fence", "stops", "fault", "expected"),
+    [
+        (StopsAllFollowersAtOnce, HONEST, Cutover.isolate_leader, LOST_WRITE),
+        (NoFirstMarker, HONEST, Cutover.isolate_leader, LOST_WRITE),
+        (DialsAfterTheMarker, HONEST, Cutover.elect_again, "offered a voter's ID"),
+        (KeepsTheQuorum, HONEST, Cutover.slow_links, NEVER_COMPLETES),
+        (NoSecondMarker, HONEST, Cutover.slow_links, LOST_WRITE),
+        (NoProposals, HONEST, Cutover.slow_links, NEVER_COMPLETES),
+        (NoCheck, stop_at(1, Stop.LIES), Cutover.slow_links, LOST_WRITE),
+        (KeepsTheLeader, HONEST, Cutover.freeze_links, TWO_HOLDERS),
+        (RestoresWithoutAskingTheTarget, HONEST, Cutover.interrupt_tool, LOST_WRITE),
+    ],
+)
+def test_fence_fails_without_any_of_its_steps(
+    fence: type[Fence], stops: tuple[Stop, Stop, Stop], fault: Fault, expected: str
+) -> None:
+    scenarios = at_every_step(Scenario(3, stops=stops, fence=fence), [fault])
+    assert any(expected in found for found in violations(scenarios))
