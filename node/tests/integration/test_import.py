@@ -49,7 +49,7 @@ class Target:
 
     def follow(self, source: str) -> subprocess.Popen[bytes]:
         options = ("--auth", ":".join(AUTH), "--cut-over-file", self.cut_over_file)
-        return self.start("migrate", source, "--resume", *options)
+        return self.start("migrate", source, "--resume", "--client-protocol", *options)
 
     def result(self, process: subprocess.Popen[bytes], code: int) -> dict[str, Any]:
         assert process.wait(DEADLINE_S) == code

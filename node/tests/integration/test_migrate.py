@@ -65,6 +65,8 @@ def test_source_changes_are_copied_until_the_cutover(both: tuple[str, str]) -> N
             old.create("/app/queue/item-", sequence=True)
             old.delete("/app/secret", recursive=True)
             report = migration.cut_over()
+            notice = migration.stderr().splitlines()[0]
+        assert "is not Apache ZooKeeper. Sessions, ephemeral znodes, locks" in notice
         assert read_tree(new) == read_tree(old)
         assert new.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001204"
         assert new.last_zxid > old.last_zxid

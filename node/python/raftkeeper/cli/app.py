@@ -74,7 +74,7 @@ SECTIONS = {
             "Inspect, recover, convert and export data directories offline.",
             "inspect_data recover convert",
         ),
-        "migrate": Entry("Copy the znodes of a live ensemble into RaftKeeper.", "migrate"),
+        "migrate": Entry("Move a running ensemble into RaftKeeper.", "migrate"),
     },
     "Other commands": {
         "completion": Entry("Print a shell completion script.", "app"),

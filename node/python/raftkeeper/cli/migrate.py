@@ -4,10 +4,12 @@ import asyncio
 import os
 import signal
 import sys
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
-from typing import Annotated, NoReturn
+from typing import Annotated, Any, NoReturn, TypeAlias
 
 import typer
 
@@ -26,9 +28,12 @@ from raftkeeper.cli.output import print_result, print_text, terminal_safe, write
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls, read_token
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
+from raftkeeper.migration.learner.control import ShellControl
+from raftkeeper.migration.learner.handover import Handover, why_no_learner
+from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble, read_source_config
 from raftkeeper.migration.live import supervised
 from raftkeeper.migration.live.migration import Migration, MigrationOptions
-from raftkeeper.migration.live.ownership import ALREADY_COMPLETE
+from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, AlreadyComplete
 from raftkeeper.protocol.addresses import PORT_MAX, format_address
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
 
@@ -40,6 +45,16 @@ PROGRESS_INTERVAL_S = 30.0
 
 POLL_S = 0.1
 """Interval between reads of --cut-over-file. It is short because any delay lengthens the write pause."""
+
+WATCH_SOURCE_S = 15.0
+"""How long to watch the source after the release. A supervisor that restarts ZooKeeper does so within seconds."""
+
+CLIENT_PROTOCOL_LOSSES = (
+    "Sessions, ephemeral znodes, locks, watches and quotas will be lost. Container and TTL znodes"
+    " become persistent unless the source is this RaftKeeper. Stop all writers before the cutover"
+)
+
+AnyMigration: TypeAlias = Migration | Handover
 
 PathOption = Annotated[str, typer.Option(help="Migrate only the subtree at this path.")]
 
@@ -97,14 +112,87 @@ def _target(
 Target = Annotated[Server, OptionGroup(_target)]
 
 
+def _learner(
+    *,
+    source_config: Annotated[
+        Path | None,
+        typer.Option(help="The zoo.cfg of the source, which lists its quorum addresses."),
+    ] = None,
+    stop_command: Annotated[
+        str,
+        typer.Option(
+            metavar="COMMAND",
+            help="Shell command that stops the source server {id} on {host}. It must return only "
+            "when the server is dead and will not be restarted.",
+        ),
+    ] = "",
+    start_command: Annotated[
+        str,
+        typer.Option(
+            metavar="COMMAND",
+            help="Shell command that starts the source server {id} on {host}. It must succeed if "
+            "the server is running, and is run once as a test.",
+        ),
+    ] = "",
+    switch_command: Annotated[
+        str,
+        typer.Option(
+            metavar="COMMAND",
+            help="Shell command that directs new client connections {to} `source` or `target`. "
+            "Omit it if all clients list both ensembles.",
+        ),
+    ] = "",
+    quorum_auth: Annotated[
+        str,
+        typer.Option(
+            envvar="RAFTKEEPER_QUORUM_AUTH",
+            metavar="USER:SECRET",
+            help="DIGEST-MD5 credentials for the source's quorum port.",
+        ),
+    ] = "",
+    quorum_ca: Annotated[
+        Path | None,
+        typer.Option(help="CA certificate to verify the source's quorum port. Enables TLS."),
+    ] = None,
+    quorum_certificate: Annotated[
+        Path | None,
+        typer.Option(help="TLS client certificate for the quorum port. It must name this host."),
+    ] = None,
+    quorum_key: Annotated[
+        Path | None, typer.Option(help="Private key of --quorum-certificate.")
+    ] = None,
+) -> Callable[[Server], ZooKeeperEnsemble] | None:
+    if not (source_config or stop_command or start_command or switch_command):
+        return None
+    if not (source_config and stop_command and start_command):
+        raise typer.BadParameter(
+            "a learner needs all of --source-config, --stop-command and --start-command"
+        )
+    return partial(
+        ZooKeeperEnsemble,
+        members=read_source_config(source_config),
+        control=ShellControl(stop_command, start_command, switch_command),
+        tls=build_tls(quorum_ca, quorum_certificate, quorum_key),
+        credential=quorum_auth,
+    )
+
+
 @commands.add(
-    "migrate", "zk-1:2181,zk-2:2181 rk-1:2181 --dry-run", "zk-1:2181 rk-1:2181 --path /app"
+    "migrate", "zk-1,zk-2,zk-3 rk-1 --client-protocol --dry-run", "zk-1:2181 rk-1:2181 --path /app"
 )
 def migrate(
     source: Annotated[
         str, typer.Argument(help="Client addresses of the source ensemble: host:port,...")
     ],
     *,
+    client_protocol: Annotated[
+        bool,
+        typer.Option(
+            "--client-protocol",
+            help="Copy as a client even if a learner could attach. Sessions, ephemeral znodes "
+            "and quotas are lost, and writers must stop.",
+        ),
+    ] = False,
     path: PathOption = "/",
     resume: Annotated[
         bool,
@@ -118,7 +206,8 @@ def migrate(
         bool,
         typer.Option(
             "--cut-over",
-            help="Cut over as soon as the initial copy is complete. Stop all writes to the source first.",
+            help="Cut over as soon as the initial copy is complete. With the client "
+            "protocol, stop all writes to the source first.",
         ),
     ] = False,
     cut_over_file: Annotated[
@@ -140,15 +229,21 @@ def migrate(
     result_file: ResultFileOption = None,
     credentials: Credentials,
     new: Target,
+    learner: Annotated[Callable[[Server], ZooKeeperEnsemble] | None, OptionGroup(_learner)],
 ) -> None:
-    """Copy the znodes of a live ensemble into RaftKeeper.
+    """Move a running ensemble into RaftKeeper.
 
-    The source can be ZooKeeper, ClickHouse Keeper or RaftKeeper. --auth, --ca, --certificate and
-    --key apply to the source.
+    A ZooKeeper ensemble is followed as a learner, so applications keep running, with their sessions,
+    locks and watches. List every voter in SOURCE, and pass --source-config, --stop-command and
+    --start-command. The cutover stops the source, and restores it if anything fails.
 
-    After the initial copy, changes are replicated continuously. Once the writers have stopped,
-    press Enter or send SIGUSR1 to cut over; both sides are then compared. Progress is recorded in
-    the target, so --resume continues after Ctrl-C or a crash, and never repeats a complete migration.
+    A standalone ZooKeeper, ClickHouse Keeper, RaftKeeper or a subtree is copied over the client
+    protocol. Sessions are then lost, and writers must stop before the cutover. --auth, --ca,
+    --certificate and --key apply to the source's client port.
+
+    After the initial copy, changes are replicated continuously. Press Enter or send SIGUSR1 to cut
+    over. Progress is recorded in the target, so --resume continues after Ctrl-C or a crash, and never
+    repeats a complete migration.
 
     Exits with 0 if the target matches the source, 1 if it does not, and 3 if interrupted before the
     cutover.
@@ -159,10 +254,65 @@ def migrate(
     options = MigrationOptions(
         old, new, path, resume, dry_run, cut_over, verify_source=not skip_source_check
     )
-    migration = Migration(options, log)
-    outcome = migration.outcome
+    if learner is not None:
+        if client_protocol or path != "/":
+            raise typer.BadParameter("--source-config excludes --client-protocol and --path")
+        handover = Handover(learner(old), new, log)
+        _migrate_as_learner(handover, options, cut_over_file, result_file, as_json=as_json)
+    reason = "you selected it" if client_protocol else asyncio.run(why_no_learner(old, path))
+    if not reason:
+        raise ClientError(
+            f"{old.addresses} is a ZooKeeper ensemble, whose applications can keep running. For that, pass"
+            " --source-config, --stop-command and --start-command",
+            f"If its quorum port is closed, pass --client-protocol. {CLIENT_PROTOCOL_LOSSES}.",
+        )
+    log(f"using the client protocol, because {reason}. {CLIENT_PROTOCOL_LOSSES}")
+    _migrate_as_client(Migration(options, log), cut_over_file, result_file, as_json=as_json)
+
+
+def _migrate_as_learner(
+    handover: Handover,
+    options: MigrationOptions,
+    cut_over_file: Path | None,
+    result_file: Path | None,
+    *,
+    as_json: bool,
+) -> NoReturn:
+    if options.cut_over:
+        handover.cut_over()
+    steps = (handover.check if options.dry_run else handover.run)(resume=options.resume)
     try:
-        summary = asyncio.run(_run(migration, cut_over_file))
+        summary = asyncio.run(_run(steps, handover, cut_over_file))
+    except AlreadyComplete:
+        if not options.resume:
+            raise
+        summary = ALREADY_COMPLETE
+    except ClientError as error:
+        log(f"raftkeeper: {error}")
+        _finish(result_file, EXIT_FAILED, str(error), cutover_failed=handover.is_cutting_over)
+    if summary is None:
+        _finish(result_file, EXIT_RESUMABLE, "interrupted")
+    is_done, pause_s = summary == ALREADY_COMPLETE, handover.pause_s
+    if pause_s is not None:
+        log(
+            f"the target serves, after a pause of {pause_s:.2f} s. Now disable every ZooKeeper server and"
+            f" rename its data directory. Watching for {WATCH_SOURCE_S:g} s that none comes back"
+        )
+        is_done = True
+    if is_done:
+        asyncio.run(handover.source.check_stopped(0 if pause_s is None else WATCH_SOURCE_S))
+    print_result(
+        {"done": is_done, "message": summary, "pause_s": pause_s}, summary, as_json=as_json
+    )
+    _finish(result_file, EXIT_OK, summary)
+
+
+def _migrate_as_client(
+    migration: Migration, cut_over_file: Path | None, result_file: Path | None, *, as_json: bool
+) -> NoReturn:
+    outcome, dry_run = migration.outcome, migration.options.dry_run
+    try:
+        summary = asyncio.run(_run(supervised.migrate(migration, log), migration, cut_over_file))
     except ClientError as error:
         log(f"raftkeeper: {error}")
         _finish(
@@ -194,14 +344,19 @@ def _finish(
     raise typer.Exit(code)
 
 
-async def _run(migration: Migration, cut_over_file: Path | None) -> str | None:
-    """Return the result of `supervised.migrate`, or None if it was interrupted."""
+async def _run(
+    steps: Coroutine[Any, Any, str], migration: AnyMigration, cut_over_file: Path | None
+) -> str | None:
+    """Return the result of `steps`, or None if they were interrupted."""
     loop = asyncio.get_running_loop()
-    work = asyncio.create_task(supervised.migrate(migration, log))
+    work = asyncio.create_task(steps)
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, work.cancel)
-    loop.add_signal_handler(signal.SIGUSR1, migration.changes.cut_over)
-    if os.isatty(0) and not migration.options.dry_run:
+    # A lost terminal must abort a cutover, and not leave the source stopped. Under nohup, it is ignored.
+    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
+        loop.add_signal_handler(signal.SIGHUP, work.cancel)
+    loop.add_signal_handler(signal.SIGUSR1, migration.cut_over)
+    if os.isatty(0):
         loop.add_reader(0, _read_key, migration)
     helpers = [asyncio.create_task(_show_progress(migration))]
     if cut_over_file is not None:
@@ -211,7 +366,7 @@ async def _run(migration: Migration, cut_over_file: Path | None) -> str | None:
     return None
 
 
-async def _await_request(migration: Migration, file: Path) -> None:
+async def _await_request(migration: AnyMigration, file: Path) -> None:
     def is_requested() -> bool:
         with suppress(OSError):
             return file.read_bytes().strip() == b"true"
@@ -219,10 +374,10 @@ async def _await_request(migration: Migration, file: Path) -> None:
 
     while not (migration.is_following and is_requested()):  # noqa: ASYNC110  a file can only be polled
         await asyncio.sleep(POLL_S)
-    migration.changes.cut_over()
+    migration.cut_over()
 
 
-def _read_key(migration: Migration) -> None:
+def _read_key(migration: AnyMigration) -> None:
     """Start the cutover when the user presses Enter.
 
     Input is ignored until the initial copy is complete. Otherwise a stray key press could trigger the cutover too
@@ -230,12 +385,12 @@ def _read_key(migration: Migration) -> None:
     """
     if os.read(0, 1024):
         if migration.is_following:
-            migration.changes.cut_over()
+            migration.cut_over()
     else:  # the terminal was closed
         asyncio.get_running_loop().remove_reader(0)
 
 
-async def _show_progress(migration: Migration) -> None:
+async def _show_progress(migration: AnyMigration) -> None:
     """Show a live status line on a terminal, and otherwise log a line periodically."""
     from rich.console import Console
 
@@ -252,4 +407,5 @@ async def _show_progress(migration: Migration) -> None:
 
 def log(line: str) -> None:
     """Print a progress message to standard error."""
-    print_text(line, file=sys.stderr)
+    with suppress(OSError):  # an abort must continue without a terminal
+        print_text(line, file=sys.stderr)

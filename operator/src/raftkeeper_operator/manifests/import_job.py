@@ -138,7 +138,7 @@ def _read_files(subcommand: str, volumes: SourceVolumes, index: int) -> _Command
 
 
 def _read_ensemble(source: SourceEnsemble) -> _Command:
-    command = _Command(["migrate", ",".join(source.servers), "--resume"])
+    command = _Command(["migrate", ",".join(source.servers), "--resume", "--client-protocol"])
     command.arguments.append(f"--cut-over-file={REQUEST_DIR}/{CUT_OVER_FILE}")
     # The operator requests the cut-over by annotating the Job's pod. Mount that annotation as a file, which the
     # kubelet keeps up to date, so that the running importer sees the request.

@@ -167,6 +167,10 @@ class Migration:
         cutover = self.outcome.cutover
         return cutover.znodes if cutover is not None else self._ledger.estimate_size()
 
+    def cut_over(self) -> None:
+        """Request the cutover. The source's writers must have stopped."""
+        self.changes.cut_over()
+
     def state(self) -> str:
         """Return a one-line progress summary."""
         findings, paths = self.outcome.findings, self.changes.paths
