@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Timer
+from typing import Protocol
 
 from tests.compat.java.compiler import compile_into
 
-from harness.cluster import Ensemble, Server
 from harness.cluster.node import SECRET
 from harness.cluster.zookeeper import fetch_jars, java
 
@@ -21,6 +21,13 @@ RUN_DEADLINE_S = 240.0
 
 ASK, DONE = "RESTART", "RESTARTED"
 """The program prints `ASK` to request a server restart, and receives `DONE` once the server is back."""
+
+
+class Restartable(Protocol):
+    @property
+    def address(self) -> str: ...
+
+    def restart(self) -> object: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,12 +45,12 @@ def compile_program(directory: Path) -> None:
     compile_into(directory, HERE, jars())
 
 
-def run(server: Server | Ensemble, classes: Path) -> Outcome:
-    """Run the Curator test program against a server, restarting the server whenever the program requests it."""
+def run(server: Restartable, classes: Path, *check: str) -> Outcome:
+    """Run the Curator test program, or one `check` of it, and restart the server whenever the program requests it."""
     process = subprocess.Popen(
         [
             *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"),
-            *("-cp", f"{classes}:{jars()}/*", MAIN, server.address),
+            *("-cp", f"{classes}:{jars()}/*", MAIN, server.address, *check),
         ],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,

@@ -48,8 +48,8 @@ def missing_requirement() -> str:
     return ""
 
 
-def build(into: Path) -> Path:
-    """Build the program and return its path.
+def build(into: Path, main: Path = PROGRAM) -> Path:
+    """Build the program in the file `main`, and return its path.
 
     Raises:
         ProcessError: A download or the compilation failed.
@@ -65,7 +65,7 @@ def build(into: Path) -> Path:
         *("-include", source / "config.h", "-include", "poll.h", "-include", "netinet/tcp.h"),
         *(f"-I{directory}" for directory in (source, source / "usr/include/zookeeper")),
         *(f"-I{client / directory}" for directory in ("include", "src")),
-        *(PROGRAM, *(client / "src" / f"{name}.c" for name in names)),
+        *(main, *(client / "src" / f"{name}.c" for name in names)),
         *sorted((client / "src/hashtable").glob("hashtable*.c")),
         *(library, "-lssl", "-lcrypto", "-lpthread", "-lm"),
     )

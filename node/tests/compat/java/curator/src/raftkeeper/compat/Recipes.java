@@ -5,7 +5,8 @@ import java.util.Map;
 import org.apache.curator.framework.CuratorFramework;
 
 /**
- * Runs every check against the given server, printing one line per check. Exits with 0 only if all pass.
+ * Runs every check, or the one named by the second argument, against the given server. Prints one line per check, and
+ * exits with 0 only if all pass.
  */
 public final class Recipes {
     private static final Map<String, Check> CHECKS = new LinkedHashMap<>();
@@ -31,12 +32,16 @@ public final class Recipes {
         CHECKS.put("path-children-cache-follows-children", Caches::pathChildrenCacheFollowsChildren);
         CHECKS.put("tree-cache-follows-all-levels", Caches::treeCacheFollowsAllLevels);
         CHECKS.put("recipes-survive-a-restart", Restart::recipesSurviveARestart);
+        CHECKS.put("lock-and-watch-survive-a-restart", Restart::lockAndWatchSurviveARestart);
     }
 
     private Recipes() {}
 
     public static void main(String[] arguments) throws Exception {
         String address = arguments[0];
+        if (arguments.length > 1) {
+            CHECKS.keySet().removeIf(name -> !name.equals(arguments[1]));
+        }
         int failed = 0;
         for (Map.Entry<String, Check> check : CHECKS.entrySet()) {
             failed += run(address, check.getKey(), check.getValue()) ? 0 : 1;

@@ -5,6 +5,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.recipes.cache.CuratorCache;
 import org.apache.curator.framework.recipes.cache.NodeCache;
@@ -12,6 +13,7 @@ import org.apache.curator.framework.recipes.leader.LeaderLatch;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.framework.recipes.nodes.PersistentNode;
 import org.apache.zookeeper.CreateMode;
+import org.apache.zookeeper.Watcher;
 
 /** Checks that sessions, ephemerals, locks, leadership and watches survive a server restart. */
 @SuppressWarnings("deprecation")
@@ -68,6 +70,33 @@ final class Restart {
             held.release();
             Expect.becomes(latch::hasLeadership, "the latch regains leadership");
         }
+    }
+
+    /** Also checks that the watch does not fire early, which a migration that changed zxids would cause. */
+    static void lockAndWatchSurviveARestart(
+            CuratorFramework first, CuratorFramework second, String root) throws Exception {
+        first.create().forPath(root + "/lock");
+        InterProcessMutex held = new InterProcessMutex(first, root + "/lock");
+        held.acquire();
+        AtomicInteger events = new AtomicInteger();
+        Watcher watcher = event -> events.addAndGet(event.getPath() == null ? 0 : 1);
+        first.getData().usingWatcher(watcher).forPath(root);
+        long session = first.getZookeeperClient().getZooKeeper().getSessionId();
+
+        askForRestart();
+
+        Expect.equal(1, first.getChildren().forPath(root + "/lock").size(), "the lock's holders");
+        Expect.equal(0, events.get(), "the watch events before a change");
+        second.setData().forPath(root, new byte[] {2});
+        Expect.becomes(() -> events.get() == 1, "the old watch fires");
+        Expect.equal(
+                session,
+                first.getZookeeperClient().getZooKeeper().getSessionId(),
+                "the session after the restart");
+        Expect.that(
+                !new InterProcessMutex(second, root + "/lock").acquire(200, TimeUnit.MILLISECONDS),
+                "the lock is still held");
+        held.release();
     }
 
     private static void askForRestart() throws IOException {

@@ -1,0 +1,1 @@
+"""Migration as a learner, from real ZooKeeper ensembles."""
