@@ -93,7 +93,7 @@ class AdminNode:
                 capacities=lambda: [(1, 100, False)],
             ),
             clients=SimpleNamespace(connected=self.ensemble.clients),
-            writer=SimpleNamespace(full=""),
+            writer=SimpleNamespace(full="", depth=1),
             snapshotter=self.snapshotter,
         )
         self.view.parts = cast("Any", parts)

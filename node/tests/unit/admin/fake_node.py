@@ -164,7 +164,7 @@ def build_view(**four_letter: Any) -> NodeView:
         engine=cast("Any", FixedEngine()),
         core=cast("Any", core),
         driver=cast("Any", driver),
-        writer=cast("Any", SimpleNamespace(full="")),
+        writer=cast("Any", SimpleNamespace(full="", depth=1)),
         clients=cast("Any", clients),
         snapshotter=cast("Any", snapshotter),
         history=cast("Any", SimpleNamespace(window_ms=60_000, extra_bytes=0, early_releases=0)),
