@@ -151,7 +151,7 @@ def test_malformed_http_requests_do_not_fill_the_log(node: Node) -> None:
             sock.sendall(b"GET / HTTP/1.1\r\n" + b"\1" * 4000 + b"\r\n\r\n")
             assert b" 400 " in sock.recv(100)
     assert node.terminate() == 0
-    logged = [line["exception"] for line in node.log_records() if "exception" in line]
+    logged = node.events("http.bad_request")
     suppressed = sum(sum(line["counts"].values()) for line in node.events("log.suppressed"))
     assert 0 < suppressed == count - len(logged)
-    assert max(map(len, logged)) < 4000
+    assert max(len(str(line)) for line in logged) < 4000

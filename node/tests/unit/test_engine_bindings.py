@@ -339,7 +339,7 @@ def test_inspector_results_have_the_keys_declared_in_the_type_stub(node: Node) -
         "EndedSession": inspector.ended_sessions(limit=1)[0],
         "ClosedConnection": inspector.closed_connections(limit=1)[0],
         "HotPaths": hot,
-        "HotPath": hot["paths"][0],
+        "Hot": hot["paths"][0],
         "SlowRequests": slow,
         "SlowRequest": slow["requests"][0],
         "ThrottleInfo": inspector.throttles()[0],
