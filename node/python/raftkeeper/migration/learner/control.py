@@ -15,6 +15,8 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.migration.config.members import Member
 
 OUTPUT_BYTES_SHOWN: Final = 500
+KILL_S: Final = 2.0
+"""How long to wait for a killed command to exit."""
 
 Side = Literal["source", "target"]
 
@@ -89,6 +91,8 @@ async def _run_shell(line: str) -> None:
         except asyncio.CancelledError:
             with suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, signal.SIGKILL)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(process.wait(), KILL_S)
             raise
         if code:
             output.seek(max(0, output.tell() - OUTPUT_BYTES_SHOWN))
