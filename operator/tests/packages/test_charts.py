@@ -157,6 +157,7 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
     known |= {family.name for family in Metrics("0").registry.collect()}
     known |= {"up", "kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
     known |= {
+        "ignoring",
         "max",
         "sum",
         "rate",
