@@ -95,7 +95,6 @@ class _Pacer:
         self._loop = loop
         self._schedule = schedule
         self._has_timer = False
-        self._tolerance_us = 0
 
     def should_wait(self, interval_us: int) -> bool:
         """Return whether to delay the next batch because `interval_us` has not passed since the previous one.
@@ -103,18 +102,13 @@ class _Pacer:
         If so, set a timer for the end of the interval.
         """
         wait_us = self.last_sent_us + interval_us - self._clock.now_us()
-        tolerance_us, self._tolerance_us = self._tolerance_us, 0
-        if wait_us <= tolerance_us:
-            return False
-        if not self._has_timer:
+        if wait_us > 0 and not self._has_timer:
             # Set a timer, because there may be no other event to wake the loop.
             self._has_timer = True
             self._loop.call_later(max(wait_us, limits.TIMER_US_MIN) / 1e6, self._on_timer)
-        return True
+        return wait_us > 0
 
     def _on_timer(self) -> None:
-        # The loop rounds a delay to the nearest millisecond. If it rounded down, do not wait for another one.
-        self._tolerance_us = limits.TIMER_US_MIN // 2
         self._has_timer = False
         self._schedule()
 

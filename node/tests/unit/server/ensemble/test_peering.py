@@ -296,20 +296,6 @@ def test_delayed_entry_schedules_one_timer(fixture: Fixture) -> None:
     assert fixture.propose()
 
 
-@pytest.mark.parametrize(("early_us", "proposes"), [(400, True), (600, False)])
-def test_timer_that_was_rounded_down_ends_the_wait(
-    fixture: Fixture, early_us: int, proposes: bool
-) -> None:
-    fixture.core.lead(term=6)
-    fixture.peering.sync_role()
-    fixture.peering.entry_interval.us = 2_400
-    assert fixture.propose(b"a")
-    fixture.clock.us += 2_400 - early_us
-    assert not fixture.propose(b"b")
-    fixture.loop.run()
-    assert fixture.propose() == proposes
-
-
 def test_leader_proposes_early_after_a_commit_if_expected_writes_arrived(
     fixture: Fixture,
 ) -> None:
