@@ -14,6 +14,7 @@ from kazoo.retry import KazooRetry
 
 from harness.cluster.admin import AdminEnsemble
 from harness.polling import wait_until
+from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 
@@ -71,9 +72,19 @@ def replace_member(ensemble: AdminEnsemble, number: int, old: int, incarnation: 
     wait_until(lambda: ensemble.caught_up(new), "the learner has caught up")
     same_address = [row["id"] for row in admin.members()["members"] if row["address"] == address]
     assert sorted(same_address) == [old, new]
-    assert admin.change(routes.REPLACE_MEMBER, models.ReplaceMember(old=old, new=new), None)[
-        "changed"
-    ]
+
+    def replace() -> bool:
+        # On a busy machine, a learner can fall behind again after it has caught up.
+        request = models.ReplaceMember(old=old, new=new)
+        try:
+            assert admin.change(routes.REPLACE_MEMBER, request, None)["changed"]
+        except AdminError as error:
+            if error.code != "NOT_CAUGHT_UP":
+                raise
+            return False
+        return True
+
+    wait_until(replace, "the learner has replaced the old member")
     return new
 
 
