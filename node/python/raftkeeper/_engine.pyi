@@ -1554,8 +1554,6 @@ class MessageStream:
     queued_bytes: int
     """Bytes in the subclass's queue, maintained by the subclass. Included in `unsent_bytes`."""
     unsent_bytes: Final[int]
-    sent_bytes: Final[int]
-    received_bytes: Final[int]
     received_us: Final[int]
     """Time of the last socket read."""
 

@@ -32,8 +32,6 @@ pub struct MessageStream {
     queued_bytes: AtomicUsize,
     ended: AtomicBool,
     received_us: AtomicI64,
-    received_bytes: AtomicUsize,
-    sent_bytes: AtomicUsize,
 }
 
 #[pymethods]
@@ -66,8 +64,6 @@ impl MessageStream {
             credit_bytes: AtomicUsize::new(0),
             queued_bytes: AtomicUsize::new(0),
             ended: AtomicBool::new(false),
-            received_bytes: AtomicUsize::new(0),
-            sent_bytes: AtomicUsize::new(0),
         })
     }
 
@@ -94,14 +90,12 @@ impl MessageStream {
             stream.set_credit_bytes(credit);
         }
         stream.transport.call_method1(py, intern!(py, "write"), (frame,))?;
-        stream.sent_bytes.fetch_add(length, Relaxed);
         stream.count(intern!(py, "messages_sent"), 1)
     }
 
     fn data_received(slf: &Bound<'_, Self>, data: &[u8]) -> PyResult<()> {
         let (py, stream) = (slf.py(), slf.get());
         stream.received_us.store(stream.now_us.call0(py)?.extract(py)?, Relaxed);
-        stream.received_bytes.fetch_add(data.len(), Relaxed);
         let codec = stream.codec.get();
         let read = codec.read(py, &mut stream.reader.borrow_mut(py), data);
         let messages = match read {
@@ -167,16 +161,6 @@ impl MessageStream {
     #[getter]
     fn received_us(&self) -> i64 {
         self.received_us.load(Relaxed)
-    }
-
-    #[getter]
-    fn received_bytes(&self) -> usize {
-        self.received_bytes.load(Relaxed)
-    }
-
-    #[getter]
-    fn sent_bytes(&self) -> usize {
-        self.sent_bytes.load(Relaxed)
     }
 
     /// Lets Python's garbage collector find reference cycles through the transport, the clock and the handler.
