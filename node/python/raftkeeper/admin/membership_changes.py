@@ -24,7 +24,7 @@ from raftkeeper.admin.node_access import (
     Views,
 )
 from raftkeeper.protocol.addresses import is_address
-from raftkeeper.protocol.disruption import tally_voters
+from raftkeeper.protocol.disruption import explain_grant, tally_voters
 from raftkeeper.raft import (
     AddLearner,
     Change,
@@ -221,11 +221,9 @@ class MembershipChanges:
         held, votes = status.grant, member.id in self._voters()
         is_repeated = held is not None and (held.member, held.holder) == (member.id, grant.holder)
         reason = "" if verdict.safe else verdict.reason
-        if not reason and held is not None and not is_repeated:
-            if held.member == member.id:
-                reason = f"{held.holder} holds its grant"
-            elif votes:
-                reason = f"member {held.member} has the disruption grant, held by {held.holder}"
+        # A member may be safe to stop although the only grant is taken.
+        if not reason and held and not is_repeated and (votes or held.member == member.id):
+            reason = explain_grant(held.member, held.holder)
         if reason:
             raise AdminApiError(
                 Code.DISRUPTION_REFUSED,

@@ -5,6 +5,7 @@ from typing import Any
 
 from raftkeeper.cli.output import format_table, format_value
 from raftkeeper.client.admin import AdminError
+from raftkeeper.protocol.disruption import explain_grant
 
 STATUS_COLUMNS = "ENDPOINT ID ROLE LEADER TERM COMMIT APPLIED CLIENTS LEVEL".split()
 MEMBER_COLUMNS = "ID ROLE STATE MATCH LAG CONTACT ADDRESS ZONE".split()
@@ -64,9 +65,7 @@ def format_members(endpoint: str, membership: dict[str, Any]) -> str:
         if member["ineligible"]:
             notes.append(f"member {member['id']} is not eligible to lead: {member['ineligible']}")
     if grant := membership["grant"]:
-        notes.append(
-            f"member {grant['member_id']} has the disruption grant, held by {grant['holder']}"
-        )
+        notes.append(explain_grant(grant["member_id"], grant["holder"]))
     return "\n".join([title, "", format_table(rows), *notes])
 
 

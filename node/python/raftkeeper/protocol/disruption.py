@@ -46,6 +46,11 @@ class Standing:
     drained: bool = False
 
 
+def explain_grant(member_id: int, holder: str) -> str:
+    """Return the phrase that says which member has the grant, and who requested it."""
+    return f"member {member_id} has the disruption grant, held by {holder}"
+
+
 def tally_voters(
     voters: Sequence[Standing], grant: GrantStatus | None, stopping: int = 0
 ) -> tuple[bool, str]:
@@ -103,7 +108,7 @@ def check_disruption(
     if not member.in_contact and not (member.votes and removal):
         return verdict("it is already out of contact with the leader", safe=True)
     if needs_grant and grant is not None and granted != member.id:
-        return verdict(f"member {granted} has the disruption grant, held by {grant.holder}")
+        return verdict(explain_grant(granted, grant.holder))
     if member.votes and not keeps_quorum:
         return verdict(tally)
     # Restarting an unhealthy voter may be what repairs it. Removing one that still votes repairs nothing.
