@@ -1,7 +1,7 @@
 """Estimate the throughput limits of a node on a machine with more CPUs: `python bench/ceilings.py`.
 
 The script measures the parts of request processing that cannot run in parallel, and derives the maximum request
-rate from those times. `--write` updates the table in docs/internals/performance.md. A run takes five minutes and
+rate from those times. `--write` updates the table in docs/internals/scaling-limits.md. A run takes five minutes and
 needs an idle machine.
 """
 
@@ -16,18 +16,19 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import load
+import machine
 import processes
 from servers import REPOSITORY, Ensemble, RaftKeeper, Server, ServerProfile
 
 from raftkeeper.bench.options import Load, Workload
 
-PAGE = REPOSITORY / "docs" / "internals" / "performance.md"
+PAGE = REPOSITORY / "docs" / "internals" / "scaling-limits.md"
 TABLE = re.compile(r"(?<=<!-- ceilings:begin -->\n).*?(?=<!-- ceilings:end -->)", re.DOTALL)
 
 CONNECTIONS = 300
 VALUE_BYTES = 100
 WARM_UP_S = 3.0
-MEASURED_S = 10.0
+MEASURED_S = 30.0
 CPU_COUNTS = (4, 16, 64)
 IO_THREADS_MAX = 8
 """The maximum number of client I/O threads. Mirrors `THREADS_MAX` in node/crates/client-io/src/limits.rs."""
@@ -68,6 +69,7 @@ def main() -> None:
     is_written: bool = parser.parse_args().write
     build = REPOSITORY / "build"
     build.mkdir(exist_ok=True)
+    provenance = machine.provenance("python bench/ceilings.py")
     locked_us = time_under_the_lock()
     head = ["nodes", "request", "I/O thread", "lock", "loop, per batch", "batch size"]
     head += [f"{cpus} CPUs" for cpus in CPU_COUNTS]
@@ -87,7 +89,7 @@ def main() -> None:
                 cost = measure(ensemble, operation, locked_us[operation])
                 lines.append(row([str(nodes), operation, *cells(cost, nodes)]))
                 print(lines[-1], flush=True)
-    table = "\n".join(lines) + "\n"
+    table = "\n".join([*lines, "", provenance, ""])
     print(table)
     if is_written:
         PAGE.write_text(TABLE.sub(lambda _: table, PAGE.read_text()))
