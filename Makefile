@@ -382,7 +382,7 @@ soak: $(NEEDS) $(ENGINE_READY) ## Check for memory leaks under load (30 minutes)
 	$(BIN)/python -P -m harness.faults soak $(if $(MINUTES),--minutes $(MINUTES))
 
 .PHONY: failover
-failover: $(NEEDS) need-java $(ENGINE_READY) ## Compare failover time with ZooKeeper
+failover: $(NEEDS) need-java $(ENGINE_READY) $(OPERATOR_READY) ## Compare failover time with ZooKeeper
 	cd bench && $(CURDIR)/$(BIN)/python -m failover --docs ../docs/internals $(ARGS)
 
 .PHONY: bench-availability
@@ -390,7 +390,7 @@ bench-availability: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Measure the do
 	cd bench && $(CURDIR)/$(BIN)/python -m failover.availability --docs ../docs/internals $(ARGS)
 
 .PHONY: bench
-bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare throughput and latency with ZooKeeper (20 minutes)
+bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare throughput and latency with ZooKeeper (an hour)
 	cd bench && $(CURDIR)/$(BIN)/python -m latency $(BENCH)
 
 .PHONY: bench-trees
@@ -398,7 +398,7 @@ bench-trees: $(NEEDS) need-java $(ENGINE_READY) ## Measure memory, snapshots and
 	$(BIN)/python bench/trees.py $(ARGS)
 
 .PHONY: bench-clients
-bench-clients: $(NEEDS) need-java $(ENGINE_READY) ## Measure a failover with 300,000 clients (5 minutes, 8 GiB of memory)
+bench-clients: $(NEEDS) need-java $(ENGINE_READY) $(OPERATOR_READY) ## Measure a failover with 300,000 clients (5 minutes, 8 GiB of memory)
 	$(BIN)/python bench/many_clients.py --page docs/internals/many-clients.md $(ARGS)
 
 .PHONY: compat

@@ -10,45 +10,53 @@ import argparse
 import asyncio
 import sys
 from pathlib import Path
+from typing import Any
+
+import machine
 
 from harness.cluster import SERVERS, Ensemble
 
-from .measure import Gaps, Transfers, measure_freezes, measure_kills, measure_transfers
+from .measure import (
+    SYSTEMS,
+    Gaps,
+    Results,
+    System,
+    measure_freezes,
+    measure_kills,
+    measure_transfers,
+)
 from .partition import measure_partitions
 from .report import render
 from .testbed_process import MeasurementError
 
-KINDS = ("raftkeeper", "zookeeper")
 BLOCK = 10
-"""The number of leader kills to measure in a row before switching between RaftKeeper and ZooKeeper."""
+"""The number of leader kills to measure in a row before switching to the next system."""
 
 
-async def measure(
-    arguments: argparse.Namespace,
-) -> tuple[dict[str, Gaps], dict[str, Gaps], Transfers]:
-    """Measure RaftKeeper and ZooKeeper alternately, so that changes in machine load affect both equally."""
-    kinds = [arguments.only] if arguments.only else list(KINDS)
-    kills, freezes = ({kind: Gaps() for kind in kinds} for _ in range(2))
-    transfers = Transfers()
+async def measure(systems: list[System], arguments: argparse.Namespace) -> dict[System, Results]:
+    """Measure the systems in turns, so that changes in machine load affect all of them equally."""
+    results = {system: Results() for system in systems}
     # Leader freezes and leadership transfers are measured in the first iteration, so the loop must run once even if
     # no kills are requested.
     for begin in range(0, max(arguments.kills, 1), BLOCK):
-        for kind in kinds:
-            if not _has_work(arguments, kind):
-                continue
-            with Ensemble(server=SERVERS[kind]) as ensemble:
+        for system, own in results.items():
+            _log(system.title)
+            with _create_ensemble(system) as ensemble:
                 count = min(BLOCK, arguments.kills - begin)
-                _add(kills[kind], await measure_kills(ensemble, count, _log))
+                _add(own.kills, await measure_kills(ensemble, count, _log))
                 if begin == 0:
-                    _add(freezes[kind], await measure_freezes(ensemble, arguments.freezes, _log))
-                if begin == 0 and kind == "raftkeeper":
-                    transfers = await measure_transfers(ensemble, arguments.transfers, _log)
-    return kills, freezes, transfers
+                    own.freezes = await measure_freezes(ensemble, arguments.freezes, _log)
+                if begin == 0 and system.kind == "raftkeeper":
+                    own.transfers = await measure_transfers(ensemble, arguments.transfers, _log)
+    return results
 
 
-def _has_work(arguments: argparse.Namespace, kind: str) -> bool:
-    handed_over = arguments.transfers if kind == "raftkeeper" else 0
-    return bool(arguments.kills or arguments.freezes or handed_over)
+def _create_ensemble(system: System) -> Ensemble[Any]:
+    ensemble: Ensemble[Any] = Ensemble(server=SERVERS[system.kind])
+    if system.settings:
+        for member in ensemble.members:
+            member.settings |= system.settings
+    return ensemble
 
 
 def _add(total: Gaps, more: Gaps) -> None:
@@ -62,18 +70,19 @@ def main() -> int:
     parser.add_argument("--freezes", type=int, default=10)
     parser.add_argument("--transfers", type=int, default=30)
     parser.add_argument("--partitions", type=int, default=10)
-    parser.add_argument("--only", choices=KINDS)
+    parser.add_argument("--only", choices=SERVERS)
     parser.add_argument("--docs", type=Path, help="write failover.md to this directory")
     arguments = parser.parse_args()
-    kills, freezes, transfers = asyncio.run(measure(arguments))
-    partitions, failed = Gaps(), False
-    if arguments.only != "zookeeper":
+    provenance = machine.provenance("make failover")
+    systems = [system for system in SYSTEMS if arguments.only in {None, system.kind}]
+    results, failed = asyncio.run(measure(systems, arguments)), False
+    for system in (system for system in systems if system.kind == "raftkeeper"):
         try:
-            partitions = measure_partitions(arguments.partitions)
+            results[system].partitions = measure_partitions(arguments.partitions, system.settings)
         except MeasurementError as error:
             failed = True
             print(f"partition measurement failed: {error}", file=sys.stderr)
-    page = render(kills, freezes, partitions, transfers, "make failover")
+    page = render(results, provenance)
     print(page)
     if arguments.docs:
         (arguments.docs / "failover.md").write_text(page)

@@ -10,8 +10,10 @@ import asyncio
 import os
 import re
 import signal
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
+
+from operator_defaults import RAFT_TIMING
 
 from harness.cluster import Ensemble, ProcessError, Server
 from harness.polling import async_wait_until
@@ -23,6 +25,20 @@ HOST = "127.0.0.1"
 TRANSFER_CLIENTS_EACH = 3
 """Clients per member during leadership transfers."""
 BETWEEN_TRANSFERS_S = 0.3
+
+
+@dataclass(frozen=True, slots=True)
+class System:
+    """A server type, with one of the configurations that users get without changing anything."""
+
+    title: str
+    kind: str
+    settings: Mapping[str, object] = field(default_factory=dict, compare=False)
+
+
+STANDALONE = System("RaftKeeper", "raftkeeper")
+OPERATED = System("RaftKeeper with the operator's timing", "raftkeeper", RAFT_TIMING)
+SYSTEMS = (STANDALONE, OPERATED, System("ZooKeeper", "zookeeper"))
 
 
 @dataclass(slots=True)
@@ -42,6 +58,16 @@ class Transfers:
     failed: int = 0
     """The number of writes that failed or lost their connection."""
     acknowledged: int = 0
+
+
+@dataclass(slots=True)
+class Results:
+    """All measurements of one system. Those that did not run are empty."""
+
+    kills: Gaps = field(default_factory=Gaps)
+    freezes: Gaps = field(default_factory=Gaps)
+    partitions: Gaps = field(default_factory=Gaps)
+    transfers: Transfers = field(default_factory=Transfers)
 
 
 async def measure_kills(ensemble: Ensemble, times: int, log: Callable[[str], None]) -> Gaps:

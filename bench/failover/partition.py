@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from collections.abc import Mapping
 from dataclasses import asdict
 from pathlib import Path
 
 from harness.faults.ensemble.controller import Ensemble
-from harness.faults.ensemble.node import CLIENT_PORT, FAULT_TEST_SETTINGS
+from harness.faults.ensemble.node import CLIENT_PORT
 from harness.faults.ensemble.testbed import UnsupportedError
 from harness.session import now_us
 
@@ -23,7 +24,7 @@ TURN_DEADLINE_S = 180.0
 """The time limit for one partition and the recovery from it."""
 
 
-def measure_partitions(times: int) -> Gaps:
+def measure_partitions(times: int, settings: Mapping[str, object]) -> Gaps:
     """Partition the leader `times` times in a subprocess, and return how long writes were unavailable each time.
 
     The result is empty if this machine cannot run the fault-injection testbed.
@@ -31,15 +32,18 @@ def measure_partitions(times: int) -> Gaps:
     if not times:
         return Gaps()
     try:
-        return Gaps(**run_on_testbed(_measure, times * TURN_DEADLINE_S, times=times))
+        timeout_s = times * TURN_DEADLINE_S
+        return Gaps(**run_on_testbed(_measure, timeout_s, times=times, settings=settings))
     except UnsupportedError as error:
         print(f"skipping partitions, which this machine does not support: {error}", file=sys.stderr)
         return Gaps()
 
 
-async def _measure(directory: Path, times: int) -> dict[str, list[float]]:
+async def _measure(
+    directory: Path, times: int, settings: Mapping[str, object]
+) -> dict[str, list[float]]:
     result = Gaps()
-    async with running_ensemble(directory, FAULT_TEST_SETTINGS) as ensemble:
+    async with running_ensemble(directory, settings) as ensemble:
         for turn in range(times):
             await _partition(ensemble, turn, result)
             print(

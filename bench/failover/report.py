@@ -2,104 +2,76 @@
 
 from __future__ import annotations
 
-import platform
 import statistics
-import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+
+import machine
+from operator_defaults import SPEC
+from pages import table
 
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.settings.node_settings import build_settings
 
-from .measure import Gaps, Transfers
+from .measure import Results, System
 
-
-def render(
-    kills: dict[str, Gaps],
-    freezes: dict[str, Gaps],
-    partitions: Gaps,
-    transfers: Transfers,
-    command: str,
-) -> str:
-    date = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime())
-    lines = [
-        "# Failover time",
-        "",
-        (
-            f"Measured on {date} with `{command}` ({platform.system()}, Python {platform.python_version()})."
-            " Three RaftKeeper nodes and three ZooKeeper 3.9.7 servers ran alternately on one machine with two"
-            " CPUs, with default settings and fsync enabled."
-        ),
-        "",
-        (
-            "A gap lasts from the fault until a surviving node acknowledges a write that was "
-            "sent after the fault. *Raw* is a client that writes continuously and reconnects "
-            "within 5 ms. *kazoo* uses that library's default backoff."
-        ),
-        "",
-        "| leader fault | service | runs | raw, median / worst | kazoo, median / worst |",
-        "|---|---|---|---|---|",
-        *_rows("killed (SIGKILL)", kills),
-        *_rows("frozen (SIGSTOP)", freezes),
-        *_rows("partitioned (all packets dropped)", {"raftkeeper": partitions}),
-        "",
-        *_describe_partitions(partitions),
-        "",
-        _describe_timeout([*_raftkeeper_gaps(freezes), *partitions.raw]),
-    ]
-    if transfers.gaps_ms:
-        lines += [
-            "",
-            (
-                f"Leadership was transferred {len(transfers.gaps_ms)} times under load (nine clients, three at"
-                f" each node, {transfers.acknowledged:,} writes): the longest interval between"
-                f" acknowledgements on any client was {_spread(transfers.gaps_ms)} (median / worst);"
-                f" {transfers.failed} writes failed or lost their connection."
-            ),
-        ]
-    return "\n".join(lines) + "\n"
+HEADER = ("leader fault", "system", "runs", "raw, median / worst", "kazoo, median / worst")
+TRANSFERS_HEADER = ("system", "transfers", "gap, median / worst", "writes", "failed writes")
 
 
-def _describe_partitions(partitions: Gaps) -> Iterator[str]:
-    if not partitions.raw:
-        yield "Partitions were not measured in this run."
-        return
-    yield (
-        "A *partitioned* leader keeps running, but all packets between it and the followers "
-        "are dropped, so the failure is detected only by timeout. Its gap is the longest "
-        "interval between acknowledgements around the fault. These runs use the network "
-        "namespaces, disk images and settings of the [fault tests](faults.md), which take "
-        "snapshots more often but keep the default election timeout. That testbed does not "
-        "support ZooKeeper."
-    )
+def render(results: Mapping[System, Results], provenance: str) -> str:
+    """Return the page as Markdown."""
+    ensemble = Config().ensemble
+    return f"""\
+# Failover time
+
+{provenance}
+Three RaftKeeper nodes and three ZooKeeper {machine.ZOOKEEPER_VERSION} servers took turns on one machine, with fsync.
+
+RaftKeeper's election timeout is {ensemble.election_ticks * ensemble.tick_ms:,} ms by default. The operator sets it to
+{SPEC.raft.election_timeout_ms:,} ms. ZooKeeper has the timeouts of its sample configuration (`tickTime=2000`,
+`syncLimit=5`), and notices a silent leader sooner if you lower them.
+
+## Loss of the leader
+
+A gap lasts from the fault until a surviving member acknowledges a write that was sent after the fault. *Raw* is a
+client that writes continuously and reconnects within 5 ms. *kazoo* uses that library's default backoff. Both are
+connected to a surviving member. The leader's own clients wait longer: see the
+[availability budget](availability-budget.md).
+
+{table(HEADER, _fault_rows(results))}
+The followers notice a killed leader at once, because the kernel resets its connections. They notice a frozen or
+partitioned leader only after a random time between one and two election timeouts. The faults follow each other
+without a pause, which can [lengthen the timeout](../adr/0014-slow-disks-and-links.md).
+
+Partitions drop all packets between the leader and its followers. They need the testbed of the
+[fault tests](faults.md), which does not support ZooKeeper. Their gap is the longest interval between
+acknowledgements around the fault.
+
+## Leadership transfers
+
+Three clients write at each member. The gap is the longest interval between acknowledgements at any of them. A write
+also counts as failed if it lost its connection.
+
+{table(TRANSFERS_HEADER, _transfer_rows(results))}"""
 
 
-def _describe_timeout(silent_ms: list[float]) -> str:
-    settings = build_settings(Config())
-    tick_ms = settings.tick_s * 1000
-    shortest_ms = settings.election_ticks * tick_ms
-    text = (
-        f"RaftKeeper's default election timeout is {shortest_ms:,.0f} ms (`ensemble.election_ticks` ="
-        f" {settings.election_ticks}, `ensemble.tick_ms` = {tick_ms:,.0f}). Each member waits a random time"
-        f" between that and {settings.election_ticks_longest * tick_ms:,.0f} ms before it starts an election."
-        " The target for a frozen or partitioned leader is at most two election timeouts:"
-        f" {2 * shortest_ms:,.0f} ms."
-    )
-    if silent_ms:
-        longer = sum(gap_ms > 2 * shortest_ms for gap_ms in silent_ms)
-        text += f" Of the {len(silent_ms)} such *raw* gaps above, {longer or 'none'} took longer."
-    return text
+def _fault_rows(results: Mapping[System, Results]) -> Iterator[list[str]]:
+    faults = {
+        "killed (SIGKILL)": "kills",
+        "frozen (SIGSTOP)": "freezes",
+        "partitioned": "partitions",
+    }
+    for fault, name in faults.items():
+        for system, own in results.items():
+            if (gaps := getattr(own, name)).raw:
+                runs = str(len(gaps.raw))
+                yield [fault, system.title, runs, _spread(gaps.raw), _spread(gaps.kazoo)]
 
 
-def _raftkeeper_gaps(gaps: dict[str, Gaps]) -> list[float]:
-    return gaps["raftkeeper"].raw if "raftkeeper" in gaps else []
-
-
-def _rows(what: str, gaps: dict[str, Gaps]) -> Iterator[str]:
-    for kind, one in gaps.items():
-        if one.raw:
-            yield (
-                f"| {what} | {kind} | {len(one.raw)} | {_spread(one.raw)} | {_spread(one.kazoo)} |"
-            )
+def _transfer_rows(results: Mapping[System, Results]) -> Iterator[list[str]]:
+    for system, own in results.items():
+        if gaps_ms := own.transfers.gaps_ms:
+            counts = (f"{own.transfers.acknowledged:,}", str(own.transfers.failed))
+            yield [system.title, str(len(gaps_ms)), _spread(gaps_ms), *counts]
 
 
 def _spread(values: list[float]) -> str:

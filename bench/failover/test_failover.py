@@ -6,40 +6,23 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper.raft import longest_timeout_ticks
-from raftkeeper.server.settings.config import Config
-
 from .clients import Write, Writes
-from .measure import Gaps, Transfers
+from .measure import OPERATED, STANDALONE, Gaps, Results, Transfers
 from .partition import measure_partitions
 from .report import render
 
-ROW = "| partitioned (all packets dropped) |"
 
-
-def test_report_counts_write_gaps_longer_than_two_election_timeouts() -> None:
-    ensemble = Config().ensemble
-    two_ms = 2 * ensemble.election_ticks * ensemble.tick_ms
-    longer = Gaps([two_ms + 1.0], [9.0])
-    page = render(
-        {"raftkeeper": longer},
-        {"raftkeeper": Gaps([two_ms + 1.0, 2.0], [3.0, 4.0]), "zookeeper": longer},
-        Gaps([5.0, two_ms + 7.0, 6.0], [7.0, 9.0, 8.0]),
-        Transfers(),
-        "command",
-    )
-    assert f"{ROW} raftkeeper | 3 | 6 / {two_ms + 7:,} ms | 8 / 9 ms |" in page
-    longest_ms = longest_timeout_ticks(ensemble.election_ticks) * ensemble.tick_ms
-    assert f"between that and {longest_ms:,} ms" in page
-    assert f"two election timeouts: {two_ms:,} ms" in page
-    assert "Of the 5 such *raw* gaps above, 2 took longer." in page
-
-
-def test_report_omits_the_partition_row_when_not_measured() -> None:
-    page = render({"raftkeeper": Gaps([1.0], [2.0])}, {}, Gaps(), Transfers(), "command")
-    assert ROW not in page
-    assert "Partitions were not measured in this run." in page
-    assert "took longer" not in page
+def test_report_shows_the_median_and_the_worst_case_of_what_was_measured() -> None:
+    results = {
+        STANDALONE: Results(partitions=Gaps([5.0, 1007.0, 6.0], [7.0, 9.0, 8.0])),
+        OPERATED: Results(kills=Gaps([1.0], [2.0]), transfers=Transfers([3.0], 1, 2000)),
+    }
+    rows = [line for line in render(results, "").splitlines() if "| RaftKeeper" in line]
+    assert rows == [
+        f"| killed (SIGKILL) | {OPERATED.title} | 1 | 1 / 1 ms | 2 / 2 ms |",
+        "| partitioned | RaftKeeper | 3 | 6 / 1,007 ms | 8 / 9 ms |",
+        f"| {OPERATED.title} | 1 | 3 / 3 ms | 2,000 | 1 |",
+    ]
 
 
 def test_longest_write_gap_includes_the_gap_that_spans_the_fault() -> None:
@@ -58,7 +41,7 @@ def test_partition_benchmark_is_skipped_when_tools_are_missing(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert measure_partitions(1) == Gaps()
+    assert measure_partitions(1, {}) == Gaps()
     stderr = capfd.readouterr().err
     assert stderr.startswith("skipping partitions, which this machine does not support:")
     assert stderr.count("\n") == 1

@@ -8,13 +8,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
+from operator_defaults import render_config
+
 from harness.faults.ensemble.controller import Ensemble
 from harness.faults.ensemble.node import CLIENT_PORT
 
 from ..testbed_process import run_on_testbed, running_ensemble
 from .clients import Operation, create_znode, interrupted_s, running, spread_clients
 from .events import EVENTS, Event, wait_until_served
-from .operator_defaults import render_config
 
 ENSEMBLES = 2
 """The number of ensembles that run concurrently. Most of an event's time is spent waiting for timeouts."""

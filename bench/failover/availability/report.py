@@ -9,13 +9,13 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from string import Template
 
+from operator_defaults import SPEC
 from pages import table
 
 from . import clients
 from .clients import OPERATIONS, SESSION_TIMEOUTS_S, Operation
 from .events import EVENTS
 from .measure import ENSEMBLES, Repetition
-from .operator_defaults import SPEC
 
 YEAR_S = 365 * 24 * 3600
 BUDGET_S = YEAR_S // 100_000

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import tomllib
 
+from operator_defaults import SPEC, render_config
+
 from harness.cluster import Node
 from harness.cluster.ports import HOST
 from harness.polling import async_wait_until
@@ -14,7 +16,6 @@ from . import clients
 from .clients import AcknowledgedWrites, Address, Client, create_znode, interrupted_s, running
 from .events import wait_until_served
 from .measure import ClientResult, Repetition
-from .operator_defaults import SPEC, render_config
 from .report import render
 
 

@@ -7,6 +7,13 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Operat
 from raftkeeper_operator.manifests.node_config import node_settings, write_toml
 
 SPEC = ClusterSpec()
+_SECTIONS = node_settings(
+    ClusterContext("zoo", "default", "", SPEC, OperatorContext(namespace="default", version=""))
+)
+RAFT_TIMING = {
+    f"ensemble_{name}": _SECTIONS["ensemble"][name] for name in ("tick_ms", "election_ticks")
+}
+"""The heartbeat interval and the election timeout, as settings of a harness node."""
 
 
 def render_config() -> str:
@@ -14,11 +21,9 @@ def render_config() -> str:
 
     The testbed overrides the addresses and paths with command-line flags.
     """
-    operator = OperatorContext(namespace="default", version="")
-    sections = node_settings(ClusterContext("zoo", "default", "", SPEC, operator))
     return write_toml(
         {
             name: {key: value for key, value in section.items() if not key.startswith("tls_")}
-            for name, section in sections.items()
+            for name, section in _SECTIONS.items()
         }
     )
