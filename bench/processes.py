@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 MAIN = "main"
+IDLE_CPUS = 0.3
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 _LIBC = ctypes.CDLL(None)
 
@@ -17,6 +18,16 @@ def cpu_seconds(*pids: int) -> float:
     # Use each process's CPU-time clock. The times in /proc have a resolution of 10 ms, which is too coarse for
     # short samples.
     return sum(time.clock_gettime(_cpu_clock(pid)) for pid in pids)
+
+
+def wait_until_idle(*pids: int, timeout_s: float, quiet_s: float = 0.03) -> None:
+    """Return when the processes have used less than `IDLE_CPUS` for `quiet_s`, or after `timeout_s`."""
+    deadline = time.monotonic() + timeout_s
+    while time.monotonic() < deadline:
+        before_s = cpu_seconds(*pids)
+        time.sleep(quiet_s)
+        if cpu_seconds(*pids) - before_s < IDLE_CPUS * quiet_s:
+            return
 
 
 def _cpu_clock(pid: int) -> int:

@@ -40,15 +40,8 @@ SNAPSHOT_DEADLINE_S = 900.0
 
 MEMORY_BYTES_PER_ZNODE = {"raftkeeper": 290, "zookeeper": 1200}
 """The memory that a measurement needs: RaftKeeper's memory limit, or ZooKeeper's heap."""
-DISK_BYTES_PER_ZNODE = 280
-"""The disk space that a measurement needs, for the log of all creates and one snapshot."""
-
-NODE_SETTINGS = {
-    "snapshot_every_log_bytes": 1024 * GIB,
-    "snapshot_retain": 1,
-    "history_retention_ms": 0,
-}
-"""Settings that keep the run short and its disk usage low. Snapshots are taken only on request."""
+DISK_BYTES_PER_ZNODE = 480
+"""The disk space that a measurement needs, for the log of all creates and four snapshots."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +84,6 @@ def measure_node(
     """
     node = servers.make("raftkeeper", directory)
     assert isinstance(node, servers.RaftKeeper)
-    node.settings |= NODE_SETTINGS
     with node:
         empty, created = processes.resident_bytes(node.pid), 0
         for znodes in sizes:
@@ -149,14 +141,16 @@ def _measure_restarts(name: str, peer: servers.Server, znodes: int) -> TreeResul
     return TreeResult(name, znodes, after_kill, start_until_read(peer, _last_path(znodes)))
 
 
-def _grow(node: servers.Server, first: int, znodes: int) -> None:
+def _grow(
+    node: servers.Server, first: int, znodes: int, creates_per_request: int = CREATES_PER_MULTI
+) -> None:
     load.preload(
         node,
         znodes=znodes,
         value_bytes=VALUE_BYTES,
         root=ROOT,
         first=first,
-        creates_per_request=CREATES_PER_MULTI,
+        creates_per_request=creates_per_request,
     )
 
 
@@ -169,6 +163,9 @@ def _take_snapshot(node: servers.Server, znodes: int) -> Snapshot:
         found = re.search(r"last_snapshot_idx\t(\d+)", node.four_letter("lgif", 60.0))
         return found is not None and int(found[1]) >= index
 
+    # Let an automatic snapshot finish. Then write, because the node does not save the same state twice.
+    processes.wait_until_idle(node.pid, timeout_s=SNAPSHOT_DEADLINE_S, quiet_s=2.0)
+    _grow(node, znodes - 1, znodes, creates_per_request=1)
     started = time.monotonic()
     index = int(node.four_letter("csnp"))
     wait_until(is_taken, "the snapshot is taken", timeout_s=SNAPSHOT_DEADLINE_S, interval_s=0.05)
@@ -228,9 +225,8 @@ RaftKeeper loads a snapshot and replays the last {REPLAYED_ZNODES:,} creates, wh
 snapshots with the default settings. A tree of less than twice that size is replayed in full. RaftKeeper's znodes were
 created in multis, and ZooKeeper's one by one.
 SIGTERM takes no snapshot unless `snapshot.on_exit` is
-set, so both restarts do the same work. The node retains one snapshot and no history here. With the defaults, it also
-verifies the older log while it loads the snapshot. ZooKeeper runs with its default snapshot settings. Files are read
-from the page cache as far as they fit.
+set, so both restarts do the same work. The node also verifies its older log while it loads the snapshot. Both servers
+have their default settings. Files are read from the page cache as far as they fit.
 
 ## Environment
 
