@@ -43,6 +43,9 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
     if any(case.disk.delay_ms for case in part.cases):
         for system in systems:
             _verify_fsync_delay(system)
+    if part.znodes:
+        for system in systems:
+            system.preload(part.znodes)
     results: Results = {}
     rtt_ms = 0
     for case in part.cases:
@@ -52,8 +55,12 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
             # to all of them at once, and each needs load for only part of the warm-up period.
             for system in systems:
                 system.run(case, _load(case, NEW_RTT_WARM_UP_S / len(systems)))
+        earlier = {system.name: system.snapshots() for system in systems}
         samples = _sample(part, case, systems)
-        results[case] = {name: summarize(case, taken) for name, taken in samples.items()}
+        results[case] = {
+            one.name: summarize(case, samples[one.name], len(one.snapshots() - earlier[one.name]))
+            for one in systems
+        }
         for name, one in results[case].items():
             log(
                 f"{case.title}: {name} {one.per_second:,.0f}/s, p50 {one.p50_ms:.2f} ms,"

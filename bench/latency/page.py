@@ -60,8 +60,9 @@ METHODOLOGY = f"""\
 - A system is *saturated* if it completes less than {SUSTAINED_SHARE:.0%} of the offered operations, and the shortfall
   exceeds the random variation of the arrivals. Its queue then grows, so its latency depends on the length of the
   sample and is only a lower bound.
-- All ensembles keep running, and take turns under load with the same arrival times. Each figure is the median of the
-  samples, which hides rare pauses. *Max* and *errors* cover all samples.
+- All ensembles keep running, and take turns under load with the same arrival times. The tables treat a system's
+  samples as one run, so they include every pause, also those that the machine caused.
+- *Snapshots* is the total of a system's three servers. Unless a section states otherwise, the tree is small.
 - CPU is the user and system time of a system's three servers during its own samples, divided by the completed
   operations. It includes their background work, such as heartbeats, which matters most at low rates.
 - The servers and the generator share the machine's CPUs and disk, with fsync enabled. Both systems use their default
@@ -121,6 +122,7 @@ def _verdict_rows(part: Part, results: Results) -> Iterator[list[str]]:
 
 def _section(part: Part, results: Results, provenance: str) -> str:
     header = ["workload", "system", "completed/s", "p50 ms", "p99 ms", "max ms", "CPU µs", "errors"]
+    header.append("snapshots")
     if part.setup.wan:
         header.append("p50 in round trips")
     return (
@@ -138,6 +140,7 @@ def _result_rows(results: Results) -> Iterator[list[str]]:
                 format_number(one.per_second) + (" (saturated)" if one.saturated else ""),
                 *map(format_number, (one.p50_ms, one.p99_ms, one.max_ms, one.cpu_us)),
                 str(one.errors),
+                str(one.snapshots),
                 *([f"{one.p50_ms / case.rtt_ms:.2f}"] if case.rtt_ms else []),
             ]
 

@@ -51,10 +51,10 @@ class Case:
 class Timing:
     """The number and duration of the samples of a part."""
 
-    samples: int = 11
+    samples: int = 15
     """The number of samples per case and system. They are short, so that paired samples meet the same conditions."""
     warm_up_s: float = 0.2
-    measured_s: float = 0.6
+    measured_s: float = 2.0
     drain_s: float = 1.0
 
 
@@ -79,11 +79,14 @@ class Part:
     setup: Setup
     cases: tuple[Case, ...]
     timing: Timing = Timing()
+    znodes: int = 0
+    """The number of znodes to add to the tree first. They stay for the later parts with the same setup."""
 
     def shortened(self) -> Part:
         """Return a version of this part for smoke tests, whose results are too noisy to publish."""
-        timing = replace(self.timing, samples=1, measured_s=self.timing.measured_s / 2)
-        return replace(self, setup=replace(self.setup, jvm_warm_up_s=3.0), timing=timing)
+        timing = replace(self.timing, samples=1, measured_s=self.timing.measured_s / 6)
+        setup = replace(self.setup, jvm_warm_up_s=3.0)
+        return replace(self, setup=setup, timing=timing, znodes=self.znodes // 100)
 
 
 _SET, _MIXED, _CLICKHOUSE = Workload.SET, Workload.MIXED, Workload.CLICKHOUSE
@@ -130,6 +133,17 @@ PARTS = (
         tuple(Case(_SET, rate, SERIAL_DISK) for rate in (200, 2_000, None)),
     ),
     Part(
+        "snapshots",
+        "Large tree with snapshots",
+        "The tree has a million znodes, and the samples are long enough for both systems "
+        "to take snapshots with their default settings. RaftKeeper takes them much less often, and so replays "
+        "more of its log when it [restarts](large-trees.md).",
+        _LOCAL,
+        (Case(_SET),),
+        Timing(samples=18, measured_s=10.0),
+        znodes=1_000_000,
+    ),
+    Part(
         "tls",
         "TLS",
         "Clients connect with TLS, without client certificates. Traffic between members is not encrypted. "
@@ -151,7 +165,7 @@ PARTS = (
             for rate in (200, 2_000)
             for member in ("leader", "follower")
         ),
-        Timing(samples=3, warm_up_s=1.5, measured_s=1.5, drain_s=3.0),
+        Timing(samples=3, warm_up_s=1.5, measured_s=10.0, drain_s=3.0),
     ),
 )
 """All parts, in the order in which they run and appear on the page."""

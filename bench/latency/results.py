@@ -29,6 +29,8 @@ class Summary:
     """The servers' CPU time per completed operation."""
     saturated: bool
     errors: int
+    snapshots: int = 0
+    """The number of snapshots that the three servers took during the case."""
     samples: tuple[Summary, ...] = field(default=(), compare=False)
     """The summary of each sample, in the order of the turns."""
 
@@ -37,8 +39,9 @@ Results: TypeAlias = dict[Case, dict[str, Summary]]
 """The summaries of a part, by case and system name."""
 
 
-def summarize(case: Case, samples: Sequence[Measurement]) -> Summary:
-    """Summarize the samples as medians, except for the maximum latency and the total error count."""
+def summarize(case: Case, samples: Sequence[Measurement], snapshots: int = 0) -> Summary:
+    """Summarize the samples as one long run, so that a rare pause counts in proportion to its duration."""
+    total = sum(samples[1:], samples[0])
     results = [sample.result for sample in samples]
     offered = median(one.offered for one in results)
     shortfall = median(one.offered - one.completed for one in results)
@@ -46,13 +49,14 @@ def summarize(case: Case, samples: Sequence[Measurement]) -> Summary:
     # randomly. Tolerate this noise, or a system could be reported as saturated just because the sample is small.
     tolerance = max((1 - SUSTAINED_SHARE) * offered, 3 * math.sqrt(offered))
     return Summary(
-        per_second=median(one.per_second for one in results),
-        p50_ms=median(one.latency.percentile_us(50) for one in results) / 1000,
-        p99_ms=median(one.latency.percentile_us(99) for one in results) / 1000,
-        max_ms=max(one.latency.max_us for one in results) / 1000,
-        cpu_us=median(sample.cpu_us_per_operation for sample in samples),
+        per_second=total.result.per_second,
+        p50_ms=total.result.latency.percentile_us(50) / 1000,
+        p99_ms=total.result.latency.percentile_us(99) / 1000,
+        max_ms=total.result.latency.max_us / 1000,
+        cpu_us=total.cpu_us_per_operation,
         saturated=case.rate is not None and shortfall > tolerance,
-        errors=sum(one.failures for one in results),
+        errors=total.result.failures,
+        snapshots=snapshots,
         samples=tuple(summarize(case, [one]) for one in samples if len(samples) > 1),
     )
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import shutil
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
@@ -28,9 +27,7 @@ from .wan import WanProxy
 
 ELECTION_ROUND_TRIPS = 10
 """The election timeout for multi-region ensembles, in round trips. See docs/operating/sizing.md."""
-IDLE_CPUS = 0.3
-IDLE_POLL_S = 0.03
-IDLE_DEADLINE_S = 1.0
+IDLE_DEADLINE_S = 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +63,8 @@ class System:
             lost = {**measurement.result.lost_connections, str(error): 1}
             result = replace(measurement.result, lost_connections=lost)
             measurement = replace(measurement, result=result)
-        self._wait_until_idle()
+        # Remaining work, such as a snapshot, would slow down the next system's sample.
+        processes.wait_until_idle(*self.ensemble.pids, timeout_s=IDLE_DEADLINE_S)
         return measurement
 
     def target(self, role: str | None = None) -> load.Target:
@@ -82,14 +80,18 @@ class System:
         addresses = (f"{one.host}:{one.tls_port if self.tls else one.port}" for one in members)
         return _Target(",".join(addresses), self.ensemble.pids)
 
-    def _wait_until_idle(self) -> None:
-        """Wait for remaining work, such as a snapshot, which would slow down the next system's sample."""
-        deadline = time.monotonic() + IDLE_DEADLINE_S
-        while time.monotonic() < deadline:
-            before_s = processes.cpu_seconds(*self.ensemble.pids)
-            time.sleep(IDLE_POLL_S)
-            if processes.cpu_seconds(*self.ensemble.pids) - before_s < IDLE_CPUS * IDLE_POLL_S:
-                return
+    def preload(self, znodes: int) -> None:
+        """Add znodes that no workload uses, on the local disk."""
+        self.sync_delay.set(0, 0)
+        load.preload(
+            self.target(), znodes=znodes, value_bytes=100, root="/large", creates_per_request=500
+        )
+        processes.wait_until_idle(*self.ensemble.pids, timeout_s=IDLE_DEADLINE_S)
+
+    def snapshots(self) -> set[Path]:
+        """Return the snapshot files of all members."""
+        pattern = "version-2/snapshot.*" if self.name == ZOOKEEPER else "snapshots/*.snap"
+        return {path for one in self.ensemble.members for path in one.data_directory.glob(pattern)}
 
 
 @contextmanager

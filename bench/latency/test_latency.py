@@ -55,10 +55,14 @@ def sample(completed: int, latency_ms: int, *, errors: int = 0, offered: int = 1
     return Measurement(result, server_cpu_s=0.5)
 
 
-def test_an_outlier_affects_only_the_maximum_and_the_errors() -> None:
-    samples = [sample(1000, 2), sample(100, 900, errors=3), sample(1000, 1)]
+def test_a_pause_in_one_sample_counts_in_the_summary() -> None:
+    samples = [sample(1000, 2), sample(400, 900, errors=3), sample(1000, 1)]
     summary = summarize(Case(Workload.SET, 1000), samples)
-    assert summary == Summary(1000, 2, 2, max_ms=900, cpu_us=500, saturated=False, errors=3)
+    assert summary == Summary(800, 2, 900, max_ms=900, cpu_us=625, saturated=False, errors=3)
+
+
+def test_every_figure_covers_at_least_30_seconds() -> None:
+    assert min(part.timing.samples * part.timing.measured_s for part in PARTS) >= 30
 
 
 def test_only_an_open_loop_can_be_saturated() -> None:
