@@ -138,6 +138,12 @@ class Deployment:
         """Wait until the container serves clients, and return the mode that `zkServer.sh status` reports."""
         return self.eventually(container, "zkServer.sh status").split()[-1]
 
+    def uid_of_node(self, container: str) -> int:
+        """Return the user ID of the node, which must be the only child of the container's init process."""
+        (child,) = self.shell(container, "ps -ww -o uid=,args= --ppid 1").splitlines()
+        assert "raftkeeper" in child
+        return int(child.split()[0])
+
     def wait_for_log(self, container: str, text: str) -> None:
         wait_until(lambda: text in self.docker.logs(container), text, interval_s=0.5)
 
@@ -201,8 +207,7 @@ def test_standalone_node_converts_existing_zookeeper_data(
     for check in (*deployment.variant.liveness_checks, *deployment.variant.readiness_checks):
         deployment.shell(node, check)
     assert deployment.shell(node, "zkCli.sh get /old") == "from ZooKeeper\n"
-    uid = deployment.shell(node, "ps -o uid= -p $(pgrep -f '[-]-handed-over')")
-    assert int(uid) == deployment.variant.uid
+    assert deployment.uid_of_node(node) == deployment.variant.uid
     assert "RaftKeeper, version" in deployment.shell(node, "zkServer.sh version")
     deployment.shell(node, "zkCli.sh create /new")
     deployment.stop(node)
@@ -234,8 +239,7 @@ def test_image_works_with_any_uid_and_a_read_only_root(deployment: Deployment, u
     node = deployment.start(deployment.create_volumes(), {}, f"--user={user}", *writable)
     deployment.wait_until_serving(node)
     assert deployment.shell(node, "zkCli.sh create /a") == "Created /a\n"
-    uid = deployment.shell(node, "ps -o uid= -p $(pgrep -f '[-]-handed-over')")
-    assert int(uid) == (int(user) or 1000)
+    assert deployment.uid_of_node(node) == (int(user) or 1000)
 
 
 def test_sasl_users_work_with_a_custom_entrypoint_script(deployment: Deployment) -> None:
