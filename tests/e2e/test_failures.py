@@ -98,7 +98,7 @@ def test_cluster_survives_a_power_failure_in_the_leader_zone(
     leader = ensemble.leader()
     zone = next(member.zone for member in ensemble.members() if member.pod == leader)
     ids = {member.id for member in ensemble.members()}
-    load.start(ensemble.host, NODE_IMAGE, avoid_zone=zone)
+    load.start(ensemble.published_ips(), NODE_IMAGE, avoid_zone=zone)
     provider.stop_zone(zone)
     try:
         load.wait_for_progress(timeout_s=60)
@@ -127,10 +127,7 @@ def test_sessions_survive_a_silent_node(
     pod = next(name_of(pod) for pod in ensemble.pods() if pod["spec"]["nodeName"] != spared)
     zone = next(member.zone for member in ensemble.members() if member.pod == pod)
     load = Load(api, ensemble.namespace, clients=30)
-    # Use the cluster IPs, because a third of the DNS queries would go to the silent node's CoreDNS.
-    services = (host.partition(".")[0] for host in ensemble.published_hosts().split(","))
-    hosts = [api.get("services", ensemble.namespace, one)["spec"]["clusterIP"] for one in services]
-    load.start(",".join(hosts), NODE_IMAGE, avoid_zone=zone, patient=True)
+    load.start(ensemble.published_ips(), NODE_IMAGE, avoid_zone=zone, patient=True)
     provider.stop_zone(zone)
     try:
         ensemble.wait("the pod to be withdrawn", lambda: pod not in ensemble.routed_pods())

@@ -154,6 +154,15 @@ class Ensemble:
         data = self.api.get("configmaps", self.namespace, f"{self.name}-discovery")["data"]
         return str(data["connectString"].replace(f":{data['port']}", ""))
 
+    def published_ips(self) -> str:
+        """Return `published_hosts` as cluster IPs, for clients that must keep their sessions when a zone stops.
+
+        The test cluster has no DNS cache, so a third of their queries would go to the silent node.
+        """
+        names = (host.partition(".")[0] for host in self.published_hosts().split(","))
+        services = (self.api.get("services", self.namespace, name) for name in names)
+        return ",".join(service["spec"]["clusterIP"] for service in services)
+
     def routed_pods(self) -> set[str]:
         """Return the pods to which the client Service routes."""
         subsets = self.api.get("endpoints", self.namespace, self.name).get("subsets", [])
