@@ -208,10 +208,11 @@ need-cc: $(if $(HAS_CC),,$(TOOLCHAIN)/bin/cc)
 # Install Rust with rustup, and use zig from PyPI as the C linker. Both stay inside .toolchain.
 $(TOOLCHAIN)/cargo/bin/cargo: | $(VENV_READY)
 	@echo "make: Rust 1.91 or newer not found; installing it into .toolchain (about 700 MB)" >&2
-	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r requirements/rust.txt --target $(TOOLCHAIN)/installer
+	$(BIN)/python -m pip $(QUIETLY) install --require-hashes --upgrade -r requirements/rust.txt --target $(TOOLCHAIN)/installer
 	@PYTHONPATH=$(TOOLCHAIN)/installer $(BIN)/python -m puccinialin --location $(TOOLCHAIN) >/dev/null \
 	  && $(TOOLCHAIN)/cargo/bin/rustup --quiet component add rustfmt clippy || { \
-	  echo "make: failed to install Rust. Install it from https://rustup.rs and add it to PATH" >&2; exit 1; }
+	  echo "make: failed to install Rust. Behind a proxy with its own CA, set SSL_CERT_FILE." \
+	    "Or install Rust from https://rustup.rs and add it to PATH" >&2; exit 1; }
 # Crates with C code pass a Rust target triple, which zig rejects. These builds are native, so drop it.
 WITHOUT_TARGET := for word do shift; case $$word in --target=*) ;; *) set -- "$$@" "$$word" ;; esac; done
 $(TOOLCHAIN)/bin/cc: | $(VENV_READY)
