@@ -13,6 +13,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, ClassVar, cast
 
+import raftkeeper
 from harness.faulty_files import InlineExecutor
 from raftkeeper._engine import Engine
 from raftkeeper.protocol import wire
@@ -28,6 +29,7 @@ from raftkeeper.server.wiring import build_driver
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
+PACKAGE = f"{Path(raftkeeper.__file__).parent}/"
 CLUSTER_ID = b"in one thread...".ljust(16, b".")
 FRAME_BYTES_MAX = 1 << 20
 TICK_US = 100_000
@@ -302,10 +304,10 @@ class Nodes:
         calls: dict[int, list[str]] = {node.member: [] for node in self.all}
 
         def note(frame: FrameType, event: str, _argument: object) -> None:
-            _, found, path = frame.f_code.co_filename.rpartition("/raftkeeper/")
-            if event != "call" or not found:
-                return
-            calls[Node.awake].append(f"{path}:{frame.f_code.co_qualname}")
+            code = frame.f_code
+            if event == "call" and code.co_filename.startswith(PACKAGE):
+                path = code.co_filename.removeprefix(PACKAGE)
+                calls[Node.awake].append(f"{path}:{code.co_qualname}")
 
         sys.setprofile(note)
         try:
