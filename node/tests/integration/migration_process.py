@@ -10,7 +10,7 @@ from typing import Any, Self
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
 
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 
 AUTH = ("digest", "owner:secret")
 DEADLINE_S = 120
@@ -76,7 +76,7 @@ class MigrationProcess:
 
 def connect(address: str) -> KazooClient:
     client = KazooClient(address, auth_data=[AUTH], timeout=30)
-    client.start(30)
+    client.start(TIMEOUT_S)
     return client
 
 

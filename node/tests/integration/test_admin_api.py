@@ -18,7 +18,7 @@ from harness.cluster.admin import AdminEnsemble
 from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
 from harness.kazoo_client import kazoo_client
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
@@ -97,7 +97,7 @@ def test_learner_is_added_and_replaces_a_dead_voter(
     assert admin.change(routes.REMOVE_MEMBER, models.ChangeMember(id=other), None)["changed"]
     assert not admin.change(routes.REMOVE_MEMBER, models.ChangeMember(id=other), None)["changed"]
     fourth = KazooClient(ensemble.hosts(4), timeout=10)
-    fourth.start(timeout=20)
+    fourth.start(TIMEOUT_S)
     fourth.sync("/kept")
     assert fourth.get("/kept")[0] == b"after"
     fourth.stop()
@@ -135,7 +135,7 @@ def test_leader_can_remove_itself(ensemble: AdminEnsemble, client: KazooClient) 
     assert members["leader_id"] in rest
     assert [row["id"] for row in members["members"]] == rest
     new = KazooClient(ensemble.hosts(*rest), timeout=10)
-    new.start(timeout=20)
+    new.start(TIMEOUT_S)
     new.create("/after-removal")
     new.stop()
     new.close()
@@ -153,7 +153,7 @@ def test_removed_members_report_removal_and_stop_serving(
     ensemble.nodes[away].kill()
     admin.change(routes.REPLACE_MEMBER, models.ReplaceMember(old=away, new=4), None)
     at_removed = KazooClient(ensemble.hosts(present), timeout=10)
-    at_removed.start(timeout=20)
+    at_removed.start(TIMEOUT_S)
     admin.change(routes.REMOVE_MEMBER, models.ChangeMember(id=present), None)
     ensemble.nodes[away].launch()
     for removed in (present, away):
@@ -214,7 +214,7 @@ def test_drained_member_has_no_clients_and_no_leadership(
     admin = ensemble.client()
     leader = ensemble.leader()
     own = KazooClient(ensemble.hosts(leader), timeout=10)
-    own.start(timeout=20)
+    own.start(TIMEOUT_S)
     own.create("/mine", ephemeral=True)
     response = admin.drain(ensemble.endpoint(leader), leadership=True, undo=False)
     assert (response["leadership"], response["clients_left"]) == ("", 0)
@@ -234,7 +234,7 @@ def test_load_shedding_moves_a_client_without_ending_its_session(
     moved = KazooClient(
         f"{ensemble.hosts(1)},{ensemble.hosts(2)}", timeout=30, randomize_hosts=False
     )
-    moved.start(timeout=20)
+    moved.start(TIMEOUT_S)
     try:
         moved.create("/mine", ephemeral=True)
         first, other = (1, 2) if ensemble.status(1)["clients"] else (2, 1)

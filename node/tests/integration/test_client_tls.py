@@ -14,7 +14,7 @@ from kazoo.security import ACL, Id, Permissions
 
 from harness.cluster import Node
 from harness.cluster.certificates import CertificateAuthority, subject
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.protocol.wire import (
     CREATE,
     GET_DATA,
@@ -51,7 +51,7 @@ def connect() -> Iterator[Connect]:
             keyfile=certificate and str(certificate),
         )
         clients.append(client)
-        client.start(timeout=20)
+        client.start(TIMEOUT_S)
         return client
 
     yield make
@@ -70,7 +70,7 @@ def test_large_and_pipelined_requests_work_over_tls(tmp_path: Path, connect: Con
             f"/n-{n:03d}" for n in range(300)
         ]
         plain = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
-        plain.start(timeout=20)
+        plain.start(TIMEOUT_S)
         assert plain.get("/large-1000000")[0] == b"x" * 1_000_000
         plain.stop()
         plain.close()

@@ -10,7 +10,7 @@ from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper._engine import encode_mark, scan_block
 from raftkeeper.storage.data_faults import DataFault, write_fault
 from raftkeeper.storage.files import RealFiles
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.slow
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
     with AdminEnsemble(tmp_path) as running:
         client = KazooClient(running.hosts(), timeout=10)
-        client.start(timeout=20)
+        client.start(TIMEOUT_S)
         for number in range(50):
             client.create(f"/n-{number}", b"x" * 1000)
         client.stop()
@@ -103,7 +103,7 @@ def test_corrupt_member_is_live_but_not_ready(ensemble: AdminEnsemble, corrupt: 
     code, body = node.readiness()
     assert (code, body["reason"]) == (503, status["corruption"])
     client = KazooClient(ensemble.hosts(*(n for n in ensemble.nodes if n != number)), timeout=10)
-    client.start(timeout=20)
+    client.start(TIMEOUT_S)
     client.create("/after")
     client.stop()
     client.close()
@@ -134,7 +134,7 @@ def test_member_with_a_truncated_log_recovers_from_its_peers(
     (event,) = node.events("log.tail_lost")
     assert "was durable up to byte" in event["reason"]
     client = KazooClient(ensemble.hosts(number), timeout=10)
-    client.start(timeout=20)
+    client.start(TIMEOUT_S)
     assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
     client.stop()
     client.close()
@@ -192,7 +192,7 @@ def test_ensemble_recovers_after_corruption_markers_are_removed(
     for node in ensemble.nodes.values():
         wait_until(node.check_ready, "the member is ready again")
     client = KazooClient(ensemble.hosts(), timeout=10)
-    client.start(timeout=20)
+    client.start(TIMEOUT_S)
     assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
     client.stop()
     client.close()
@@ -201,7 +201,7 @@ def test_ensemble_recovers_after_corruption_markers_are_removed(
 def test_standalone_node_with_a_corrupt_log_exits(tmp_path: Path) -> None:
     with Node(tmp_path) as node:
         client = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
-        client.start(timeout=20)
+        client.start(TIMEOUT_S)
         for number in range(50):
             client.create(f"/n-{number}", b"x" * 1000)
         client.stop()

@@ -18,7 +18,7 @@ from kazoo.retry import KazooRetry
 from tests.integration.test_backup import run
 
 from harness.cluster.admin import AdminEnsemble
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 
@@ -40,7 +40,7 @@ class Load:
         self._thread = threading.Thread(target=self._write)
 
     def __enter__(self) -> Self:
-        self.client.start(timeout=20)
+        self.client.start(TIMEOUT_S)
         self.client.add_listener(self.states.append)
         self.client.create("/load")
         self.client.create("/mine", ephemeral=True)

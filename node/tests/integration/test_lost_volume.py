@@ -13,7 +13,7 @@ from kazoo.client import KazooClient
 from kazoo.retry import KazooRetry
 
 from harness.cluster.admin import AdminEnsemble
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
@@ -41,7 +41,7 @@ def client(ensemble: AdminEnsemble) -> Iterator[KazooClient]:
         connection_retry=retry_forever,
         command_retry=retry_forever.copy(),
     )
-    client.start(timeout=20)
+    client.start(TIMEOUT_S)
     yield client
     client.stop()
     client.close()

@@ -14,7 +14,7 @@ from kazoo.exceptions import (
 )
 
 from harness.cluster.admin import AdminEnsemble
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.server.ensemble.zookeeper_config import ELECTION_PORT_STEP
 
 pytestmark = pytest.mark.slow
@@ -37,7 +37,7 @@ def client(ensemble: AdminEnsemble, request: pytest.FixtureRequest) -> Iterator[
     leader = ensemble.leader()
     at = leader if request.param == "leader" else next(n for n in (1, 2, 3) if n != leader)
     client = KazooClient(ensemble.hosts(at), timeout=10)
-    client.start(timeout=20)
+    client.start(TIMEOUT_S)
     client.add_auth("digest", ADMIN)
     yield client
     client.stop()
@@ -52,7 +52,7 @@ def test_config_znode_is_the_same_on_every_member(ensemble: AdminEnsemble) -> No
     texts = set()
     for number in (1, 2, 3):
         client = KazooClient(ensemble.hosts(number), timeout=10)
-        client.start(timeout=20)
+        client.start(TIMEOUT_S)
         texts.add(client.get(CONFIG)[0])
         client.stop()
         client.close()
@@ -128,7 +128,7 @@ def test_non_incremental_reconfig_replaces_the_membership(
     rows = ensemble.client(staying, 4, 5).members()["members"]
     assert {row["id"] for row in rows if row["role"] != "learner"} == {staying, 4, 5}
     joined = KazooClient(ensemble.hosts(4), timeout=10)
-    joined.start(timeout=20)
+    joined.start(TIMEOUT_S)
     assert joined.get("/kept")[0] == b"x"
     joined.stop()
     joined.close()
@@ -152,7 +152,7 @@ def test_reconfig_rejects_a_wrong_version_and_invalid_arguments(
 
 def test_reconfig_requires_write_access_to_the_config(ensemble: AdminEnsemble) -> None:
     client = KazooClient(ensemble.hosts(ensemble.leader()), timeout=10)
-    client.start(timeout=20)
+    client.start(TIMEOUT_S)
     with pytest.raises(NoAuthError):
         client.reconfig(None, "3", None)
     client.stop()

@@ -13,7 +13,7 @@ from kazoo.client import KazooClient
 from kazoo.retry import KazooRetry
 
 from harness.cluster import Ensemble, Node
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol.wire import GET_DATA, read_request_frame
 from raftkeeper.server import limits
@@ -34,7 +34,7 @@ def connect() -> Iterator[Connect]:
     def make(hosts: str) -> KazooClient:
         retry_forever = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
         client = KazooClient(hosts, timeout=10, connection_retry=retry_forever.copy())
-        client.start(timeout=20)
+        client.start(TIMEOUT_S)
         clients.append(client)
         return client
 
