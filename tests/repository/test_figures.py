@@ -56,6 +56,16 @@ def recorded(title: str, workload: str, column: str) -> list[str]:
     return [figures["RaftKeeper"], figures["ZooKeeper"]]
 
 
+def assert_stated(*phrases: str) -> None:
+    """Check that the README contains the phrases, ignoring line breaks and the markup of links."""
+    prose = " ".join(re.sub(r"\[([^]]*)]\([^)]*\)", r"\1", README).split())
+    assert [phrase for phrase in phrases if phrase not in prose] == []
+
+
+def to_number(figure: str) -> float:
+    return float(figure.split(maxsplit=1)[0].replace(",", ""))
+
+
 def test_performance_table_matches_the_latency_page() -> None:
     rows = (list(row.values()) for row in table(section(README, "Performance")))
     published = {label: figures for label, *figures in rows}
@@ -66,4 +76,31 @@ def test_downtime_is_the_worst_total_of_the_availability_budget() -> None:
     budget = (RESULTS / "availability-budget.md").read_text()
     (totals,) = re.findall(r"^\| \*\*Total\*\*.*", budget, re.MULTILINE)
     worst_s = max(map(int, re.findall(r"(\d+) s", totals)))
-    assert f"at most {worst_s} of the 315 seconds" in README
+    assert_stated(f"at most {worst_s} of the 315 seconds")
+
+
+def test_throughput_range_covers_the_closed_loop_rows_on_a_local_disk() -> None:
+    pairs = (
+        map(to_number, recorded(*source))
+        for source in SOURCES.values()
+        if source[2] == THROUGHPUT and source[0] not in {CLOUD, SERIAL}
+    )
+    ratios = [ours / theirs for ours, theirs in pairs]
+    assert_stated(f"{min(ratios):.1f} to {max(ratios):.1f} times as many requests")
+
+
+def test_memory_matches_the_large_trees_page() -> None:
+    rows = table(section((RESULTS / "large-trees.md").read_text(), "Memory and snapshots"))
+    million = {row["Server"]: row for row in rows if row["Znodes"] == "1,000,000"}
+    ours, theirs = million["RaftKeeper"]["Resident memory"], million["ZooKeeper"]["Live heap"]
+    assert_stated(f"a million znodes in {ours}", f"{theirs.partition(' (')[0]} of live heap")
+
+
+def test_failover_with_many_clients_matches_its_page() -> None:
+    rows = table((RESULTS / "many-clients.md").read_text())
+    results = {row["measurement"]: row["result"] for row in rows}
+    assert results["sessions lost"] == "0"
+    assert_stated(
+        f"With {round(to_number(results['sessions']), -3):,.0f} clients",
+        f"reconnected within {results['time until those clients had reconnected']}",
+    )
