@@ -248,7 +248,7 @@ test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Run the Python unit tes
 	cd operator && $(PYTEST) --quiet $(SELECT_OPERATOR) tests/{api,manifests,decide,observe,report}
 
 .PHONY: test
-test: $(NEEDS) test-engine test-node test-operator test-harness test-repository contracts ## Run the tests of every component (a few minutes)
+test: $(NEEDS) test-engine test-node test-operator test-harness test-repository contracts ## Run the tests of every component (10 to 15 minutes)
 
 .PHONY: test-slow
 test-slow: $(NEEDS) ## Run the slow tests that `make test` skips
@@ -403,7 +403,7 @@ bench-clients: $(NEEDS) need-java $(ENGINE_READY) $(OPERATOR_READY) ## Measure a
 	$(BIN)/python bench/many_clients.py --page docs/internals/many-clients.md $(ARGS)
 
 .PHONY: compat
-compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (30 minutes)
+compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (about an hour)
 	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults) $(T)
 
 # Uses kind if Docker and kind work, and otherwise a local cluster, which requires root.
@@ -413,7 +413,7 @@ e2e: $(NEEDS) $(ENGINE_READY) ## Run the main end-to-end tests on Kubernetes
 	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 $(if $(K),-k '$(K)',-m ci) test_*.py
 
 .PHONY: e2e-full
-e2e-full: $(NEEDS) $(ENGINE_READY) ## Run all end-to-end tests (up to 90 minutes)
+e2e-full: $(NEEDS) $(ENGINE_READY) ## Run all end-to-end tests (about two hours)
 	$(BIN)/python -P -m e2e check
 	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 test_*.py
 
