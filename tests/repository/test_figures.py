@@ -10,11 +10,18 @@ RESULTS = ROOT / "docs/internals"
 THROUGHPUT, MEDIAN, P99 = "completed/s", "p50 ms", "p99 ms"
 OPEN, CLOSED = "Latency against offered load", "Closed loop"
 CLOUD, SERIAL = "Emulated cloud disk", "Emulated serial disk"
+SNAPSHOTS = "Large tree with snapshots"
 
 SOURCES = {
     "Sets per second, with 30 clients at full speed": (CLOSED, "set, closed loop", THROUGHPUT),
     "The same, with 2 ms fsyncs": (CLOUD, "set, closed loop", THROUGHPUT),
     "The same, with one 2 ms fsync at a time": (SERIAL, "set, closed loop", THROUGHPUT),
+    "Sets per second with a million znodes, including snapshots": (
+        SNAPSHOTS,
+        "set, closed loop",
+        THROUGHPUT,
+    ),
+    "The slowest of those sets": (SNAPSHOTS, "set, closed loop", "max ms"),
     "Mixed requests per second": (CLOSED, "mixed, closed loop", THROUGHPUT),
     "Inserts per second in a workload modeled on ClickHouse": (
         "ClickHouse workload",
@@ -26,6 +33,7 @@ SOURCES = {
     "Median at 2,000 sets per second": (OPEN, "set, 2,000/s", MEDIAN),
     "At 5,000 sets per second": (OPEN, "set, 5,000/s", MEDIAN),
     "At 2,000 sets per second, with 2 ms fsyncs": (CLOUD, "set, 2,000/s", MEDIAN),
+    "The same, with one fsync at a time": (SERIAL, "set, 2,000/s", MEDIAN),
     "At a follower, with an 80 ms round trip between members": (
         "Members in different regions",
         "80 ms RTT, follower, set, 200/s",
@@ -56,6 +64,14 @@ def recorded(title: str, workload: str, column: str) -> list[str]:
     return [figures["RaftKeeper"], figures["ZooKeeper"]]
 
 
+def recorded_gaps() -> dict[tuple[str, str], str]:
+    """Return the raw client's gaps, such as "14 / 26 ms", keyed by fault ("killed") and system."""
+    rows = table(section((RESULTS / "failover.md").read_text(), "Loss of the leader"))
+    return {
+        (row["leader fault"].split()[0], row["system"]): row["raw, median / worst"] for row in rows
+    }
+
+
 def assert_stated(*phrases: str) -> None:
     """Check that the README contains the phrases, ignoring line breaks and the markup of links."""
     prose = " ".join(re.sub(r"\[([^]]*)]\([^)]*\)", r"\1", README).split())
@@ -70,6 +86,25 @@ def test_performance_table_matches_the_latency_page() -> None:
     rows = (list(row.values()) for row in table(section(README, "Performance")))
     published = {label: figures for label, *figures in rows}
     assert published == {label: recorded(*source) for label, source in SOURCES.items()}
+
+
+def test_failover_table_has_every_result_of_the_failover_page() -> None:
+    published = {}
+    for row in table(section(README, "Failover")):
+        (_, label), *cells = row.items()
+        fault = label.removeprefix("The leader is ")
+        published |= {(fault, system): gap for system, gap in cells if gap != "not measured"}
+    assert published == recorded_gaps()
+
+
+def test_failover_summary_has_the_medians_of_the_failover_page() -> None:
+    median = {key: f"{to_number(gap):,.0f} ms" for key, gap in recorded_gaps().items()}
+    on_kubernetes = median["frozen", "RaftKeeper with the operator's timing"]
+    assert_stated(
+        f"{median['killed', 'RaftKeeper']} after the leader is killed",
+        f"{median['frozen', 'RaftKeeper']} if it hangs ({on_kubernetes} with the operator's timing)",
+        f"ZooKeeper took {median['killed', 'ZooKeeper']} and {median['frozen', 'ZooKeeper']}",
+    )
 
 
 def test_downtime_is_the_worst_total_of_the_availability_budget() -> None:
