@@ -248,7 +248,7 @@ test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Run the Python unit tes
 	cd operator && $(PYTEST) --quiet $(SELECT_OPERATOR) tests/{api,manifests,decide,observe,report}
 
 .PHONY: test
-test: $(NEEDS) test-engine test-node test-operator test-harness test-repository contracts ## Run the tests of every component (10 to 15 minutes)
+test: $(NEEDS) test-engine test-node test-operator test-harness test-repository contracts ## Run the tests of every component (8 to 15 minutes)
 
 .PHONY: test-slow
 test-slow: $(NEEDS) ## Run the slow tests that `make test` skips
