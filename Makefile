@@ -413,7 +413,7 @@ e2e: $(NEEDS) $(ENGINE_READY) ## Run the main end-to-end tests on Kubernetes
 	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 $(if $(K),-k '$(K)',-m ci) test_*.py
 
 .PHONY: e2e-full
-e2e-full: $(NEEDS) $(ENGINE_READY) ## Run all end-to-end tests (about two hours)
+e2e-full: $(NEEDS) $(ENGINE_READY) ## Run all end-to-end tests (about 90 minutes)
 	$(BIN)/python -P -m e2e check
 	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 test_*.py
 
