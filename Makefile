@@ -403,7 +403,7 @@ bench-clients: $(NEEDS) need-java $(ENGINE_READY) $(OPERATOR_READY) ## Measure a
 	$(BIN)/python bench/many_clients.py --page docs/internals/many-clients.md $(ARGS)
 
 .PHONY: compat
-compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (about an hour)
+compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (about 40 minutes)
 	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults) $(T)
 
 # Uses kind if Docker and kind work, and otherwise a local cluster, which requires root.
