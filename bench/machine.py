@@ -5,12 +5,23 @@ from __future__ import annotations
 import os
 import platform
 import subprocess
+import sys
 import time
 from pathlib import Path
 
 from servers import REPOSITORY
 
 ZOOKEEPER_VERSION = "3.9.7"
+
+
+def require_release_build(python: str | Path = sys.executable) -> None:
+    """Exit unless the engine of this interpreter is a release build, as in the wheels."""
+    program = "from raftkeeper import _engine; print(getattr(_engine, 'DEBUG_BUILD', False))"
+    if subprocess.check_output([python, "-P", "-c", program], text=True).strip() != "False":
+        sys.exit(
+            f"{python} has a development build of the engine, but benchmarks need a release build. "
+            "Run `make engine PROFILE=release` in its checkout"
+        )
 
 
 def describe(data_directory: Path) -> dict[str, str]:

@@ -266,6 +266,7 @@ def _mib(size: int) -> str:
 
 def main() -> None:
     arguments = _arguments()
+    machine.require_release_build()
     directory: Path = arguments.directory.resolve()
     directory.mkdir(parents=True, exist_ok=True)
     started = time.monotonic()
@@ -308,6 +309,7 @@ def _arguments() -> argparse.Namespace:
     def checkout(text: str) -> Path:
         if not Path(text, ".venv", "bin", "python").exists():
             raise argparse.ArgumentTypeError(f"{text} has no .venv; run `make engine` in it")
+        machine.require_release_build(Path(text, ".venv", "bin", "python"))
         return Path(text).resolve()
 
     parser = argparse.ArgumentParser(description=__doc__)

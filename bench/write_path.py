@@ -11,6 +11,7 @@ import logging
 import time
 from collections import Counter
 
+import machine
 import structlog
 
 from harness.memory_nodes import Node, Nodes, running_nodes
@@ -55,6 +56,8 @@ def main() -> None:
     parser.add_argument("--clients", type=int, default=1)
     parser.add_argument("--calls", action="store_true")
     options = parser.parse_args()
+    if not options.calls:
+        machine.require_release_build()
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     with running_nodes(options.nodes) as nodes:
         clients = Clients(nodes, options.clients)

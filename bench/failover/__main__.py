@@ -73,6 +73,7 @@ def main() -> int:
     parser.add_argument("--only", choices=SERVERS)
     parser.add_argument("--docs", type=Path, help="write failover.md to this directory")
     arguments = parser.parse_args()
+    machine.require_release_build()
     provenance = machine.provenance("make failover")
     systems = [system for system in SYSTEMS if arguments.only in {None, system.kind}]
     results, failed = asyncio.run(measure(systems, arguments)), False

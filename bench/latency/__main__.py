@@ -19,6 +19,7 @@ from .parts import PARTS, SCENARIOS, Part
 
 def main() -> None:
     arguments = _arguments()
+    machine.require_release_build()
     parts = [part for part in PARTS if not arguments.only or part.name in arguments.only]
     if arguments.quick:
         parts = [part.shortened() for part in parts]
@@ -30,6 +31,8 @@ def main() -> None:
     # results into the working tree, and the report would reflect both.
     environment = _describe_environment(directory, arguments.baseline)
     baseline = _interpreter(arguments.baseline) if arguments.baseline else None
+    if baseline:
+        machine.require_release_build(baseline)
     started = time.monotonic()
 
     def log(line: str) -> None:

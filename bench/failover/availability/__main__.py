@@ -29,6 +29,7 @@ def main() -> int:
     )
     parser.add_argument("--docs", type=Path, help=f"write {PAGE} to this directory")
     arguments = parser.parse_args()
+    machine.require_release_build()
     if arguments.repetitions < 1:
         parser.error(f"--repetitions must be at least 1, got {arguments.repetitions}")
     provenance = machine.provenance("make bench-availability")

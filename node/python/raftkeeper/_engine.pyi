@@ -13,6 +13,8 @@ from typing import Any, Final, Literal, Protocol, Self, TypeAlias, TypedDict, fi
 from typing_extensions import disjoint_base
 
 __version__: str
+DEBUG_BUILD: bool
+"""Whether this is a development build, which has assertions and few optimizations."""
 
 # The engine that processes client requests.
 
@@ -1731,44 +1733,3 @@ class LoadRun:
         """
 
 @final
-class LoadFleet:
-    """Idle clients that open sessions in a background thread, and resume them after a failure as the Java client does.
-
-    Deleting the fleet closes its connections but not its sessions.
-    """
-
-    def __new__(
-        cls,
-        *,
-        servers: list[str],
-        first_server: int,
-        source: str,
-        clients: int,
-        session_timeout_s: float,
-        parent: str,
-        watches: int,
-        seed: int,
-    ) -> Self:
-        """Start opening the sessions.
-
-        Args:
-            servers: The IPv4 address and port of each server.
-            first_server: The index of the server on which all sessions are opened.
-            source: The first of 250 consecutive local IPv4 addresses from which the clients connect.
-            clients: The number of sessions.
-            session_timeout_s: The session timeout, which the servers must allow.
-            parent: The existing znode below which each client creates an ephemeral znode.
-            watches: The number of missing znodes that each client watches.
-            seed: Selects the delays and the order in which clients try the servers.
-
-        Raises:
-            ValueError: An address or the timeout is invalid.
-            OSError: `first_server` is out of range, or the thread cannot be started.
-        """
-
-    def status(self) -> dict[str, Any]:
-        """Return the counters that `FleetStatus` in `crates/load/src/fleet.rs` describes.
-
-        Raises:
-            OSError: The fleet has stopped because it ran out of descriptors or a server rejected a request.
-        """

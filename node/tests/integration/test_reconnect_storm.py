@@ -1,14 +1,16 @@
 """Tests that all clients of a member keep their sessions when the member fails or shuts down."""
 
 import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
 
 from harness.cluster import Ensemble, Node
+from harness.fleet import Fleet, FleetPlan
 from harness.polling import wait_until
 from harness.raw_client import RawClient
-from raftkeeper._engine import LoadFleet
 from raftkeeper.protocol import wire
 
 CLIENTS = 400
@@ -16,12 +18,13 @@ CLIENTS = 400
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs many loopback addresses")
 
 
-def start_fleet(*servers: Node, first: int = 0) -> LoadFleet:
+@contextmanager
+def start_fleet(*servers: Node, first: int = 0) -> Iterator[Fleet]:
     """Open `CLIENTS` sessions, each with an ephemeral znode below /fleet."""
     with RawClient(servers[first].port) as client:
         client.handshake().create("/fleet")
-    fleet = LoadFleet(
-        servers=[server.address for server in servers],
+    plan = FleetPlan(
+        servers=",".join(server.address for server in servers),
         first_server=first,
         # Derive the source address from the server's port, so that concurrent tests use different addresses and do
         # not compete for local ports.
@@ -32,8 +35,9 @@ def start_fleet(*servers: Node, first: int = 0) -> LoadFleet:
         watches=2,
         seed=1,
     )
-    wait_until(lambda: fleet.status()["opened"] == CLIENTS)
-    return fleet
+    with Fleet(plan) as fleet:
+        wait_until(lambda: fleet.status()["opened"] == CLIENTS)
+        yield fleet
 
 
 @pytest.mark.slow
@@ -43,9 +47,9 @@ def start_fleet(*servers: Node, first: int = 0) -> LoadFleet:
 def test_clients_resume_their_sessions_on_the_remaining_members(
     tmp_path: Path, role: str, fault: str
 ) -> None:
-    with Ensemble[Node](tmp_path) as ensemble:
+    with Ensemble[Node](tmp_path) as ensemble, ExitStack() as stack:
         index = (ensemble.leader() - (role == "leader")) % 3
-        fleet = start_fleet(*ensemble.members, first=index)
+        fleet = stack.enter_context(start_fleet(*ensemble.members, first=index))
         # Count the clients on the member that is about to fail. Every client tries that member first, but a client
         # whose attempt failed has connected to another one.
         moving = CLIENTS - fleet.status()["failed_attempts"]
@@ -57,9 +61,10 @@ def test_clients_resume_their_sessions_on_the_remaining_members(
             assert wire.parse_stat(client.handshake().exists("/fleet").body).children == CLIENTS
 
 
+@pytest.mark.slow
 def test_fleet_reports_sessions_that_the_server_does_not_know(tmp_path: Path) -> None:
-    with Node(tmp_path / "first") as first:
-        fleet = start_fleet(first)
-    with Node(tmp_path / "second", port=first.port):
-        wait_until(lambda: fleet.status()["expired"] == CLIENTS)
-        assert fleet.status()["connected"] == 0
+    with Node(tmp_path / "first") as first, start_fleet(first) as fleet:
+        first.kill()
+        with Node(tmp_path / "second", port=first.port):
+            wait_until(lambda: fleet.status()["expired"] == CLIENTS)
+            assert fleet.status()["connected"] == 0

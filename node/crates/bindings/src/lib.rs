@@ -7,7 +7,6 @@ mod disk;
 mod engine;
 mod errors;
 mod exclusive;
-mod fleet;
 mod histogram;
 mod inspector;
 mod inspector_results;
@@ -42,7 +41,6 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<disk::DiskThread>()?;
     module.add_class::<disk::FdWakeup>()?;
     module.add_class::<engine::Engine>()?;
-    module.add_class::<fleet::LoadFleet>()?;
     module.add_class::<histogram::Histogram>()?;
     module.add_class::<inspector::Inspector>()?;
     module.add_class::<inspector::UsageScan>()?;
@@ -58,6 +56,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<state_import::StateImport>()?;
     module.add_class::<state_import::ZookeeperSnapshot>()?;
     module.add("EngineError", module.py().get_type::<errors::EngineError>())?;
+    module.add("DEBUG_BUILD", cfg!(debug_assertions))?;
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;
     Ok(())
 }

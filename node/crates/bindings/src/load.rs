@@ -169,11 +169,11 @@ impl LoadRun {
     }
 }
 
-pub fn buckets(histogram: &Histogram) -> BTreeMap<u64, u64> {
+fn buckets(histogram: &Histogram) -> BTreeMap<u64, u64> {
     histogram.buckets().collect()
 }
 
-pub fn duration(seconds: f64) -> PyResult<Duration> {
+fn duration(seconds: f64) -> PyResult<Duration> {
     Duration::try_from_secs_f64(seconds)
         .map_err(|_| PyValueError::new_err(format!("{seconds} is not a valid number of seconds")))
 }

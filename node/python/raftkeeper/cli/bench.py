@@ -171,8 +171,14 @@ def bench(
     The exit code is 1 if a request failed or a connection was lost.
     """
     # Import these modules lazily, so that other commands do not have to load the native extension.
+    from raftkeeper._engine import DEBUG_BUILD
     from raftkeeper.bench import datasets, runs, subtrees
 
+    if DEBUG_BUILD:
+        print_text(
+            "This development build is slow. To measure, make with PROFILE=release.",
+            file=sys.stderr,
+        )
     _interrupt_on_termination()
     if disk is not None:
         _bench_disk(disk, load.measured_s, as_json=as_json)

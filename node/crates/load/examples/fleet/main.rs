@@ -3,24 +3,24 @@
 //! Real clients each have their own CPU, but a fleet shares one thread. If it started thousands of connections at once
 //! on a busy machine, they would all time out before it sent their handshakes, and then repeat this until their sessions
 //! expired. The thread therefore finishes the work in progress before it starts more or checks any timeout.
+//!
+//! The arguments are the fields of [`FleetPlan`]. For each line of input, the program prints its [`FleetStatus`] as JSON.
+//! It exits at the end of the input, without closing its sessions. `tests/harness/fleet.py` builds and runs it.
 
 mod client;
 
 use std::collections::BTreeSet;
-use std::io;
+use std::error::Error;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread::{self, JoinHandle};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use std::{env, io, process, thread};
 
 use client::Client;
-
-use crate::histogram::Histogram;
-use crate::poller::{EVENTS_PER_TURN, Poller};
-use crate::random::Random;
+use raftkeeper_load::Histogram;
+use raftkeeper_load::poller::{EVENTS_PER_TURN, Poller};
+use raftkeeper_load::random::Random;
 
 /// The precision of timers. A longer tick sends more pings per wakeup.
 const TICK: Duration = Duration::from_millis(50);
@@ -70,60 +70,58 @@ pub struct FleetStatus {
     pub longest_lag: Duration,
 }
 
-#[derive(Default)]
-struct Shared {
-    status: Mutex<FleetStatus>,
-    stop: AtomicBool,
-}
-
-impl Shared {
-    fn status(&self) -> MutexGuard<'_, FleetStatus> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A running fleet. Dropping it closes the connections but not the sessions.
-pub struct Fleet {
-    shared: Arc<Shared>,
-    thread: Option<JoinHandle<io::Result<()>>>,
-}
-
-impl Fleet {
-    /// Starts opening the sessions in a new thread.
-    ///
-    /// # Errors
-    ///
-    /// Fails if `first_server` is not an index into `servers`, or if the thread cannot be started.
-    pub fn start(plan: FleetPlan) -> io::Result<Self> {
-        if plan.first_server >= plan.servers.len() {
-            let (index, count) = (plan.first_server, plan.servers.len());
-            return Err(io::Error::other(format!(
-                "first_server is {index}; expected less than {count}"
-            )));
+fn main() -> Result<(), Box<dyn Error>> {
+    let plan = parse_arguments()?;
+    thread::spawn(|| {
+        for _ in io::stdin().lines().map_while(Result::ok) {
+            let status = published_status().clone();
+            print_status(&status);
         }
-        let shared = Arc::new(Shared::default());
-        let own = Arc::clone(&shared);
-        let thread = thread::Builder::new().name("fleet".into()).spawn(move || run(plan, &own))?;
-        Ok(Self { shared, thread: Some(thread) })
-    }
-
-    /// Returns the current counters.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the thread has stopped because it could not poll, or a server rejected a request.
-    pub fn status(&mut self) -> io::Result<FleetStatus> {
-        if let Some(thread) = self.thread.take_if(|thread| thread.is_finished()) {
-            thread.join().map_err(|_| io::Error::other("the fleet's thread panicked"))??;
-        }
-        Ok(self.shared.status().clone())
-    }
+        process::exit(0);
+    });
+    Ok(run(plan)?)
 }
 
-impl Drop for Fleet {
-    fn drop(&mut self) {
-        self.shared.stop.store(true, Relaxed);
+fn parse_arguments() -> Result<FleetPlan, Box<dyn Error>> {
+    let mut arguments = env::args().skip(1);
+    let mut next = || arguments.next().ok_or("expected an argument for each field of FleetPlan");
+    let plan = FleetPlan {
+        servers: next()?.split(',').map(str::parse).collect::<Result<_, _>>()?,
+        first_server: next()?.parse()?,
+        source: next()?.parse()?,
+        clients: next()?.parse()?,
+        session_timeout: Duration::from_secs(next()?.parse()?),
+        parent: next()?,
+        watches: next()?.parse()?,
+        seed: next()?.parse()?,
+    };
+    let (index, count) = (plan.first_server, plan.servers.len());
+    if index >= count {
+        return Err(format!("first_server is {index}; expected less than {count}").into());
     }
+    Ok(plan)
+}
+
+fn published_status() -> MutexGuard<'static, FleetStatus> {
+    static STATUS: LazyLock<Mutex<FleetStatus>> = LazyLock::new(Mutex::default);
+    STATUS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn print_status(status: &FleetStatus) {
+    let seconds = |duration: Duration| duration.as_secs_f64().to_string();
+    let outages: Vec<[u64; 2]> = status.outages.buckets().map(Into::into).collect();
+    let since_reconnect = status.last_reconnect.map(|at| at.elapsed());
+    let fields = [
+        ("opened", status.opened.to_string()),
+        ("connected", status.connected.to_string()),
+        ("expired", status.expired.to_string()),
+        ("disconnects", status.disconnects.to_string()),
+        ("failed_attempts", status.failed_attempts.to_string()),
+        ("outages", format!("{outages:?}")),
+        ("since_reconnect_s", since_reconnect.map_or_else(|| "null".into(), seconds)),
+        ("longest_lag_s", seconds(status.longest_lag)),
+    ];
+    println!("{{{}}}", fields.map(|(name, value)| format!("{name:?}: {value}")).join(", "));
 }
 
 /// The resources that all clients of a fleet use.
@@ -147,7 +145,7 @@ impl Context {
     }
 }
 
-fn run(plan: FleetPlan, shared: &Shared) -> io::Result<()> {
+fn run(plan: FleetPlan) -> io::Result<()> {
     let mut context = Context {
         random: Random::new(plan.seed, 0),
         plan,
@@ -159,7 +157,7 @@ fn run(plan: FleetPlan, shared: &Shared) -> io::Result<()> {
     let (mut clients, mut ready) = (Vec::<Client>::new(), Vec::new());
     let mut status = FleetStatus::default();
     let mut next_tick = Instant::now();
-    while !shared.stop.load(Relaxed) {
+    loop {
         // Read the clock before polling, and fire only the timers that were due by then. This way, a response that
         // arrived in time is handled before its timeout can fire.
         let polled = Instant::now();
@@ -180,8 +178,7 @@ fn run(plan: FleetPlan, shared: &Shared) -> io::Result<()> {
             if due.len() < TIMERS_PER_TURN {
                 next_tick = polled + TICK;
             }
-            shared.status().clone_from(&status);
+            published_status().clone_from(&status);
         }
     }
-    Ok(())
 }

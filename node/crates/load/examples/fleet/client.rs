@@ -10,10 +10,10 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::time::{Duration, Instant};
 
+use raftkeeper_load::wire::{self, CreateMode, Credentials, Op, Reply};
 use socket2::{Domain, Socket, Type};
 
 use super::{Context, FleetPlan, FleetStatus};
-use crate::wire::{self, CreateMode, Credentials, Op, Reply};
 
 const BACKOFF_MS: u64 = 1000;
 const BIND_ATTEMPTS: usize = 100;
