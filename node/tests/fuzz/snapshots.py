@@ -7,6 +7,7 @@ before it reached the parser. Targets for container formats also parse the raw i
 import os
 import random
 import struct
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -39,10 +40,11 @@ FILE_HEAD = snapshot_file.encode_header(snapshot_file.SnapshotMeta(1, 1, 1, b"{}
 
 @contextmanager
 def memory_file(content: bytes) -> Iterator[Path]:
-    """Provide the content as a file without touching the disk."""
-    with os.fdopen(os.memfd_create("fuzz"), "wb", buffering=0) as file:
+    """Provide the content as a file, without touching the disk if the system has /dev/shm."""
+    directory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
+    with tempfile.NamedTemporaryFile(buffering=0, dir=directory) as file:
         file.write(content)
-        yield Path(f"/proc/self/fd/{file.fileno()}")
+        yield Path(file.name)
 
 
 def run_file(data: bytes) -> None:

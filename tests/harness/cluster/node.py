@@ -96,7 +96,8 @@ class Node(Server):
         try:
             return 200, json.loads(self.http_get("/health/ready"))
         except urllib.error.HTTPError as error:
-            return error.code, json.loads(error.read())
+            with error:
+                return error.code, json.loads(error.read())
         except (urllib.error.URLError, ConnectionError):
             return 0, {}
 

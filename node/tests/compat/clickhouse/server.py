@@ -89,7 +89,8 @@ class ClickHouse(Process):
         except TimeoutError as error:
             raise QueryError(f"{self.name}: {text}: timed out") from error
         except urllib.error.HTTPError as error:
-            raise QueryError(f"{self.name}: {text}: {error.read().decode().strip()}") from error
+            with error:
+                raise QueryError(f"{self.name}: {text}: {error.read().decode().strip()}") from error
         return [line.split("\t") for line in lines]
 
     def query_until_accepted(self, text: str) -> None:
