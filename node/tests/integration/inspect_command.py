@@ -1,17 +1,10 @@
 """Run `raftkeeper data inspect` as a subprocess."""
 
 import subprocess
-import sys
 from pathlib import Path
 
-INSPECT_DEADLINE_S = 30
+from harness.command import run_command
 
 
 def run_inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
-    return subprocess.run(
-        [sys.executable, "-m", "raftkeeper", "data", "inspect", str(directory), *options],
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=INSPECT_DEADLINE_S,
-    )
+    return run_command("data", "inspect", directory, *options, code=None)

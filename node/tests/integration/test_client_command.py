@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Node
+from harness.command import run_command
 from harness.polling import wait_until
 from raftkeeper.client.health import fetch_metrics
 
@@ -28,19 +29,11 @@ def command(node: Node, *words: str) -> list[str]:
 
 
 def client(node: Node, *words: str, stdin: bytes = b"") -> str:
-    done = subprocess.run(
-        command(node, *words), capture_output=True, input=stdin, timeout=TIMEOUT_S, check=False
-    )
-    assert done.returncode == 0, done.stderr.decode()
-    return done.stdout.decode()
+    return run_command(*words, "--server", node.address, stdin=stdin).stdout
 
 
 def failure(node: Node, *words: str) -> str:
-    done = subprocess.run(
-        command(node, *words), capture_output=True, timeout=TIMEOUT_S, check=False
-    )
-    assert done.returncode == 1
-    return done.stderr.decode()
+    return run_command(*words, "--server", node.address, code=1).stderr
 
 
 def test_client_commands_perform_basic_znode_operations(node: Node) -> None:

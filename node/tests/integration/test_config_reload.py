@@ -9,6 +9,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from harness.cluster.node import TOKEN, Node
 from harness.polling import wait_until
 from raftkeeper.client.admin import Access, AdminClient
@@ -20,6 +22,8 @@ from raftkeeper.protocol.admin_models.sessions import ActivityQuery
 SUPER_DIGEST = f"super:{'A' * 27}="
 DEV_SERVER = (sys.executable, "-P", "-m", "raftkeeper", "server", "--dev", "--client-port=0")
 TIMEOUT_S = 60
+
+pytestmark = pytest.mark.real_command
 
 
 def reload(node: Node, file: Path, text: str, event: str) -> dict[str, Any]:

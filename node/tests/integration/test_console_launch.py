@@ -13,6 +13,8 @@ from harness.console_client import ConsoleClient
 from harness.polling import wait_until
 from raftkeeper.cli.server import run_server
 
+pytestmark = pytest.mark.real_command
+
 
 class NodeWithConsole(Node):
     def command(self) -> list[str]:

@@ -18,6 +18,8 @@ from raftkeeper.protocol.admin_models import ensemble as models
 
 LIMIT_BYTES = 128 << 20
 
+pytestmark = pytest.mark.real_command
+
 
 def metric(node: Node, name: str) -> int:
     found = re.search(rf"^zk_{name}\t(\d+)", four_letter(node.port, "mntr"), re.MULTILINE)

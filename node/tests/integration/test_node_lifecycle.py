@@ -11,6 +11,8 @@ from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol.wire import EPHEMERAL, PING
 
+pytestmark = pytest.mark.real_command
+
 
 @pytest.fixture
 def node(tmp_path: Path) -> Iterator[Node]:

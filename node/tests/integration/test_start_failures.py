@@ -7,6 +7,8 @@ import pytest
 
 from harness.cluster import Node
 
+pytestmark = pytest.mark.real_command
+
 
 def fail(node: Node) -> str:
     """Start a node that must exit with code 1, and return the logged reason."""

@@ -15,6 +15,7 @@ from typing import Self
 
 from harness.polling import WaitTimeoutError, wait_until
 
+from .forking import Fork, can_fork
 from .lifetime import Lifetime
 
 # Use a long timeout: a JVM normally starts in 2 to 8 s on two cores, but has taken over 60 s on an overloaded
@@ -52,7 +53,7 @@ class Process(Lifetime):
         self.command_prefix: list[str] = []
         """A prefix for the command line, for example to run the process in a network namespace or a cgroup."""
         self.frozen = False
-        self._process: subprocess.Popen[str] | None = None
+        self._process: subprocess.Popen[str] | Fork | None = None
 
     @abstractmethod
     def command(self) -> Sequence[str]:
@@ -67,7 +68,7 @@ class Process(Lifetime):
         return os.environ
 
     @property
-    def process(self) -> subprocess.Popen[str]:
+    def process(self) -> subprocess.Popen[str] | Fork:
         """The most recently launched process, which may have exited."""
         if self._process is None:
             raise ProcessError(f"{self.kind} in {self.directory} has not been started")
@@ -88,17 +89,24 @@ class Process(Lifetime):
         if self.running:
             raise ProcessError(f"{self.kind} in {self.directory} is already running")
         command = [*self.command_prefix, *self.command()]
-        with self.log_path.open("ab") as log:
-            self._process = subprocess.Popen(
-                command,
-                cwd=self.directory,
-                stdin=subprocess.PIPE if self.piped else subprocess.DEVNULL,
-                stdout=subprocess.PIPE if self.piped else log,
-                stderr=log,
-                text=True,
-                env={**self.inherited_environment(), **self.environment},
-                start_new_session=self.new_session,
-            )
+        environment = {**self.inherited_environment(), **self.environment}
+        with self.log_path.open("ab") as log, Path(os.devnull).open("rb") as empty:
+            if can_fork(command, environment) and not self.piped:
+                streams = (empty, log, log)
+                self._process = Fork(
+                    command, environment, self.directory, streams, new_session=self.new_session
+                )
+            else:
+                self._process = subprocess.Popen(
+                    command,
+                    cwd=self.directory,
+                    stdin=subprocess.PIPE if self.piped else empty,
+                    stdout=subprocess.PIPE if self.piped else log,
+                    stderr=log,
+                    text=True,
+                    env=environment,
+                    start_new_session=self.new_session,
+                )
         self.frozen = False
         return self
 
@@ -203,7 +211,7 @@ class InteractiveProcess(Process):
     def stop(self) -> None:
         """Close stdin and wait for the process to exit. Kill it on timeout."""
         process = self._process
-        if process is None or process.stdout is None or process.stdout.closed:
+        if not isinstance(process, subprocess.Popen) or not process.stdout or process.stdout.closed:
             return
         try:
             process.communicate(timeout=5 * STOP_TIMEOUT_S)
