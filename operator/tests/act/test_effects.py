@@ -10,6 +10,7 @@ from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 from tests.flow.controllers import SPACE, Controllers, decode
 from tests.flow.keepers import Keepers, KeeperServers
+from tests.flow.saved_cluster import SavedCluster
 
 from raftkeeper_operator.act.action_context import Clients
 from raftkeeper_operator.act.executor import EFFECTS, Executor, Report, Result
@@ -97,10 +98,17 @@ async def empty(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[Harne
         await servers.stop_all()
 
 
+_settled: list[SavedCluster] = []
+
+
 @pytest.fixture
 async def env(empty: Harness) -> Harness:
     """Provide a running, fully reconciled cluster."""
-    await empty.settle()
+    if _settled:
+        await _settled[0].restore(empty.controllers)
+    else:
+        await empty.settle()
+        _settled.append(SavedCluster(empty.controllers))
     return empty
 
 
