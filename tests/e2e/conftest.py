@@ -3,7 +3,9 @@
 import fcntl
 import os
 import re
+import secrets
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -12,7 +14,7 @@ from e2e.framework import images
 from e2e.framework.api import Api, api_of
 from e2e.framework.cache import REPOSITORY, home, progress
 from e2e.framework.diagnostics import collect, outline
-from e2e.framework.ensemble import Ensemble
+from e2e.framework.ensemble import KIND, Ensemble
 from e2e.framework.hardened import HardenedEnsemble
 from e2e.framework.namespaces import fresh_namespace
 from e2e.framework.operator_release import NAMESPACE as OPERATOR_NAMESPACE
@@ -78,21 +80,59 @@ def operator(release: Operator) -> Iterator[Operator]:
     release.scale(2)
 
 
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Run the tests that share an ensemble one after another, so that it does not exist during other tests."""
+    items.sort(key=_shared_spec)
+
+
+@pytest.fixture(scope="session")
+def open_namespaces(api: Api) -> Iterator[dict[str, ExitStack]]:
+    """Yield the namespaces that exist, each with the stack that deletes it."""
+    stacks: dict[str, ExitStack] = {}
+    yield stacks
+    for stack in stacks.values():
+        stack.close()
+
+
 @pytest.fixture
-def namespace(request: pytest.FixtureRequest, api: Api, provider: Provider) -> Iterator[str]:
-    """Yield a new namespace that enforces the restricted Pod Security Standard."""
-    slug = re.sub(r"[^a-z0-9]+", "-", request.node.name.removeprefix("test_").lower())[:50]
+def namespace(
+    request: pytest.FixtureRequest,
+    api: Api,
+    provider: Provider,
+    open_namespaces: dict[str, ExitStack],
+) -> Iterator[str]:
+    """Yield a namespace that enforces the restricted Pod Security Standard.
+
+    It is new, unless the previous test passed and has the same `shared` marker.
+    """
+    test, tests = request.node, request.session.items
+    spec = _shared_spec(test)
+    slug = re.sub(r"[^a-z0-9]+", "-", (spec or test.name.removeprefix("test_")).lower())[:50]
     name = f"e2e-{slug.strip('-')}"
-    with fresh_namespace(api, name):
-        yield name
-        if getattr(request.node, "failed", False):
-            _save_diagnostics(api, provider, [name, OPERATOR_NAMESPACE], DIAGNOSTICS / name)
+    if name not in open_namespaces:
+        stack = ExitStack()
+        stack.enter_context(fresh_namespace(api, name))
+        open_namespaces[name] = stack
+    yield name
+    if getattr(test, "failed", False):
+        target = DIAGNOSTICS / test.name
+        with open_namespaces.pop(name):
+            _save_diagnostics(api, provider, [name, OPERATOR_NAMESPACE], target)
+    elif not spec or spec not in map(_shared_spec, tests[tests.index(test) + 1 :]):
+        open_namespaces.pop(name).close()
 
 
 @pytest.fixture
-def ensemble(operator: Operator, api: Api, namespace: str) -> Ensemble:
-    """Return a handle for a RaftKeeperCluster named `zoo`, which has not been created yet."""
-    return Ensemble(api, namespace, "zoo", images.NODE_IMAGE)
+def ensemble(
+    request: pytest.FixtureRequest, operator: Operator, api: Api, namespace: str
+) -> Ensemble:
+    """Return a handle for a RaftKeeperCluster named `zoo`, which exists only if the test is marked `shared`."""
+    handle = Ensemble(api, namespace, "zoo", images.NODE_IMAGE)
+    if shared := request.node.get_closest_marker("shared"):
+        if api.find(KIND, namespace, handle.name) is None:
+            handle.apply(**shared.kwargs)
+        handle.wait_settled(3)
+    return handle
 
 
 @pytest.fixture
@@ -102,9 +142,11 @@ def hardened(operator: Operator, api: Api, namespace: str) -> HardenedEnsemble:
 
 
 @pytest.fixture
-def load(api: Api, namespace: str) -> Load:
+def load(request: pytest.FixtureRequest, api: Api, namespace: str) -> Load:
     """Return a background write workload that has not been started yet."""
-    return Load(api, namespace)
+    return Load(
+        api, namespace, f"load-{secrets.token_hex(3)}" if _shared_spec(request.node) else "load"
+    )
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -114,6 +156,12 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     report = outcome.get_result()  # type: ignore[attr-defined]  # pluggy's Result is untyped
     if report.failed:
         item.failed = True  # type: ignore[attr-defined]
+
+
+def _shared_spec(test: pytest.Item) -> str:
+    """Describe the ensemble that a test shares, or return "" if it shares none."""
+    marker = test.get_closest_marker("shared")
+    return f"shared {marker.kwargs}" if marker else ""
 
 
 def _save_diagnostics(api: Api, provider: Provider, namespaces: list[str], target: Path) -> None:

@@ -10,11 +10,10 @@ from e2e.load import Load
 
 
 @pytest.mark.ci
+@pytest.mark.shared
 def test_apply_creates_three_members_in_three_zones(
     ensemble: Ensemble, load: Load, provider: Provider, api: Api
 ) -> None:
-    ensemble.apply()
-    ensemble.wait_settled(3)
     assert sorted(member.zone for member in ensemble.members()) == provider.zones[:3]
     ensemble.wait(
         "the ensemble to allow a disruption",

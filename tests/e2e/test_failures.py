@@ -13,11 +13,10 @@ REPLACE_TIMEOUT_S = 300
 
 
 @pytest.mark.ci
+@pytest.mark.shared
 def test_member_with_a_lost_volume_is_replaced_by_a_new_member(
     ensemble: Ensemble, load: Load, api: Api
 ) -> None:
-    ensemble.apply()
-    ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
     before = {member.pod: member.id for member in ensemble.members()}
     claims = ensemble.claims()

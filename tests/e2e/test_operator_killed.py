@@ -20,11 +20,10 @@ ROLLOUT_RESTARTS_MIN = 4
 
 
 @pytest.mark.ci
+@pytest.mark.shared(placement=SHARED_NODES)
 def test_scaling_completes_despite_operator_crashes(
     ensemble: Ensemble, load: Load, operator: Operator
 ) -> None:
-    ensemble.apply(placement=SHARED_NODES)
-    ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
     before = operator.restarts()
     ensemble.annotate(failpoint="after:*")

@@ -12,19 +12,24 @@ UPGRADE_GAP_MAX_MS = 5_000
 ROLLOUT_TIMEOUT_S = 300
 
 
+@pytest.fixture
+def other_image(ensemble: Ensemble, next_image: str) -> str:
+    """Return an image that the shared ensemble does not run, whether or not an earlier test upgraded it."""
+    return NODE_IMAGE if image_of(ensemble.pods()[0]) == next_image else next_image
+
+
 @pytest.mark.ci
-def test_upgrade_restarts_the_leader_last(ensemble: Ensemble, load: Load, next_image: str) -> None:
-    ensemble.apply()
-    ensemble.wait_settled(3)
+@pytest.mark.shared
+def test_upgrade_restarts_the_leader_last(ensemble: Ensemble, load: Load, other_image: str) -> None:
     load.start(ensemble.host, NODE_IMAGE)
     leader, ids = ensemble.leader(), {member.id for member in ensemble.members()}
-    ensemble.change(image={"tag": next_image.rpartition(":")[2]})
+    ensemble.change(image={"tag": other_image.rpartition(":")[2]})
     order: list[str] = []
 
     def all_upgraded() -> bool:
         pods = ensemble.pods()
         for pod in pods:
-            if image_of(pod) == next_image and name_of(pod) not in order:
+            if image_of(pod) == other_image and name_of(pod) not in order:
                 order.append(name_of(pod))
         return len(order) == 3
 
@@ -61,12 +66,12 @@ def test_configuration_change_restarts_every_member(ensemble: Ensemble, load: Lo
 
 
 @pytest.mark.ci
+@pytest.mark.shared
 def test_bad_image_is_rolled_back_after_the_first_pod(
-    ensemble: Ensemble, load: Load, next_image: str
+    ensemble: Ensemble, load: Load, other_image: str
 ) -> None:
-    ensemble.apply()
-    ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
+    previous = image_of(ensemble.pods()[0])
     ensemble.change(image={"tag": "no-such-image"})
     touched: set[str] = set()
 
@@ -79,13 +84,13 @@ def test_bad_image_is_rolled_back_after_the_first_pod(
     assert len(touched) == 1, f"the bad image reached several pods: {touched}"
     ensemble.wait(
         "all pods to run the previous image",
-        lambda: [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [NODE_IMAGE] * 3,
+        lambda: [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [previous] * 3,
     )
     load.wait_for_progress()
-    ensemble.change(image={"tag": next_image.rpartition(":")[2]})
+    ensemble.change(image={"tag": other_image.rpartition(":")[2]})
     ensemble.wait(
         "all pods to run the new image",
-        lambda: [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [next_image] * 3,
+        lambda: [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [other_image] * 3,
         ROLLOUT_TIMEOUT_S,
     )
     ensemble.wait_settled(3)

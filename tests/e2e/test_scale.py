@@ -8,18 +8,19 @@ from e2e.load import Load
 
 
 @pytest.mark.ci
+@pytest.mark.shared(placement=SHARED_NODES)
 def test_scale_up_and_back_preserves_sessions_and_writes(ensemble: Ensemble, load: Load) -> None:
     scale_there_and_back(ensemble, load, 5)
 
 
 def test_scale_down_and_back_preserves_sessions_and_writes(ensemble: Ensemble, load: Load) -> None:
+    ensemble.apply()
+    ensemble.wait_settled(3)
     scale_there_and_back(ensemble, load, 1)
 
 
 def scale_there_and_back(ensemble: Ensemble, load: Load, replicas: int) -> None:
     """Scale from three members to `replicas` and back, under load."""
-    ensemble.apply(placement=SHARED_NODES if replicas > 3 else {})
-    ensemble.wait_settled(3)
     used = {member.id for member in ensemble.members()}
     load.start(ensemble.host, NODE_IMAGE)
     before = used
