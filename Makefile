@@ -3,39 +3,34 @@
 # The only prerequisite is Python with the venv module. Rust and a C linker are installed into
 # .toolchain if they are missing. Everything else is installed into .venv.
 
-# Prefer the newest tested version. Run each candidate, because version managers leave broken shims in PATH.
+VENV := .venv
+BIN  := $(VENV)/bin
+
+# Keep the interpreter of an existing .venv, and otherwise prefer the newest supported one. Run each candidate, because
+# version managers leave broken shims in PATH.
 ifndef PYTHON
-PYTHON := $(shell for python in python3.14 python3.13 python3.12 python3.11 python3; do \
+SUPPORTED_PYTHONS := $(shell sed -n 's/.*Python :: \(3\.[0-9]*\)".*/python\1/p' node/pyproject.toml | sort -r)
+PYTHON := $(shell for python in $(BIN)/python $(SUPPORTED_PYTHONS) python3; do \
   $$python -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
     && echo $$python && break; done)
 endif
+PRINT_VERSION := -c 'import sysconfig; print(sysconfig.get_python_version())' 2>/dev/null
+PYTHON_VERSION := $(shell $(or $(PYTHON),false) $(PRINT_VERSION))
+
 PORT   ?= 2181
 DATA   ?= ./data
 NODES  ?= 1
-ARGS   ?=
-T      ?=
-BENCH  ?=
-SEED   ?=
-ROUNDS ?= 100
+SEEDS  ?= 10000
+# Only the command line sets this, because some systems export the host's name as NAME.
+NAME   :=
 HELM   ?= helm
 DOCKER ?= docker
 REGISTRY ?= raftkeeper
-BASE   ?=
 # The Python version of the image's base, which may differ from the one in .venv.
 WHEELS_PYTHON ?= 3.11
 ARCHES ?= amd64 arm64
-STEPS  ?=
-ARCHIVES ?=
-SUITES ?=
-PYTHONS ?= $(PYTHON)
-SEEDS  ?= 10000
-K      ?=
-KEEP   ?=
-MINUTES ?=
-FUZZ   ?=
-FUZZ_SECONDS ?= 60
-# The edit loop uses an unoptimized engine, which rebuilds in seconds.
-PROFILE ?= $(if $(filter test-unit,$(MAKECMDGOALS)),dev,release)
+# `dev` and `release` are the profiles in node/Cargo.toml. `wheel` installs the built wheel instead of the sources.
+PROFILE ?= $(if $(filter bench,$(MAKECMDGOALS)),release,dev)
 
 SHELL       := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -43,79 +38,53 @@ SHELL       := bash
 # Targets share .venv and Cargo's target directory, and each is parallel internally.
 .NOTPARALLEL:
 
-VENV := .venv
-BIN  := $(VENV)/bin
 TOOLCHAIN := $(CURDIR)/.toolchain
 # Stamp files that record completed steps.
-VENV_READY     := $(VENV)/.ready-packages
-ENGINE_READY   := $(VENV)/.ready-engine-$(PROFILE)
-ASSETS_READY   := $(VENV)/.ready-console-assets
-OPERATOR_READY := $(VENV)/.ready-operator
-WHEELS_READY   := dist/wheels/.ready-$(WHEELS_PYTHON)
+VENV_READY    := $(VENV)/.ready-python-$(PYTHON_VERSION)
+RUNTIME_READY := $(VENV)/.ready-runtime
+TOOLS_READY   := $(VENV)/.ready-tools
+ENGINE_READY  := $(VENV)/.ready-engine-$(PROFILE)
+WHEELS_READY  := dist/wheels/.ready-$(WHEELS_PYTHON)
+ASSETS := $(addprefix node/python/raftkeeper/console/static/vendor/,htmx.min.js uplot.js uplot.css)
 
 # The tag of both images.
 VERSION := $(shell sed -n 's/^appVersion: //p' charts/raftkeeper-operator/Chart.yaml)
 IMAGE_ARGS := --build-arg WHEELS=prebuilt $(if $(BASE),--build-arg BASE=$(BASE))
 
-RUST_SOURCES := $(shell find node/crates -name '*.rs' -o -name Cargo.toml) node/Cargo.toml node/Cargo.lock
-PYTHON_SOURCES := $(shell find node/python operator/src -name '*.py' 2>/dev/null) \
-	$(shell find node/python/raftkeeper/console/static node/python/raftkeeper/console/templates -type f) \
+RUST_SOURCES := $(shell find node/crates -name '*.rs' -o -name Cargo.toml) node/Cargo.toml node/Cargo.lock rust-toolchain.toml
+PYTHON_SOURCES := $(shell find node/python operator/src docs/runbook -name __pycache__ -prune -o -type f ! -name '*.so' -print) \
 	node/pyproject.toml operator/pyproject.toml
-QUIETLY := --quiet --disable-pip-version-check
+PIP     := $(BIN)/python -m pip --quiet --disable-pip-version-check
+INSTALL := $(BIN)/uv pip install --quiet --python $(BIN)/python
 CARGO_IN_NODE := --manifest-path node/Cargo.toml --locked
-# Selects the virtual environment for maturin and pip.
-IN_VENV := PIP_QUIET=1 VIRTUAL_ENV='$(CURDIR)/$(VENV)' PATH='$(CURDIR)/$(BIN)':"$$PATH"
+IN_VENV := VIRTUAL_ENV='$(abspath $(VENV))' PATH='$(abspath $(BIN))':"$$PATH"
+# Trust the system's certificate authorities, as pip and Cargo do.
+export UV_SYSTEM_CERTS ?= 1
 # maturin does not recognize that the node's build backend wraps it, and would warn that pip cannot use it.
 export MATURIN_NO_MISSING_BUILD_BACKEND_WARNING := 1
 # The interpreter that PyO3 builds against.
-export PYO3_PYTHON := $(CURDIR)/$(BIN)/python
-PYTEST  := $(CURDIR)/$(BIN)/python -P -m pytest $(if $(SEED),--hypothesis-seed=$(SEED))
-# One worker more than the number of CPUs, because integration tests often wait for I/O and timers.
-PARALLEL := -n $(shell expr 1 + $$(getconf _NPROCESSORS_ONLN)) --dist worksteal
-# Tests selected with T run even if they are slow.
-MARK ?= $(if $(T),,not slow)
-SELECT := -m 'not compat and not perf$(if $(MARK), and ($(MARK)))'
-# The operator has neither of the other two markers, and pytest rejects an unknown one.
-SELECT_OPERATOR := -m '$(MARK)'
-# Without cached bytecode, each of the hundreds of nodes that the tests start compiles the whole package.
+export PYO3_PYTHON := $(abspath $(BIN))/python
+# uv compiles no bytecode, so without a cache every process would compile everything that it imports.
 unexport PYTHONDONTWRITEBYTECODE
 
-##@ Running
+##@ Running and building
 
 .PHONY: help
 help: ## Show this help
 	@awk 'BEGIN { FS = ":.*## "; print "Usage: make TARGET [VARIABLE=value]" } \
 	  /^##@/ { printf "\n%s\n", substr($$0, 5) } \
-	  /^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@printf '\nVariables\n'
-	@printf '  %-19s %s\n' \
-	  'PORT=$(PORT)' 'first client port of `make run`, on 127.0.0.1' \
-	  'DATA=$(DATA)' 'data directory of `make run`' \
-	  'NODES=$(NODES)' 'number of nodes that `make run` starts' \
-	  'ARGS=' 'extra flags for run, sim, fuzz, faults, failover and release-check' \
-	  'PROFILE=$(PROFILE)' 'engine build: release or dev (default for test-unit)' \
-	  'T=' 'test path for test-node or compat (T=tests/unit/raft)' \
-	  'K=' 'run only the e2e tests that match this expression' \
-	  'KEEP=' 'if set, keep the e2e cluster after the tests' \
-	  'BENCH=' 'arguments for `make bench` (BENCH=--quick)' \
-	  'SEED=' 'random seed, to reproduce a failure or to search for new ones' \
-	  'SEEDS=$(SEEDS)' 'number of seeds that `make sim` runs' \
-	  'ROUNDS=$(ROUNDS)' 'number of rounds that `make kill` runs' \
-	  'MINUTES=' 'duration of `make faults` (20) and `make soak` (30)' \
-	  'FUZZ=' 'targets for `make fuzz` (default: all)' \
-	  'FUZZ_SECONDS=$(FUZZ_SECONDS)' 'duration of each fuzz target' \
-	  'REGISTRY=$(REGISTRY)' 'image name prefix for `make images` and `make release`' \
-	  'BASE=' 'Debian-based image whose python3 package is $(WHEELS_PYTHON)' \
-	  'ARCHES=$(ARCHES)' 'architectures for `make release`' \
-	  'STEPS=' 'steps for `make release` (default: all)' \
-	  'SUITES=' 'suites that `make release-check` runs again (default: the unfinished ones)' \
-	  'ARCHIVES=' 'directory of released images for `make test-images` (default: build them)' \
-	  'PYTHONS=' 'interpreters for `make test-wheel` (default: PYTHON)' \
-	  'WHEELS_PYTHON=$(WHEELS_PYTHON)' 'Python version of the wheels and images' \
-	  'PYTHON=$(notdir $(PYTHON))' 'interpreter for .venv, 3.11 or later'
+	  /^[a-z0-9-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 } \
+	  /^#: / { printf "  %-14s   %s\n", "", substr($$0, 4) }' $(MAKEFILE_LIST)
+	@printf '\nCommon variables\n'
+	@printf '  %-14s %s\n' \
+	  'ARGS=' 'Extra flags for the program that the target runs' \
+	  'SEED=' 'Random seed, to reproduce a failure or to search for new ones' \
+	  'PROFILE=dev' 'Engine build: dev compiles faster, and release runs faster' \
+	  'PYTHON=' 'Interpreter for .venv, 3.11 or later'
 
 .PHONY: run
-run: $(NEEDS) $(ENGINE_READY) ## Build and start a node on 127.0.0.1:2181, with its console (NODES=3 for three)
+run: $(ENGINE_READY) ## Build and start a node on 127.0.0.1, with its console
+#: PORT=2181 DATA=./data NODES=1
 ifeq ($(NODES),1)
 	@exec $(BIN)/raftkeeper server --client-listen 127.0.0.1 --client-port $(PORT) --storage-data-dir '$(DATA)' \
 	  --console --console-port $$(($(PORT) + 8090 - 2181)) --admin-port $$(($(PORT) + 8081 - 2181)) $(ARGS)
@@ -123,73 +92,82 @@ else
 	@exec $(BIN)/python -P tools/run_ensemble.py --nodes $(NODES) --port $(PORT) --data '$(DATA)' $(ARGS)
 endif
 
-##@ Building
-
-.PHONY: venv
-venv: $(VENV_READY) ## Create .venv with the pinned dependencies
-
 .PHONY: engine
-engine: $(NEEDS) $(ENGINE_READY) ## Build the Rust engine and install the node into .venv
+engine: $(TOOLS_READY) $(ENGINE_READY) ## Install the node, the operator and the test tools into .venv
 
-$(VENV_READY): requirements/dev.txt | need-python
-	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
-	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r $<
-	$(BIN)/python -m pip $(QUIETLY) install --no-deps --no-build-isolation -e tests
+# An environment of another Python version is replaced.
+$(VENV_READY): requirements/installer.txt | need-python
+	@test -x $(BIN)/pip -a "$$($(BIN)/python $(PRINT_VERSION))" = $(PYTHON_VERSION) \
+	  || "$$($(PYTHON) -c 'import os, sys; print(os.path.realpath(sys.executable))')" -m venv --clear $(VENV)
+	$(PIP) install --require-hashes -r $<
 	@touch $@
 
-$(ENGINE_READY): $(VENV_READY) node/pyproject.toml $(RUST_SOURCES) | $(ASSETS_READY) need-cargo need-cc
-	rm -f node/python/raftkeeper/_engine.*.so $(VENV)/.ready-engine-*
-	cd node && $(IN_VENV) maturin develop --profile $(PROFILE) --locked --quiet
+$(RUNTIME_READY): $(VENV_READY) requirements/runtime.txt requirements/build.txt
+	$(INSTALL) --require-hashes -r requirements/runtime.txt -r requirements/build.txt
 	@touch $@
 
-$(ASSETS_READY): $(VENV_READY) node/build_backend/console_assets.py
-	$(BIN)/python node/build_backend/console_assets.py
+$(TOOLS_READY): $(RUNTIME_READY) requirements/dev.txt operator/pyproject.toml tests/pyproject.toml
+	$(INSTALL) --require-hashes -r requirements/dev.txt
+	$(INSTALL) --no-deps --no-build-isolation -e operator -e tests
 	@touch $@
 
-.PHONY: console-assets
-console-assets: $(VENV_READY) ## Fetch the console's browser libraries (part of `make engine`)
-	$(BIN)/python node/build_backend/console_assets.py
-
-$(OPERATOR_READY): $(VENV_READY) operator/pyproject.toml
-	$(BIN)/python -m pip $(QUIETLY) install --no-deps --no-build-isolation -e operator
+$(VENV)/.ready-engine-dev $(VENV)/.ready-engine-release: $(RUNTIME_READY) node/pyproject.toml $(RUST_SOURCES) | $(ASSETS) need-rust
+	@rm -f node/python/raftkeeper/_engine.*.so $(VENV)/.ready-engine-*
+	@echo "make: compiling the engine with the $(PROFILE) profile"
+	@cd node && $(IN_VENV) maturin develop --uv --profile $(PROFILE) --locked --quiet
 	@touch $@
 
-DOWNLOAD := $(BIN)/python -m pip $(QUIETLY) download --require-hashes --only-binary=:all: --python-version $(WHEELS_PYTHON)
+$(VENV)/.ready-engine-wheel: $(RUNTIME_READY) $(WHEELS_READY)
+	@rm -f $(VENV)/.ready-engine-*
+	$(INSTALL) --no-deps --reinstall dist/wheels/node/raftkeeper-*.whl
+	@touch $@
+
+$(VENV)/.ready-engine-%:
+	$(error PROFILE is "$*"; expected dev, release or wheel)
+
+$(ASSETS): node/build_backend/console_assets.py | $(VENV_READY)
+	@$(BIN)/python $< && touch $@
+
+DOWNLOAD := $(PIP) download --require-hashes --only-binary=:all: --python-version $(WHEELS_PYTHON)
 
 # With these wheels, building an image needs neither a compiler nor network access.
 .PHONY: wheels
-wheels: $(NEEDS) $(WHEELS_READY) ## Collect the wheels for both images in dist/wheels
+wheels: $(WHEELS_READY)
 
-$(WHEELS_READY): $(ASSETS_READY) requirements/runtime.txt requirements/operator.txt $(RUST_SOURCES) $(PYTHON_SOURCES)
+$(WHEELS_READY): $(ASSETS) requirements/runtime.txt requirements/operator.txt $(RUST_SOURCES) $(PYTHON_SOURCES) | $(RUNTIME_READY) need-rust
 	rm -rf dist/wheels && mkdir -p dist/wheels
 	$(DOWNLOAD) -r requirements/runtime.txt -d dist/wheels/node
 	$(DOWNLOAD) -r requirements/operator.txt -d dist/wheels/operator
-	cd node && $(IN_VENV) maturin build --release --locked --quiet --out '$(CURDIR)/dist/wheels/node'
-	$(BIN)/python -m pip $(QUIETLY) wheel --no-deps --no-build-isolation -w dist/wheels/operator ./operator
+	cd node && $(IN_VENV) maturin build --release --locked --quiet --out ../dist/wheels/node
+	cd operator && $(IN_VENV) hatchling build --target wheel --directory ../dist/wheels/operator
 	@touch $@
 
 # The default names match install.yaml and the charts. No images are published.
 .PHONY: images
-images: need-docker wheels ## Build the node and operator images, and the ZooKeeper image variants
+images: need-docker wheels ## Build the images of the node, its variants and the operator
+#: REGISTRY=raftkeeper BASE=debian:bookworm-slim
 	$(DOCKER) build $(IMAGE_ARGS) --target node --tag $(REGISTRY)/raftkeeper:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target operator --tag $(REGISTRY)/raftkeeper-operator:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target zookeeper --tag $(REGISTRY)/raftkeeper:$(VERSION)-zookeeper .
 	$(DOCKER) build $(IMAGE_ARGS) --target bitnami-zookeeper --tag $(REGISTRY)/raftkeeper:$(VERSION)-bitnami .
 
 .PHONY: release
-release: $(NEEDS) $(VENV_READY) ## Build the release artifacts in dist (docs/internals/releasing.md)
+release: $(RUNTIME_READY) need-pinned-rust ## Build the release in dist (docs/internals/releasing.md)
 	$(IN_VENV) VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' BASE='$(BASE)' ARCHES='$(ARCHES)' \
 	  WHEELS_PYTHON='$(WHEELS_PYTHON)' HELM='$(HELM)' tools/release.sh $(STEPS)
 
 # Prerequisites that need root are not installed automatically; the error shows the command.
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo )
 APT := $(SUDO)apt-get update && $(SUDO)apt-get install -y
-INSTALL_JAVA := $(APT) default-jdk-headless maven
-NEEDS := need-python need-cargo need-cc
 
-HAS_CARGO := $(shell cargo --version 2>/dev/null | awk '{ split($$2, v, "."); if (v[1] > 1 || v[2] >= 91) print "yes" }')
+RUST_PINNED := $(shell sed -n 's/^channel = "\(.*\)"/\1/p' rust-toolchain.toml)
+RUST_OLDEST := $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' node/crates/bindings/Cargo.toml)
+RUST_FOUND  := $(word 2,$(shell RUSTUP_AUTO_INSTALL=0 cargo --version 2>/dev/null))
+# A rustup that has a toolchain can add the pinned one. Without rustup, any Rust that is recent enough can build.
+HAS_RUST := $(shell rustup toolchain list 2>/dev/null | grep -q -- - \
+  || printf '%s\n' $(RUST_OLDEST) '$(RUST_FOUND)' | sort -CV && echo yes)
 HAS_CC := $(shell command -v cc)
-ifeq ($(HAS_CARGO),)
+ifeq ($(HAS_RUST),)
 export RUSTUP_HOME := $(TOOLCHAIN)/rustup
 export CARGO_HOME := $(TOOLCHAIN)/cargo
 export PATH := $(TOOLCHAIN)/cargo/bin:$(PATH)
@@ -198,35 +176,42 @@ ifeq ($(HAS_CC),)
 export PATH := $(TOOLCHAIN)/bin:$(PATH)
 endif
 
-.PHONY: need-python need-cargo need-rust-checks need-nightly need-cc need-java need-docker
+.PHONY: need-python need-rust need-pinned-rust need-nightly need-java need-docker
 need-python:
-	@$(or $(PYTHON),false) -c 'import ensurepip, venv' 2>/dev/null || { \
-	  echo "make: Python 3.11 or later with venv not found. Install it with: $(APT) python3-venv" >&2; exit 1; }
-need-cargo: $(if $(HAS_CARGO),,$(TOOLCHAIN)/cargo/bin/cargo)
-need-cc: $(if $(HAS_CC),,$(TOOLCHAIN)/bin/cc)
+	@$(or $(PYTHON),false) -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || { \
+	  echo "make: $(if $(PYTHON),$(PYTHON) is not,found no) Python 3.11 or later with venv." \
+	    "Set PYTHON, or install it with: $(APT) python3-venv" >&2; exit 1; }
+need-rust: $(if $(HAS_RUST),,$(TOOLCHAIN)/cargo/bin/cargo) $(if $(HAS_CC),,$(TOOLCHAIN)/bin/cc)
+	@RUSTUP_AUTO_INSTALL=0 cargo --version >/dev/null 2>&1 \
+	  || rustup toolchain install $(RUST_PINNED) --no-self-update --profile minimal --component clippy,rustfmt || { \
+	  echo "make: failed to install Rust $(RUST_PINNED). To build with an installed version, $(RUST_OLDEST) or later," \
+	    "set RUSTUP_TOOLCHAIN=stable" >&2; exit 1; }
+need-pinned-rust: need-rust
+	@found=$$(rustc --version | cut -d ' ' -f 2); test "$$found" = $(RUST_PINNED) || { \
+	  echo "make: found Rust $$found, but lints and releases need $(RUST_PINNED). Use rustup (https://rustup.rs)," \
+	    "which selects it unless RUSTUP_TOOLCHAIN is set" >&2; exit 1; }
+	@{ cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || rustup component add clippy rustfmt
 
 # Install Rust with rustup, and use zig from PyPI as the C linker. Both stay inside .toolchain.
 $(TOOLCHAIN)/cargo/bin/cargo: | $(VENV_READY)
-	@echo "make: Rust 1.91 or newer not found; installing it into .toolchain (about 700 MB)" >&2
-	$(BIN)/python -m pip $(QUIETLY) install --require-hashes --upgrade -r requirements/rust.txt --target $(TOOLCHAIN)/installer
-	@PYTHONPATH=$(TOOLCHAIN)/installer $(BIN)/python -m puccinialin --location $(TOOLCHAIN) >/dev/null \
-	  && $(TOOLCHAIN)/cargo/bin/rustup --quiet component add rustfmt clippy || { \
+	@echo "make: Rust $(RUST_OLDEST) or later not found; installing $(RUST_PINNED) into .toolchain (about 700 MB)" >&2
+	$(INSTALL) --require-hashes -r requirements/rust.txt --target $(TOOLCHAIN)/installer
+	@# Without a default toolchain, the installer would download the latest stable one too.
+	@mkdir -p $(RUSTUP_HOME) && printf 'version = "12"\ndefault_toolchain = "$(RUST_PINNED)"\n[overrides]\n' >$(RUSTUP_HOME)/settings.toml
+	@RUSTUP_AUTO_INSTALL=1 PYTHONPATH=$(TOOLCHAIN)/installer $(BIN)/python -m puccinialin --location $(TOOLCHAIN) >/dev/null || { \
 	  echo "make: failed to install Rust. Behind a proxy with its own CA, set SSL_CERT_FILE." \
 	    "Or install Rust from https://rustup.rs and add it to PATH" >&2; exit 1; }
 # Crates with C code pass a Rust target triple, which zig rejects. These builds are native, so drop it.
 WITHOUT_TARGET := for word do shift; case $$word in --target=*) ;; *) set -- "$$@" "$$word" ;; esac; done
 $(TOOLCHAIN)/bin/cc: | $(VENV_READY)
 	@echo "make: C linker (cc) not found; installing one into .toolchain (about 400 MB)" >&2
-	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r requirements/linker.txt --target $(TOOLCHAIN)/linker
+	$(INSTALL) --require-hashes -r requirements/linker.txt --target $(TOOLCHAIN)/linker
 	@mkdir -p $(@D)
-	@printf '#!/bin/sh\n%s\nexec "%s/linker/ziglang/zig" cc "$$@"\n' '$(WITHOUT_TARGET)' '$(TOOLCHAIN)' >$@
+	@printf '#!/bin/sh\n%s\nexec "%s/linker/ziglang/zig" cc -fno-sanitize=undefined "$$@"\n' '$(WITHOUT_TARGET)' '$(TOOLCHAIN)' >$@
 	@printf '#!/bin/sh\nexec "%s/linker/ziglang/zig" ar "$$@"\n' '$(TOOLCHAIN)' >$(@D)/ar
 	@chmod +x $@ $(@D)/ar
 
-need-rust-checks: need-cargo
-	@{ cargo fmt --version && cargo clippy --version; } >/dev/null 2>&1 || { \
-	  echo "make: rustfmt or clippy not found. Install them with: rustup component add rustfmt clippy" >&2; exit 1; }
-need-nightly:
+need-nightly: need-rust
 	@test -d "$$(rustc +nightly --print sysroot 2>/dev/null)/lib/rustlib/src/rust/library" || { \
 	  echo "make: nightly Rust with rust-src not found. Install it with:" \
 	    "rustup toolchain install nightly --profile minimal --component rust-src" >&2; exit 1; }
@@ -235,212 +220,139 @@ need-docker:
 	  echo "make: $(DOCKER) not found. Install it with: $(APT) docker.io" >&2; exit 1; }
 need-java:
 	@{ command -v java && command -v mvn; } >/dev/null || { \
-	  echo "make: java or mvn not found. Install them with: $(INSTALL_JAVA)" >&2; exit 1; }
+	  echo "make: java or mvn not found. Install them with: $(APT) default-jdk-headless maven" >&2; exit 1; }
 need-%:
 	@command -v $* >/dev/null || { \
 	  echo "make: $* not found. Install it, for example with: micromamba install -c conda-forge $*" >&2; exit 1; }
 
-##@ Testing
-
-.PHONY: test-unit
-test-unit: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Run the Python unit tests against a debug build
-	cd node && $(PYTEST) --quiet -n auto --dist worksteal $(SELECT) tests/unit tests/scenarios
-	cd operator && $(PYTEST) --quiet $(SELECT_OPERATOR) tests/{api,manifests,decide,observe,report}
+##@ Checking a change
 
 .PHONY: test
-test: $(NEEDS) test-engine test-node test-operator test-harness test-repository contracts ## Run the tests of every component (8 to 15 minutes)
+test: engine need-rust ## Run the quick tests of every component
+#: T=PATH selects directories or files, and MARK=slow or
+#: MARK=all selects the slow tests
+	@tools/test.sh $(abspath $(BIN))/python $(T) -- $(ARGS)
 
-.PHONY: test-slow
-test-slow: $(NEEDS) ## Run the slow tests that `make test` skips
-	$(MAKE) --no-print-directory test-node test-operator MARK=slow
-
-.PHONY: test-full
-test-full: test test-slow ## Run both the quick and the slow tests
-
-.PHONY: test-engine
-test-engine: need-cargo need-cc ## Run the Rust tests
-	cargo test --quiet $(CARGO_IN_NODE) -p raftkeeper-engine -p raftkeeper-client-io -p raftkeeper-load
-
-# Skips the model check, which has its own scheduler, and the tests that wait for an injected bug.
-.PHONY: sanitize
-sanitize: need-nightly need-cc ## Run the client I/O tests under TSan and ASan (30 minutes)
-	for sanitizer in thread address; do \
-	  RUSTFLAGS=-Zsanitizer=$$sanitizer cargo +nightly test --quiet $(CARGO_IN_NODE) -p raftkeeper-client-io \
-	    -Zbuild-std --target $$(uname -m)-unknown-linux-gnu -- --skip tests::model --skip late_; \
-	done
-
-# Each workspace member is its own pytest root, so that operator/ cannot shadow the standard library.
-.PHONY: test-node
-test-node: $(ENGINE_READY) ## Run the node's Python tests (T=path for a subset)
-	cd node && $(PYTEST) $(PARALLEL) $(SELECT) $(T)
-
-.PHONY: test-operator
-test-operator: $(ENGINE_READY) $(OPERATOR_READY) ## Run the operator's tests
-	cd operator && $(PYTEST) $(PARALLEL) $(SELECT_OPERATOR)
-
-.PHONY: test-harness
-test-harness: $(ENGINE_READY) $(OPERATOR_READY) ## Test the e2e framework itself, without a cluster
-	cd tests/e2e && $(PYTEST)
-	cd bench && $(PYTEST) failover latency
-
-# Starts a temporary Docker engine if none is running, which requires root.
-.PHONY: test-images
-test-images: $(ENGINE_READY) ## Test the images with Docker (T=file for a subset)
-	cd tests/images && ARCHIVES='$(abspath $(ARCHIVES))' $(PYTEST) $(T)
-
-.PHONY: test-wheel
-test-wheel: need-python ## Install the release's wheel without a compiler, and test it
-	for python in $(PYTHONS); do tests/wheel/run "$$python" dist; done
-
-.PHONY: test-repository
-test-repository: $(VENV_READY) ## Check documentation links, dependency pins and versions
-	$(PYTEST) --quiet
-
-# The Rust report combines the Rust tests with the Python tests, which run an instrumented engine.
-.PHONY: coverage
-coverage: $(NEEDS) need-cargo-llvm-cov $(ENGINE_READY) $(OPERATOR_READY) ## Write Python and Rust coverage reports to build/coverage
-	PYTHON='$(CURDIR)/$(BIN)/python' tools/coverage.sh
-
-##@ Static checks
-
-.PHONY: contracts
-contracts: $(ENGINE_READY) $(OPERATOR_READY) ## Check the import rules with import-linter
-	$(BIN)/lint-imports --no-cache --no-logo
-
+# The hooks run ruff and rustfmt.
 .PHONY: verify
-verify: $(NEEDS) lint types contracts stubs clippy ## Run the linters and type checks without changing files
-
-.PHONY: hooks
-hooks: $(VENV_READY) ## Install the pre-commit hooks
-	$(BIN)/pre-commit install
-
-.PHONY: pre-commit
-pre-commit: need-rust-checks $(VENV_READY) ## Run the pre-commit hooks on all files
-	$(BIN)/pre-commit run --all-files --show-diff-on-failure
-
-.PHONY: lint-workflows
-lint-workflows: need-actionlint ## Check the GitHub workflows with actionlint
-	actionlint
-
-.PHONY: audit
-audit: need-cargo need-cargo-deny $(VENV_READY) ## Check dependencies for vulnerabilities and licenses
-	$(BIN)/pip-audit --strict --disable-pip --require-hashes -r requirements/runtime.txt -r requirements/operator.txt
-	cargo deny $(CARGO_IN_NODE) check
-
-.PHONY: lint
-lint: need-rust-checks $(VENV_READY) ## Check formatting and run ruff
-	$(BIN)/ruff check --no-cache .
-	$(BIN)/ruff format --no-cache --check .
-	cargo fmt --manifest-path node/Cargo.toml --all --check
-
-.PHONY: types
-types: $(ENGINE_READY) $(OPERATOR_READY) ## Check types with mypy
+verify: $(TOOLS_READY) need-pinned-rust ## Run the formatters, linters, type checks and import rules
+	$(BIN)/pre-commit run --files $$(git ls-files --cached --others --exclude-standard)
+	PYTHONPATH=node/python $(BIN)/lint-imports --no-cache --no-logo
 	$(BIN)/mypy
-
-.PHONY: stubs
-stubs: $(ENGINE_READY) ## Check _engine.pyi against the compiled module
+	cargo clippy --quiet $(CARGO_IN_NODE) --workspace --all-targets -- -D warnings
+	@$(MAKE) --no-print-directory --silent engine
 	MYPYPATH=node/python $(BIN)/stubtest raftkeeper._engine --allowlist tools/stubtest-allowlist.txt
 
-.PHONY: clippy
-clippy: need-rust-checks need-cc $(VENV_READY) ## Run clippy, treating warnings as errors
-	cargo clippy --quiet $(CARGO_IN_NODE) --workspace --all-targets -- -D warnings
-
 .PHONY: fix
-fix: need-rust-checks $(VENV_READY) ## Format the code and apply safe lint fixes
+fix: $(TOOLS_READY) need-pinned-rust ## Format the code and apply safe lint fixes
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 	cargo fmt --manifest-path node/Cargo.toml --all
 
+.PHONY: hooks
+hooks: $(TOOLS_READY) ## Install the pre-commit hooks
+	$(BIN)/pre-commit install
+
+# The Rust report combines the Rust tests with the Python tests, which run an instrumented engine.
+.PHONY: coverage
+coverage: need-cargo-llvm-cov engine ## Write Python and Rust coverage reports to build/coverage
+	PYTHON='$(abspath $(BIN))/python' tools/coverage.sh
+
+.PHONY: audit
+audit: need-cargo-deny $(TOOLS_READY) need-rust ## Check dependencies for vulnerabilities and licenses
+	$(BIN)/pip-audit --strict --disable-pip --require-hashes -r requirements/runtime.txt -r requirements/operator.txt
+	cargo deny $(CARGO_IN_NODE) check
+
+.PHONY: oldest-rust
+oldest-rust: $(VENV_READY) need-rust
+	rustup toolchain install $(RUST_OLDEST) --no-self-update --profile minimal
+	cargo +$(RUST_OLDEST) check --quiet $(CARGO_IN_NODE) --workspace
+
 ##@ Long-running suites
 
+# .ci/run sets REPORTS to collect the results.
+PYTEST = $(abspath $(BIN))/python -P -m pytest $(if $(REPORTS),--junitxml='$(REPORTS)/$@.xml') $(ARGS)
+
 .PHONY: sim
-sim: $(NEEDS) $(ENGINE_READY) ## Run the deterministic simulator
-	cd node && $(CURDIR)/$(BIN)/python -m harness.sim --jobs 2 $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
+sim: engine ## Run the deterministic simulator
+#: SEEDS=10000
+	cd node && $(abspath $(BIN))/python -m harness.sim --jobs 2 $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
+
+.PHONY: faults
+faults: engine ## Inject faults into real nodes, and check what clients saw
+#: NAME=ensemble (requires root), kill or soak; MINUTES=
+	$(BIN)/python -P -m harness.faults $(or $(NAME),ensemble) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 # An explicit --target keeps the instrumentation out of build scripts and macros.
 FUZZ_TRIPLE = $(shell uname -m)-unknown-linux-gnu
 FUZZ_RUSTFLAGS := -Cpasses=sancov-module \
 	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=3 inline-8bit-counters pc-table trace-compares)
 .PHONY: fuzz
-fuzz: $(NEEDS) $(ENGINE_READY) ## Fuzz the protocol and snapshot parsers
-	$(BIN)/python -m pip $(QUIETLY) install --require-hashes -r requirements/fuzz.txt
+fuzz: engine ## Fuzz the protocol and snapshot parsers
+#: NAME= selects targets; MINUTES=1 for each
+	$(INSTALL) --require-hashes -r requirements/fuzz.txt
 	PYO3_BUILD_EXTENSION_MODULE=1 RUSTFLAGS='$(FUZZ_RUSTFLAGS)' \
 	  cargo build --quiet $(CARGO_IN_NODE) --profile fuzz --target $(FUZZ_TRIPLE) --target-dir node/target
-	cd node && $(CURDIR)/$(BIN)/python -m tests.fuzz --engine target/$(FUZZ_TRIPLE)/fuzz/lib_engine.so \
-	  --output '$(CURDIR)/build/fuzz' --seconds $(FUZZ_SECONDS) $(ARGS) $(FUZZ)
+	cd node && $(abspath $(BIN))/python -m tests.fuzz --engine target/$(FUZZ_TRIPLE)/fuzz/lib_engine.so \
+	  --output '$(CURDIR)/build/fuzz' --seconds $$((60 * $(or $(MINUTES),1))) $(ARGS) $(NAME)
 
-.PHONY: kill
-kill: $(NEEDS) $(ENGINE_READY) ## Check that SIGKILL under load loses no acknowledged write
-	$(BIN)/python -P -m harness.faults kill --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
-
-# Exits with status 3 if the machine lacks root access or network namespaces.
-.PHONY: faults
-faults: $(NEEDS) $(ENGINE_READY) ## Inject faults and check linearizability (requires root)
-	$(BIN)/python -P -m harness.faults ensemble --minutes $(or $(MINUTES),20) $(if $(SEED),--seed $(SEED)) $(ARGS)
-
-.PHONY: soak
-soak: $(NEEDS) $(ENGINE_READY) ## Check for memory leaks under load (30 minutes)
-	$(BIN)/python -P -m harness.faults soak $(if $(MINUTES),--minutes $(MINUTES))
-
-.PHONY: failover
-failover: $(NEEDS) need-java $(ENGINE_READY) $(OPERATOR_READY) ## Compare failover time with ZooKeeper
-	cd bench && $(CURDIR)/$(BIN)/python -m failover --docs ../docs/internals $(ARGS)
-
-.PHONY: bench-availability
-bench-availability: $(NEEDS) $(ENGINE_READY) $(OPERATOR_READY) ## Measure the downtime of upgrades and failures (5 minutes, requires root)
-	cd bench && $(CURDIR)/$(BIN)/python -m failover.availability --docs ../docs/internals $(ARGS)
-
-.PHONY: bench
-bench: $(NEEDS) need-java $(ENGINE_READY) ## Compare throughput and latency with ZooKeeper (an hour)
-	cd bench && $(CURDIR)/$(BIN)/python -m latency $(BENCH)
-
-.PHONY: bench-trees
-bench-trees: $(NEEDS) need-java $(ENGINE_READY) ## Measure memory, snapshots and restarts with large trees (10 minutes)
-	$(BIN)/python bench/trees.py $(ARGS)
-
-.PHONY: bench-clients
-bench-clients: $(NEEDS) need-java $(ENGINE_READY) $(OPERATOR_READY) ## Measure a failover with 300,000 clients (5 minutes, 8 GiB of memory)
-	$(BIN)/python bench/many_clients.py --page docs/internals/many-clients.md $(ARGS)
+# Skips the model check, which has its own scheduler, and the tests that wait for an injected bug.
+.PHONY: sanitize
+sanitize: need-nightly ## Run the client I/O tests under TSan and ASan (30 minutes)
+	for sanitizer in thread address; do \
+	  RUSTFLAGS=-Zsanitizer=$$sanitizer cargo +nightly test --quiet $(CARGO_IN_NODE) -p raftkeeper-client-io \
+	    -Zbuild-std --target $$(uname -m)-unknown-linux-gnu -- --skip tests::model --skip late_; \
+	done
 
 .PHONY: compat
-compat: $(NEEDS) need-java $(ENGINE_READY) ## Test against real clients and applications (about 40 minutes)
-	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults) $(T)
+compat: need-java engine ## Test against real clients and applications (40 minutes)
+	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults)
 
 # Uses kind if Docker and kind work, and otherwise a local cluster, which requires root.
 .PHONY: e2e
-e2e: $(NEEDS) $(ENGINE_READY) ## Run the main end-to-end tests on Kubernetes
+e2e: engine ## Run the main end-to-end tests on Kubernetes
+#: MARK=all runs all (90 minutes), K=EXPRESSION runs some,
+#: and KEEP=1 keeps the cluster
 	$(BIN)/python -P -m e2e check
-	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 $(if $(K),-k '$(K)',-m ci) test_*.py
+	cd tests/e2e && $(PYTEST) --durations=0 $(if $(K),-k '$(K)',$(if $(filter all,$(MARK)),,-m '$(or $(MARK),ci)')) test_*.py
 
-.PHONY: e2e-full
-e2e-full: $(NEEDS) $(ENGINE_READY) ## Run all end-to-end tests (about 90 minutes)
-	$(BIN)/python -P -m e2e check
-	cd tests/e2e && KEEP='$(KEEP)' $(PYTEST) --durations=0 test_*.py
+BENCH_latency      := -m latency
+BENCH_failover     := -m failover --docs ../docs/internals
+BENCH_availability := -m failover.availability --docs ../docs/internals
+BENCH_trees        := trees.py
+BENCH_clients      := many_clients.py --page ../docs/internals/many-clients.md
+BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected latency, failover, availability, trees or clients))
+.PHONY: bench need-benchmark
+need-benchmark:
+	@: $(BENCH)
+bench: need-benchmark need-java engine ## Measure a release build, and update its page (bench/README.md)
+#: NAME=latency, failover, availability, trees or clients
+	cd bench && $(abspath $(BIN))/python $(BENCH) $(ARGS)
 
 .PHONY: release-check
-release-check: need-python ## Run every suite that a release must pass, and record the results (hours, resumable)
-	@$(PYTHON) tools/check_release.py $(ARGS) $(SUITES)
+release-check: ## Run every CI stage that a release must pass (hours, resumable)
+	@.ci/run --release $(ARGS)
 
-##@ Documentation
+##@ Documentation and maintenance
 
 .PHONY: docs
-docs: $(VENV_READY) ## Build the documentation site in build/docs/site, and check its links
+docs: $(TOOLS_READY) ## Build the site in build/docs/site, and check its links
 	$(BIN)/python -P tools/build_docs.py
 
 .PHONY: docs-serve
 docs-serve: docs ## Build the site and serve it on 127.0.0.1:8000
 	$(BIN)/python -m http.server --bind 127.0.0.1 --directory build/docs/site 8000
 
-##@ Maintenance
-
-.PHONY: openapi
-openapi: $(NEEDS) $(ENGINE_READY) ## Regenerate the OpenAPI document of the admin API
+# Helm comes last, so that the other files are current even without it.
+.PHONY: generate
+generate: engine ## Regenerate the CRDs, install.yaml and the reference pages
 	$(BIN)/python -m raftkeeper.admin.openapi node/python/raftkeeper/admin/openapi.json
-
-.PHONY: crds
-crds: $(OPERATOR_READY) ## Regenerate the CRDs and their reference page
+	$(BIN)/raftkeeper config reference >docs/reference/configuration.md
+	$(BIN)/python -m raftkeeper.cli.reference >docs/reference/cli.md
 	$(BIN)/python -m raftkeeper_operator.api.crd crds
 	$(BIN)/python -m raftkeeper_operator.api.reference docs/reference/resources.md
+	$(BIN)/python tools/make_dashboard.py
+	$(BIN)/python tools/make_install.py --helm $(HELM)
 
 # The pins contain hashes but no URLs, so they work with any package mirror.
 LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --universal --python-version 3.11 \
@@ -451,19 +363,11 @@ lock: $(VENV_READY) ## Regenerate requirements/*.txt (UPGRADE=1 for newer versio
 	$(LOCK) operator/pyproject.toml -c requirements/runtime.txt -o requirements/operator.txt
 	$(LOCK) node/pyproject.toml operator/pyproject.toml --group dev \
 	  -c requirements/runtime.txt -c requirements/operator.txt -o requirements/dev.txt
-	$(LOCK) --group build -c requirements/dev.txt -o requirements/build.txt
+	for group in installer build; do $(LOCK) --group $$group -c requirements/dev.txt -o requirements/$$group.txt; done
 	for group in rust linker fuzz; do $(LOCK) --group $$group -o requirements/$$group.txt; done
-
-.PHONY: dashboard
-dashboard: need-python ## Regenerate the Grafana dashboard
-	$(PYTHON) tools/make_dashboard.py
-
-.PHONY: install-yaml
-install-yaml: need-python ## Regenerate install.yaml from the charts
-	$(PYTHON) tools/make_install.py --helm $(HELM)
 
 .PHONY: clean
 clean: ## Remove build output, keeping ./data and .toolchain
-	rm -rf $(VENV) node/target build dist .mypy_cache .ruff_cache .hypothesis node/.hypothesis
+	rm -rf $(VENV) .venv-wheel node/target build dist .mypy_cache .ruff_cache .hypothesis node/.hypothesis
 	find node operator tests tools -name __pycache__ -prune -exec rm -rf {} +
 	rm -f node/python/raftkeeper/_engine*.so

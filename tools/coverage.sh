@@ -11,8 +11,6 @@ rm -rf "$output"
 mkdir -p "$output"
 export COVERAGE_FILE=$output/.coverage COVERAGE_RCFILE=$root/pyproject.toml
 export CARGO_TARGET_DIR=$root/node/target/coverage
-# Instrumented code is too slow for the integration tests without optimization.
-export CARGO_PROFILE_DEV_OPT_LEVEL=1
 
 cd node
 eval "$(cargo llvm-cov show-env --sh)"
@@ -27,7 +25,7 @@ trap 'rm -f "$root/$engine" "$(dirname "$python")"/../.ready-engine-*' EXIT
 cp --remove-destination "$CARGO_TARGET_DIR/debug/lib_engine.so" "$engine"
 
 run_tests() { (cd "$1" && "$python" -P -m coverage run -m pytest --quiet -n auto -m "$2") || status=1; }
-run_tests node 'not slow and not compat and not perf'
+run_tests node 'not slow and not compat'
 run_tests operator 'not slow'
 
 "$python" -P -m coverage combine --quiet

@@ -46,7 +46,7 @@ def build_image(
     def build(target: str) -> str:
         name = f"localhost/raftkeeper-test:{target}"
         if archives:
-            found = list(Path(archives).glob(RELEASED[target]))
+            found = list((REPOSITORY / archives).glob(RELEASED[target]))
             assert len(found) == 1, f"expected one {RELEASED[target]} in {archives}, found {found}"
             load(docker_engine, found[0], name, tmp_path_factory.mktemp(target) / "image.tar")
         else:

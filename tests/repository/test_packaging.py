@@ -48,7 +48,7 @@ def test_pinned_requirements_satisfy_the_declared_dependencies(member: str, name
         )
 
 
-@pytest.mark.parametrize("name", ["runtime.txt", "operator.txt", "build.txt"])
+@pytest.mark.parametrize("name", ["runtime.txt", "operator.txt", "build.txt", "installer.txt"])
 def test_shipped_dependency_pins_match_the_development_pins(name: str) -> None:
     assert read_pins(name) <= read_pins("dev.txt")
 
