@@ -9,6 +9,6 @@ updates:
       crates:
         patterns: ["*"]
   - package-ecosystem: github-actions
-    directories: [/, /.github/actions/setup]
+    directories: [/, /.github/actions/stages]
     schedule:
       interval: monthly

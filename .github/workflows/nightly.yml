@@ -9,37 +9,16 @@ permissions:
   contents: read
 
 jobs:
-  suite:
-    name: ${{ matrix.name }}
+  stages:
+    name: ${{ matrix.stages }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 240
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - name: simulation
-            target: sim SEEDS=30000
-          - name: fuzzing
-            target: fuzz FUZZ_SECONDS=300
-          - name: compatibility
-            target: compat
-          - name: coverage
-            target: coverage
-            programs: cargo-llvm-cov rclone
-          - name: audit
-            target: audit
-            programs: cargo-deny
+        stages: [sim, faults-full, soak, fuzz, compat, e2e-full, oldest-rust, coverage, audit]
     steps:
-      - uses: actions/checkout@v4
-      - uses: ./.github/actions/setup
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: ./.github/actions/stages
         with:
-          programs: ${{ matrix.programs }}
-      - run: make ${{ matrix.target }}
-      - if: always()
-        uses: actions/upload-artifact@v4
-        with:
-          name: ${{ matrix.name }}
-          path: |
-            build/fuzz
-            build/coverage
-          if-no-files-found: ignore
+          stages: ${{ matrix.stages }}

@@ -20,7 +20,7 @@ jobs:
     outputs:
       registry: ${{ steps.names.outputs.registry }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
         with:
           persist-credentials: false
       - name: Check the tag and the changelog
@@ -31,23 +31,17 @@ jobs:
           grep -qF "## [$version]" CHANGELOG.md || { echo "::error::CHANGELOG.md has no section for $version"; exit 1; }
       - id: names
         run: echo "registry=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >> "$GITHUB_OUTPUT"
-      # This job does not use the setup action, because a release must not restore build caches.
-      - uses: actions/setup-python@v5
+      - uses: ./.github/actions/stages
         with:
-          python-version: "3.11"
-      - uses: anchore/sbom-action/download-syft@v0
-      - uses: azure/setup-helm@v4
-      - run: |
-          sudo apt-get update
-          sudo apt-get install --yes buildah qemu-user-static skopeo
-      - run: make release PYTHON=python REGISTRY="$REGISTRY"
+          stages: release release-images
+          cache: "false" # a release must not restore build caches
         env:
           REGISTRY: ${{ steps.names.outputs.registry }}
       - name: Check the metadata and build the source distributions
         run: |
           pipx run twine check --strict dist/*.whl dist/*.tar.gz
-          python -m pip wheel --no-deps --wheel-dir "$RUNNER_TEMP" dist/*.tar.gz
-      - uses: actions/upload-artifact@v4
+          .venv/bin/python -m pip wheel --no-deps --wheel-dir "$RUNNER_TEMP" dist/*.tar.gz
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: dist
           path: dist
@@ -62,13 +56,13 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@a26af69be951a213d495a4c3e4e4022e16d87065 # v5.6.0
         with:
           python-version: ${{ matrix.python }}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           name: dist
           path: dist
@@ -94,14 +88,14 @@ jobs:
     env:
       REGISTRY: ${{ needs.build.outputs.registry }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           name: dist
           path: dist
-      - uses: azure/setup-helm@v4
-      - uses: sigstore/cosign-installer@v4.0.0
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
+      - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
       # skopeo, helm and cosign all read Docker's credentials.
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@c94ce9fb468520275223c153574b00df6fe4bcc9 # v3.7.0
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
@@ -130,7 +124,7 @@ jobs:
     permissions:
       id-token: write # trusted publishing and attestations
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           name: dist
           path: dist
@@ -151,16 +145,16 @@ jobs:
       contents: write
       id-token: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
         with:
           name: dist
           path: dist
-      - uses: sigstore/cosign-installer@v4.0.0
+      - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
       - run: cosign sign-blob --yes --bundle dist/SHA256SUMS.sigstore.json dist/SHA256SUMS
-      - uses: actions/attest-build-provenance@v3
+      - uses: actions/attest-build-provenance@96278af6caaf10aea03fd8d33a09a777ca52d62f # v3.2.0
         with:
           subject-checksums: dist/SHA256SUMS
       - name: Create the release

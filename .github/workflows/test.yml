@@ -13,27 +13,29 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
+  static:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: ./.github/actions/stages
+        with:
+          stages: static
+
+  stages:
+    needs: static
+    name: ${{ matrix.stages }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - python: "3.11"
-            target: test-full
-          - python: "3.14"
-            target: test
+        stages: [test, wheel slow, faults, e2e images]
     steps:
-      - uses: actions/checkout@v4
-      - uses: ./.github/actions/setup
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: ./.github/actions/stages
         with:
-          python-version: ${{ matrix.python }}
-          programs: rclone kubernetes-helm
-      - name: Install Chromium for the console's tests
-        if: matrix.target == 'test-full'
-        run: command -v chromium || command -v google-chrome || { sudo apt-get update && sudo apt-get install -y chromium; }
-      - run: make --keep-going ${{ matrix.target }}
+          stages: ${{ matrix.stages }}
 
   macos:
     runs-on: macos-15
@@ -41,8 +43,8 @@ jobs:
     # macOS is untested. Once this job has passed, remove this line and update docs/getting-started/install.md.
     continue-on-error: true
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/setup-python@a26af69be951a213d495a4c3e4e4022e16d87065 # v5.6.0
         with:
           python-version: "3.14"
       - run: python -m pip wheel --no-deps --wheel-dir dist ./node

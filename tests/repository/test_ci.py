@@ -1,166 +1,170 @@
-"""Tests the summary and the exit status of .ci/run, with stubs for every program that does real work."""
+"""Tests `.ci/run` in a temporary repository with shell commands as stages, and checks the workflows that call it."""
 
 import os
-import shutil
-import subprocess
+import re
+import shlex
 import sys
 from pathlib import Path
+from typing import Any
 
+import ci_runner
+import ci_stages
 import pytest
+import yaml
+from ci_runner import git, run, summarize
+from ci_stages import Stage
 from tree import ROOT
 
-UTILITIES = "awk bash cat cut dirname grep head id mkdir mktemp rm sort tail tee".split()
-INSTALLED = (
-    "actionlint cargo cc chromium curl git helm ip iptables mkfs.ext4 promtool rclone".split()
-)
-PASSING = "echo '=== 3 passed, 1 skipped in 1.00s ==='"
-
-FAILING_TESTS = """
+COMMIT = "git commit --quiet --allow-empty --message change"
+PYTEST = f"PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 {sys.executable} -m pytest build --junitxml=$REPORTS/tests.xml"
+TESTS = """
 import pytest
 
-@pytest.fixture
-def broken():
-    raise OSError("in the fixture")
-
-def test_setup(broken): ...
-
-def test_a():
-    print("ERROR in captured output")
-    fail("in a")
-
-def test_ab():
-    fail("\\n".join(["long" * 500] * 100))
-
-class TestGroup:
-    @pytest.mark.parametrize("text", ["[::1] - x"])
-    def test_a(self, text):
-        fail("in the class")
-
-def fail(message):
-    raise ValueError(message)
+def test_passes(): print("99 failed")
+def test_fails(): assert False, "the reason"
+def test_errs(missing_fixture): ...
+def test_skips(): pytest.skip("no helm")
 """
 
 
-class Machine:
-    """A directory with a copy of the script, and the only programs that it can find."""
-
-    def __init__(self, root: Path) -> None:
-        self.root = root
-        self.environment = {"PATH": str(root / "bin"), "HOME": str(root)}
-        self.stub("make", f'case "$*" in *test*|e2e) {PASSING} ;; esac')
-        self.stub("python3.11", "echo 11 /oldest")
-        self.stub("python3.14", "echo 14 /newest")
-        self.stub("../.venv/bin/python", "")
-        for name in INSTALLED:
-            self.stub(name, "")
-        for name in UTILITIES:
-            (root / "bin" / name).symlink_to(shutil.which(name) or name)
-        shutil.copytree(ROOT / ".ci", root / ".ci")
-
-    def stub(self, name: str, script: str) -> None:
-        path = self.root / "bin" / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(f"#!/bin/sh\n{script}\n")
-        path.chmod(0o755)
-
-    def fail_make_test(self, output: str) -> None:
-        (self.root / "output").write_text(output)
-        self.stub("make", f'case "$*" in *" test") cat output; exit 2 ;; *slow) {PASSING} ;; esac')
-
-    def run(self, since: str = "] summary: ") -> tuple[int, list[str]]:
-        """Return the exit status, and the lines of the output after `since`."""
-        done = subprocess.run(
-            [self.root / ".ci" / "run"],
-            env=self.environment,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert since in done.stdout, done.stdout + done.stderr
-        return done.returncode, done.stdout.partition(since)[2].splitlines()
-
-
 @pytest.fixture
-def machine(tmp_path: Path) -> Machine:
-    return Machine(tmp_path)
+def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    for name in list(os.environ):
+        if name.startswith("GIT_") or name in ci_runner.ADAPTING:
+            monkeypatch.delenv(name)
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+    monkeypatch.setenv("GIT_CONFIG_NOSYSTEM", "1")
+    (tmp_path / ".gitignore").write_text("/build/\n")
+    (tmp_path / "page.md").write_text("old\n")
+    (tmp_path / "build").mkdir()
+    (tmp_path / "build/test_sample.py").write_text(TESTS)
+    git(tmp_path, "init", "--quiet")
+    git(tmp_path, "config", "user.name", "Test")
+    git(tmp_path, "config", "user.email", "test@example.test")
+    git(tmp_path, "add", ".")
+    git(tmp_path, *COMMIT.split()[1:])
+    return tmp_path
 
 
-def test_complete_run_reports_only_the_totals(machine: Machine) -> None:
-    assert machine.run() == (0, ["0 of 6 parts failed", "12 passed, 0 failed, 4 skipped"])
+def stage(name: str, *scripts: str, **options: Any) -> Stage:
+    return Stage(name, "", tuple(f"sh -c {shlex.quote(text)}" for text in scripts), **options)
 
 
-@pytest.mark.parametrize("tool", ["rclone", "actionlint", "promtool", "helm"])
-def test_summary_names_a_missing_tool(machine: Machine, tool: str) -> None:
-    (machine.root / "bin" / tool).unlink()
-    status, (_, skipped, _) = machine.run()
-    assert (status, skipped) == (0, f"skipped: the checks that need {tool}, which is not installed")
+def outcomes(root: Path, *stages: Stage, resume: bool = False) -> str:
+    return " ".join(result.outcome for result in run(root, stages, resume=resume))
 
 
-def test_summary_names_the_parts_that_the_machine_cannot_run(machine: Machine) -> None:
-    (machine.root / "bin" / "python3.14").unlink()
-    machine.stub("../.venv/bin/python", "exit 3")
-    assert machine.run() == (
-        0,
-        [
-            "0 of 3 parts failed",
-            "skipped: the newest Python, because /oldest is the only supported version installed",
-            "skipped: fault injection, which this machine cannot run",
-            "skipped: the end-to-end tests, because this machine cannot run Kubernetes",
-            "6 passed, 0 failed, 2 skipped",
-        ],
+def summary(root: Path, *stages: Stage) -> str:
+    return summarize(root, stages, run(root, stages))
+
+
+def test_results_come_from_the_reports_of_a_real_pytest(root: Path) -> None:
+    text = summary(root, stage("a", f"{PYTEST} -s"), stage("b", f"{PYTEST} -k skips"))
+    assert "test_fails: AssertionError: the reason" in text
+    assert "1 skipped: no helm" in text
+    assert re.findall(r"(?m)^[ab] +(\w+)", text) == ["failed", "skipped"]
+    assert text.endswith("\n1 passed, 2 failed, 2 skipped")
+
+
+@pytest.mark.parametrize(
+    ("script", "reason"),
+    [
+        ("echo panicked; exit 101", "exited with 101\npanicked"),
+        ("echo '<testsuite' >$REPORTS/cut.xml", "cannot read"),
+        ("echo new >page.md", "the tree changed"),
+        (COMMIT, "the tree changed"),
+    ],
+)
+def test_stage_can_fail_without_a_failed_test(root: Path, script: str, reason: str) -> None:
+    (result,) = run(root, [stage("a", script, "true")])
+    assert result.outcome == "failed"
+    assert reason in result.failures[0]
+
+
+def test_stage_that_hangs_is_stopped(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ci_runner, "STOP_TIMEOUT_S", 1)
+    assert "did not finish" in summary(root, stage("a", "exec sleep 600", timeout_s=0.1))
+
+
+def test_only_a_gate_ends_the_run(root: Path) -> None:
+    stages = stage("a", "false"), stage("b", "exit 3", is_gate=True), stage("c", "true")
+    assert outcomes(root, *stages) == "failed failed"
+
+
+@pytest.mark.parametrize(
+    ("code", "words", "status"),
+    [(0, "a", 0), (1, "", 1), (3, "", 0), (3, "a", 1), (3, "--release", 1)],
+)
+def test_skipped_stage_is_an_error_only_if_it_is_required(
+    root: Path, monkeypatch: pytest.MonkeyPatch, code: int, words: str, status: int
+) -> None:
+    only = stage("a", f"exit {code}")
+    for name, value in {"STAGES": {"a": only}, "EVERY_CHANGE": [only], "RELEASE": [only]}.items():
+        monkeypatch.setattr(ci_runner, name, value)
+    assert ci_runner.main(words.split(), root) == status
+
+
+def test_release_check_refuses_a_dirty_tree(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (root / "untracked").touch()
+    with pytest.raises(SystemExit):
+        ci_runner.main(["--release"], root)
+    assert "uncommitted changes" in capsys.readouterr().err
+
+
+def test_resuming_keeps_the_results_of_this_commit_only(root: Path) -> None:
+    assert outcomes(root, stage("a", "false"), stage("b", "exit 3")) == "failed skipped"
+    fixed = stage("a", "true"), stage("b", "true")
+    assert outcomes(root, *fixed, resume=True) == "failed passed"
+    git(root, *COMMIT.split()[1:])
+    assert outcomes(root, stage("c", "true", after="b")) == "skipped"
+    assert (
+        outcomes(root, *fixed, stage("c", "true", after="b"), resume=True) == "passed passed passed"
     )
 
 
-def test_summary_names_disabled_end_to_end_tests(machine: Machine) -> None:
-    machine.environment["RAFTKEEPER_CI_E2E"] = "0"
-    status, (_, skipped, _) = machine.run()
-    assert status == 0
-    assert skipped == "skipped: the end-to-end tests on Kubernetes, because RAFTKEEPER_CI_E2E=0"
+def test_retry_does_not_hide_an_intermittent_failure(root: Path) -> None:
+    run(root, [stage("a", "false")])
+    assert "failed on this commit; see build/ci/001-a" in summary(root, stage("a", "true"))
 
 
-def test_failed_part_is_not_reported_as_skipped(machine: Machine) -> None:
-    machine.stub("../.venv/bin/python", "exit 1")
-    status, (parts, _) = machine.run()
-    assert (status, parts) == (1, "2 of 6 parts failed: faults e2e")
+def test_generated_page_is_moved_out_of_the_tree(root: Path) -> None:
+    assert outcomes(root, stage("a", "echo new >page.md", rewrites="page.md")) == "passed"
+    assert (root / "build/ci/001-a/page.md").read_text() == "new\n"
 
 
-def test_run_without_tests_fails(machine: Machine) -> None:
-    machine.stub("make", "")
-    status, lines = machine.run()
-    assert (status, lines[-1]) == (1, "0 passed, 0 failed, 0 skipped")
+def test_variables_cannot_narrow_a_stage_unnoticed(
+    root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("K", "one")
+    monkeypatch.setenv("ARCHES", "amd64")
+    (result,) = run(root, [stage("a", 'test "$K$ARCHES" = amd64')])
+    assert (result.outcome, result.notes) == ("passed", ["ARCHES=amd64"])
 
 
-def test_failed_tests_are_repeated_with_their_own_errors(machine: Machine) -> None:
-    (machine.root / "pytest.ini").touch()
-    (machine.root / "test_x.py").write_text(FAILING_TESTS)
-    (machine.root / "test_y.py").write_text("raise KeyError('on import')")
-    output = subprocess.run(
-        [sys.executable, "-m", "pytest", "--color=no", "--continue-on-collection-errors"],
-        cwd=machine.root,
-        env=os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""},
-        capture_output=True,
-        text=True,
-        check=False,
-    ).stdout
-    machine.fail_make_test(output * 2)
-
-    status, lines = machine.run(since="] failed tests\n")
-
-    assert (status, lines[-1]) == (1, "3 passed, 10 failed, 1 skipped")
-    assert max(map(len, lines)) == 240
-    expected = [
-        *("FAILED test_x.py::test_a ", "E ValueError: in a"),
-        *("FAILED test_x.py::test_ab ", "E ValueError: long", *["E long"] * 5),
-        *("FAILED test_x.py::TestGroup::test_a[[::1] - x]", "E ValueError: in the class"),
-        *("ERROR test_y.py", "E KeyError: 'on import'"),
-        *("ERROR test_x.py::test_setup", "E OSError: in the fixture"),
-    ]
-    for line, start in zip(lines[:-3], expected * 2, strict=True):
-        assert " ".join(line.split()).startswith(start)
+def test_stages_use_make_targets_that_exist() -> None:
+    commands = [shlex.split(one) for each in ci_stages.STAGES.values() for one in each.commands]
+    used = {
+        word for words in commands if words[0] == "make" for word in words[1:] if "=" not in word
+    }
+    assert {"test"} < used <= set(re.findall(r"(?m)^([\w-]+):", (ROOT / "Makefile").read_text()))
 
 
-def test_number_of_repeated_failures_is_bounded(machine: Machine) -> None:
-    failures = [f"FAILED test_x.py::test_{number}" for number in range(25)]
-    machine.fail_make_test("\n".join(["= short test summary info =", *failures, ""]))
-    _, lines = machine.run(since="] failed tests\n")
-    assert lines[:-3] == [*failures[:20], "and 5 more; see above"]
+@pytest.mark.parametrize("member", ["node", "operator"])
+def test_oldest_tested_python_is_the_declared_one(member: str) -> None:
+    declared = (ROOT / member / "pyproject.toml").read_text()
+    assert f'requires-python = ">={ci_stages.OLDEST}"' in declared
+
+
+@pytest.mark.parametrize(
+    ("workflow", "stages"), [("test", ci_stages.EVERY_CHANGE[1:]), ("nightly", ci_stages.LONG)]
+)
+def test_workflows_run_every_stage(workflow: str, stages: tuple[Stage, ...]) -> None:
+    jobs = yaml.safe_load((ROOT / f".github/workflows/{workflow}.yml").read_text())["jobs"]
+    named = set(" ".join(jobs["stages"]["strategy"]["matrix"]["stages"]).split())
+    assert {each.name for each in stages} <= named <= set(ci_stages.STAGES)
+
+
+def test_actions_are_pinned_by_commit() -> None:
+    text = "".join(file.read_text() for file in (ROOT / ".github").rglob("*.yml"))
+    unpinned = set(re.findall(r"uses: ([\w/-]+)@(?![0-9a-f]{40} # v)", text))
+    assert unpinned <= {"pypa/gh-action-pypi-publish"}  # see docs/internals/releasing.md

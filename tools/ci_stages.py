@@ -1,0 +1,212 @@
+"""The stages of continuous integration, and the programs that they need.
+
+This is the only definition of CI. The GitHub workflows and `make release-check` select stages with `.ci/run`.
+"""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from dataclasses import dataclass
+from datetime import date
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "raftkeeper" / "ci"
+"""The programs that CI installs for itself. Each has a directory here, and a link in `bin`."""
+
+OLDEST, *_, NEWEST = re.findall(r'Python :: (3\.\d+)"', (ROOT / "node/pyproject.toml").read_text())
+PYTHONS = {f"python{version}": f"python={version}.* python-gil" for version in (OLDEST, NEWEST)}
+
+# The packages that provide a program or a file, if they have another name. The default source is Debian.
+CONDA = PYTHONS | {"helm": "kubernetes-helm"}
+CONDA |= {name: name for name in ("actionlint", "cargo-deny", "cargo-llvm-cov", "rclone", "syft")}
+DEBIAN = {
+    "/usr/include/krb5.h": "libkrb5-dev",
+    "/usr/lib/cni/ptp": "containernetworking-plugins",
+    "cc": "gcc libc6-dev",
+    "dockerd": "docker.io",
+    "ip": "iproute2",
+    "javac": "default-jdk-headless",
+    "krb5kdc": "krb5-kdc krb5-admin-server krb5-user",
+    "mkfs.ext4": "e2fsprogs",
+    "mvn": "maven",
+    "qemu-aarch64-static": "qemu-user-static binfmt-support",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    name: str
+    summary: str
+    commands: tuple[str, ...]
+    needs: str = ""
+    """The programs to install first, separated by spaces."""
+    after: str | None = None
+    """The stage whose artifacts this one tests."""
+    is_gate: bool = False
+    """Whether a failure ends the run."""
+    rewrites: str | None = None
+    """A tracked file that the stage generates. The new version is moved to the stage's output."""
+    timeout_s: float = 4 * 3600
+    """A limit for each command, which only detects hangs."""
+
+
+# There are two environments: the sources on the newest Python, and the built wheel on the oldest, as in the images.
+SOURCES = f"make PYTHON=python{NEWEST}"
+WHEEL = f"make PYTHON=python{OLDEST} VENV=.venv-wheel PROFILE=wheel"
+# These two run without make, which would hide the exit status with which they report an unsuitable machine.
+FAULTS = ".venv-wheel/bin/python -P -m harness.faults ensemble --minutes"
+CAN_RUN_KUBERNETES = ".venv-wheel/bin/python -P -m e2e check"
+
+BASIC = f"make cc {' '.join(PYTHONS)}"
+FOR_TESTS = f"{BASIC} chromium curl helm promtool rclone"
+FOR_FAULTS = f"{BASIC} ip iptables mkfs.ext4"
+FOR_IMAGES = f"{BASIC} debootstrap dockerd ip iptables"
+FOR_KUBERNETES = (
+    f"{FOR_IMAGES} conntrack containerd ethtool helm openssl runc socat /usr/lib/cni/ptp"
+)
+INSTALL_WHEEL = tuple(f"tests/wheel/run {python}" for python in PYTHONS)
+UNIT_TESTS = "node/tests/unit node/tests/scenarios operator/tests"
+SEEDS = 10_000
+
+EVERY_CHANGE = (
+    Stage(
+        "static",
+        "Linters, type checks, the workflows and the documentation",
+        ("actionlint", f"{SOURCES} docs verify"),
+        f"{BASIC} actionlint",
+        is_gate=True,
+    ),
+    Stage("test", f"The quick tests, on Python {NEWEST}", (f"{SOURCES} test",), FOR_TESTS),
+    Stage(
+        "wheel",
+        f"The wheel: installation, and the unit tests on Python {OLDEST}",
+        (
+            f"{WHEEL} test T='{UNIT_TESTS}'",
+            *(f"{command} dist/wheels/node" for command in INSTALL_WHEEL),
+        ),
+        FOR_TESTS,
+    ),
+    Stage(
+        "slow",
+        f"The slow tests, with the wheel on Python {OLDEST}",
+        (f"{WHEEL} test MARK=slow",),
+        f"{FOR_TESTS} {FOR_FAULTS}",
+    ),
+    Stage("faults", "3 minutes of fault injection", (f"{WHEEL} engine", f"{FAULTS} 3"), FOR_FAULTS),
+    Stage(
+        "e2e",
+        "The main end-to-end tests on Kubernetes",
+        (f"{WHEEL} engine", CAN_RUN_KUBERNETES, f"{WHEEL} e2e"),
+        FOR_KUBERNETES,
+    ),
+)
+LONG = (
+    Stage(
+        "sim",
+        f"{SEEDS:,} simulator seeds, which change every day",
+        (f"{WHEEL} sim SEEDS={SEEDS} ARGS=--first={date.today().toordinal() % 10_000 * SEEDS}",),
+        BASIC,
+    ),
+    Stage(
+        "faults-full",
+        "20 minutes of fault injection",
+        (f"{WHEEL} engine", f"{FAULTS} 20"),
+        FOR_FAULTS,
+    ),
+    Stage("soak", "30 minutes of load, to find leaks", (f"{WHEEL} faults NAME=soak",), BASIC),
+    Stage("fuzz", "2 minutes of fuzzing for each parser", (f"{WHEEL} fuzz MINUTES=2",), BASIC),
+    Stage(
+        "compat",
+        "Real clients and applications",
+        (f"{WHEEL} compat",),
+        f"{BASIC} javac mvn krb5kdc /usr/include/krb5.h",
+        rewrites="docs/reference/compatibility.md",
+    ),
+    Stage(
+        "e2e-full",
+        "All end-to-end tests",
+        (f"{WHEEL} engine", CAN_RUN_KUBERNETES, f"{WHEEL} e2e MARK=all"),
+        f"{FOR_KUBERNETES} javac mvn",
+    ),
+    Stage(
+        "oldest-rust", "A check with the oldest supported Rust", (f"{SOURCES} oldest-rust",), BASIC
+    ),
+)
+ARTIFACTS = (
+    Stage(
+        "release",
+        "The release artifacts, and the installation of their wheel",
+        (f"{SOURCES} release", *(f"{command} dist" for command in INSTALL_WHEEL)),
+        f"{BASIC} buildah helm qemu-aarch64-static skopeo syft",
+    ),
+    Stage(
+        "release-images",
+        "The tests of the images that `release` built",
+        (f"{SOURCES} test T=tests/images ARCHIVES=dist",),
+        f"{FOR_IMAGES} skopeo",
+        after="release",
+    ),
+)
+OTHERS = (
+    Stage(
+        "images",
+        "The tests of the images, and a build from source",
+        (f"{WHEEL} test T=tests/images", "docker build ."),
+        FOR_IMAGES,
+    ),
+    Stage(
+        "coverage",
+        "Coverage reports",
+        (f"{SOURCES} engine", "rustup component add llvm-tools", f"{SOURCES} coverage"),
+        f"{FOR_TESTS} cargo-llvm-cov",
+    ),
+    Stage("audit", "Vulnerabilities and licenses", (f"{SOURCES} audit",), f"{BASIC} cargo-deny"),
+)
+STAGES = {stage.name: stage for stage in (*EVERY_CHANGE, *LONG, *ARTIFACTS, *OTHERS)}
+RELEASE = tuple(s for s in (*EVERY_CHANGE, *LONG, *ARTIFACTS) if f"{s.name}-full" not in STAGES)
+
+
+def install(programs: list[str]) -> None:
+    """Install the programs that are missing. A machine that has them all needs no network access."""
+    missing = [name for name in dict.fromkeys(programs) if not _is_installed(name)]
+    (CACHE / "bin").mkdir(parents=True, exist_ok=True)
+    if debian := [DEBIAN.get(name, name) for name in missing if name not in CONDA]:
+        # RUNLEVEL=1 keeps the packages from starting their daemons. The tests start their own.
+        apt = f"{'sudo' if os.geteuid() else 'env'} DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get -qq"
+        _run(f"{apt} update")
+        _run(f"{apt} install --no-install-recommends {' '.join(set(debian) - {'promtool'})}")
+    for name in missing:
+        if name in CONDA:
+            if not shutil.which("micromamba"):
+                sys.exit(
+                    f"cannot install {name}: micromamba not found (https://mamba.readthedocs.io)"
+                )
+            options = f"--prefix {shlex.quote(str(CACHE / name))} --override-channels --channel conda-forge"
+            _run(f"micromamba create --quiet --yes {options} {CONDA[name]}")
+            _run(f"ln -sf ../{name}/bin/{name} bin")
+        elif name == "promtool":
+            # It is only unpacked, because Debian 12 packages it with a server. Later releases split the two.
+            _run("apt-get -qq download promtool 2>/dev/null || apt-get -qq download prometheus")
+            _run("dpkg-deb -x prom*.deb promtool && rm prom*.deb")
+            _run("ln -sf ../promtool/usr/bin/promtool bin")
+
+
+def _is_installed(name: str) -> bool:
+    # An interpreter in PATH may be a broken shim or an old patch release, so CI uses only its own.
+    if name in PYTHONS or name.startswith("/"):
+        return (CACHE / "bin" / name).exists()
+    return shutil.which(name, path=f"{os.environ['PATH']}:/usr/sbin:/sbin") is not None
+
+
+def _run(command: str) -> None:
+    print(command, flush=True)
+    if subprocess.run(command, shell=True, cwd=CACHE, check=False).returncode:
+        sys.exit("failed to install a prerequisite; see the error above")
+
+
+if __name__ == "__main__":
+    install(sys.argv[1:])
