@@ -100,6 +100,14 @@ def vote_for_a_shorter_log(replace: Replace) -> None:
     replace(RaftLog, "is_up_to_date", lambda *_: True)
 
 
+@mutation("a member with a truncated log votes for a candidate that lacks the lost entries")
+def vote_ignores_lost_tail(replace: Replace) -> None:
+    def compare_remaining_log(core: RaftCore, request: VoteRequest) -> bool:
+        return core.log.is_up_to_date(request.last_index, request.last_term)
+
+    replace(RaftCore, "_is_up_to_date", compare_remaining_log)
+
+
 @mutation("a member grants every vote request in a term")
 def two_votes_in_a_term(replace: Replace) -> None:
     def grant_always(core: Any, request: VoteRequest) -> None:
