@@ -23,7 +23,8 @@ from raftkeeper.raft import (
     VoteRequest,
     longest_timeout_ticks,
 )
-from raftkeeper.raft.election_timer import STAGGER_TICKS
+from raftkeeper.raft.election_timer import BACKOFF_DECAY_TIMEOUTS, STAGGER_TICKS
+from raftkeeper.raft.elections import YIELDS_MAX
 
 
 def test_leader_ignores_campaign_and_leader_unreachable_calls() -> None:
@@ -208,3 +209,117 @@ def test_member_that_campaigns_last_waits_for_the_slowest_other_member(is_reset:
 
     slowest = ticks_until_campaign(3, longest_timeout_ticks(10), last=False)
     assert ticks_until_campaign(2, 10, last=True) >= slowest + STAGGER_TICKS
+
+
+def leaderless(member: int) -> RaftCore:
+    """Return a voter of a new three-member ensemble, which is in term 1 and has one entry."""
+    scenario = ClusterScenario()
+    scenario.do("nodes 3")
+    return core_of(scenario, member)
+
+
+def grants(core: RaftCore, request: PreVoteRequest | VoteRequest) -> list[bool]:
+    """Deliver a request, and return the verdict of each reply."""
+    core.step(request)
+    ready = core.ready()
+    sent = (*ready.messages, *ready.messages_after_persist)
+    return [reply.granted for reply in sent if isinstance(reply, PreVoteReply | VoteReply)]
+
+
+def test_vote_is_repeated_only_for_the_same_candidate_and_term() -> None:
+    core = leaderless(3)
+    for sender, term, granted in ((1, 3, True), (2, 3, False), (1, 3, True), (1, 2, False)):
+        assert grants(core, VoteRequest(sender, 3, term, 1, 1, False)) == [granted]
+
+
+def test_member_does_not_vote_in_a_term_whose_leader_it_knows() -> None:
+    core = leaderless(3)
+    core.step(Heartbeat(1, 3, 2, 0, 1))
+    assert grants(core, VoteRequest(2, 3, 2, 1, 1, False)) == [False]
+
+
+def test_member_that_is_persisting_its_vote_lets_no_other_election_start() -> None:
+    core = leaderless(3)
+    assert grants(core, VoteRequest(1, 3, 2, 1, 1, False)) == [True]
+    for _ in range(5 * core.election_ticks):
+        core.tick()
+    assert core.role is Role.FOLLOWER
+    assert grants(core, PreVoteRequest(2, 3, 3, 1, 1)) == []
+    core.persisted(core.ready().number)
+    assert grants(core, PreVoteRequest(2, 3, 3, 1, 1)) == [True]
+
+
+def test_pre_vote_for_another_term_or_round_is_not_counted() -> None:
+    core = leaderless(1)
+    core.campaign()
+    core.step(PreVoteReply(2, 1, 1, True))
+    assert core.term == 1
+    core.step(PreVoteReply(2, 1, 2, True))
+    core.step(PreVoteReply(2, 1, 3, True))
+    core.persisted(core.ready().number)
+    assert (core.role, core.term) == (Role.CANDIDATE, 2)
+
+
+def test_winner_of_a_slow_election_keeps_its_leadership() -> None:
+    core = leaderless(1)
+    core.campaign()
+    core.step(PreVoteReply(2, 1, 2, True))
+    core.persisted(core.ready().number)
+    core.set_election_timeout(10 * core.election_ticks)
+    for _ in range(3 * core.election_ticks):
+        core.tick()
+    core.step(VoteReply(2, 1, 2, True))
+    assert grants(core, PreVoteRequest(3, 1, 3, 2, 2)) == [False]
+    for _ in range(3 * core.election_ticks):
+        core.tick()
+    assert core.role is Role.LEADER
+
+
+def test_preferred_member_that_never_wins_cannot_block_the_election() -> None:
+    core, roles = leaderless(2), []
+    for _ in range(YIELDS_MAX + 1):
+        core.campaign()
+        core.step(PreVoteRequest(1, 2, 2, 1, 1))
+        roles.append(core.role)
+    assert roles == [Role.FOLLOWER] * YIELDS_MAX + [Role.PRE_CANDIDATE]
+
+
+def test_member_with_a_truncated_log_does_not_campaign_when_the_leader_disconnects() -> None:
+    scenario = ensemble()
+    for line in ("crash 2", "lose 2 2", "restart 2"):
+        scenario.do(line)
+    core = core_of(scenario, 2)
+    core.step(Heartbeat(1, 2, 4, 0, 1))
+    core.leader_unreachable(1)
+    assert core.role is Role.FOLLOWER
+
+
+def test_follower_keeps_its_leader_when_another_member_disconnects() -> None:
+    core = core_of(ensemble(), 2)
+    core.leader_unreachable(3)
+    assert core.leader_id == 1
+
+
+def test_member_is_not_removed_before_its_removal_is_committed() -> None:
+    scenario = ensemble("nodes 3 learners=4")
+    leader, leaving = core_of(scenario, 1), core_of(scenario, 4)
+    scenario.do("change 1 remove 4")
+    leader.step(PreVoteRequest(4, 1, 3, 0, 0))
+    for _ in range(2):
+        scenario.do("deliver to=4")
+    assert 4 not in leaving.membership.member_ids
+    assert not leaving.is_removed
+
+
+def test_election_timeout_grows_while_elections_time_out_and_shrinks_under_a_leader() -> None:
+    core = leaderless(1)
+    configured = core.election_ticks
+    for _ in range(20 * configured):
+        core.tick()
+        core.step(PreVoteReply(2, 1, core.term + 1, True))
+        core.persisted(core.ready().number)
+    assert core.election_ticks > configured
+    for _ in range(2 * BACKOFF_DECAY_TIMEOUTS * core.election_ticks):
+        core.step(Heartbeat(2, 1, core.term, 0, 0))
+        core.tick()
+    assert core.election_ticks == configured

@@ -5,8 +5,10 @@ from tests.scenarios.scenario_runner import is_empty
 from tests.unit.raft.ensemble import core_of, ensemble
 
 from raftkeeper.raft import (
+    AcknowledgedEntryLost,
     Append,
     AppendReply,
+    CommitOffer,
     Entry,
     EntryKind,
     HardState,
@@ -19,6 +21,8 @@ from raftkeeper.raft import (
     RaftCore,
     SnapshotMeta,
     SnapshotOffer,
+    VoteReply,
+    VoteRequest,
 )
 
 
@@ -153,10 +157,73 @@ def test_unsupported_feature_level_raises_membership_too_new() -> None:
     entry = Entry(3, 2, EntryKind.CONFIG, raised.encode())
     with pytest.raises(MembershipTooNew, match="this member supports up to 1"):
         core.step(Append(1, 3, 2, 2, 2, (entry,), 2, 1))
-    with pytest.raises(MembershipTooNew):
+    with pytest.raises(MembershipTooNew, match="uses feature level 2"):
         RaftCore(RaftConfig(4, nonce=0), InitialState()).install_snapshot(
             SnapshotMeta(9, 5, raised)
         )
     found = InitialState(snapshot_index=9, snapshot_term=5, membership=raised, last_index=9)
-    with pytest.raises(MembershipTooNew):
+    with pytest.raises(MembershipTooNew, match="uses feature level 2"):
         RaftCore(RaftConfig(3, nonce=0), found)
+
+
+def follower_with_uncommitted_entries() -> RaftCore:
+    """Return member 3, with the durable entries 3 and 4 of term 2 after the commit index."""
+    core = core_of(ensemble(), 3)
+    core.step(Append(1, 3, 2, 2, 2, (Entry(3, 2, 2, b"a"), Entry(4, 2, 2, b"b")), 2, 1))
+    core.persisted(core.ready().number)
+    return core
+
+
+@pytest.mark.parametrize(("leader", "term", "committed"), [(1, 2, 4), (2, 3, 2)])
+def test_commit_offer_applies_only_to_entries_from_the_same_leader(
+    leader: int, term: int, committed: int
+) -> None:
+    core = follower_with_uncommitted_entries()
+    core.step(CommitOffer(leader, 3, term, 4))
+    assert core.commit_index == committed
+
+
+def test_snapshot_keeps_the_acknowledged_entries_after_it() -> None:
+    core = follower_with_uncommitted_entries()
+    assert not core.install_snapshot(SnapshotMeta(3, 2, core.membership))
+    assert (core.applied_index, core.last_index) == (2, 4)
+
+
+def test_conflict_with_an_acknowledged_entry_reveals_a_rolled_back_disk() -> None:
+    core = follower_with_uncommitted_entries()
+    core.step(Heartbeat(2, 3, 3, 3, 1))
+    with pytest.raises(AcknowledgedEntryLost, match="entry 3 differs from the committed entry"):
+        core.step(Append(2, 3, 3, 2, 2, (Entry(3, 3, 2, b"c"),), 3, 1))
+
+
+def test_snapshot_is_acknowledged_only_after_the_log_restart_is_durable() -> None:
+    core = core_of(ensemble(), 3)
+    assert core.install_snapshot(SnapshotMeta(9, 2, core.membership))
+    ready = core.ready()
+    assert ready.messages == ()
+    assert ready.messages_after_persist == (AppendReply(3, 1, 2, 9, True, 9, 0, 0),)
+
+
+def test_late_snapshot_or_append_does_not_roll_back_a_compacted_log() -> None:
+    core = core_of(ensemble(), 3)
+    assert core.install_snapshot(SnapshotMeta(9, 2, core.membership))
+    assert not core.install_snapshot(SnapshotMeta(5, 2, core.membership))
+    core.step(Append(1, 3, 2, 8, 2, (Entry(9, 2, 2, b"a"), Entry(10, 2, 2, b"b")), 8, 1))
+    assert (core.commit_index, core.last_index) == (9, 10)
+
+
+def test_vote_survives_a_truncation_and_is_durable_with_a_later_write() -> None:
+    core = follower_with_uncommitted_entries()
+    core.step(VoteRequest(2, 3, 4, 3, 3, True))
+    core.step(Append(2, 3, 4, 2, 2, (Entry(3, 3, 2, b"c"),), 2, 1))
+    assert VoteReply(3, 2, 4, True) in core.ready().messages_after_persist
+    core.step(Append(2, 3, 4, 3, 3, (Entry(4, 4, 1, b""),), 2, 1))
+    core.persisted(core.ready().number)
+    assert core.is_vote_durable
+
+
+def test_commit_offer_does_not_hide_entries_that_wait_to_be_persisted() -> None:
+    core = core_of(ensemble(), 3)
+    core.step(Append(1, 3, 2, 2, 2, (Entry(3, 2, 2, b"a"),), 2, 1))
+    core.step(CommitOffer(1, 3, 2, 3))
+    assert core.may_have_ready

@@ -31,19 +31,19 @@ def test_log_may_overlap_snapshot() -> None:
 
 
 @pytest.mark.parametrize(
-    ("snapshot", "starts", "last"),
+    ("snapshot", "starts", "last", "reason"),
     [
-        ((5, 2), [(7, 2)], 8),
-        ((5, 3), [(3, 1), (5, 2)], 8),
-        ((5, 2), [(3, 2)], 4),
-        ((0, 0), [(1, 2), (3, 1)], 4),
-        ((0, 0), [(1, 1), (6, 2)], 4),
+        ((5, 2), [(7, 2)], 8, "must continue the snapshot"),
+        ((5, 3), [(3, 1), (5, 2)], 8, "must continue the snapshot"),
+        ((5, 2), [(3, 2)], 4, "must continue the snapshot"),
+        ((0, 0), [(1, 2), (3, 1)], 4, "terms never decrease"),
+        ((0, 0), [(1, 1), (6, 2)], 4, "starts within the log"),
     ],
 )
 def test_log_inconsistent_with_snapshot_is_rejected(
-    snapshot: tuple[int, int], starts: list[tuple[int, int]], last: int
+    snapshot: tuple[int, int], starts: list[tuple[int, int]], last: int, reason: str
 ) -> None:
-    with pytest.raises(InvariantViolation):
+    with pytest.raises(InvariantViolation, match=reason):
         RaftLog(snapshot=snapshot, term_starts=starts, last_index=last, cache_bytes_max=9)
 
 

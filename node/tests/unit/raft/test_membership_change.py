@@ -7,6 +7,7 @@ from raftkeeper.raft import (
     AddLearner,
     ChangeRejected,
     ChangeRejection,
+    Grant,
     InitialState,
     Member,
     Membership,
@@ -16,6 +17,7 @@ from raftkeeper.raft import (
     RaiseLevel,
     Remove,
     Replace,
+    SetGrant,
     SetMembers,
     Update,
     UpdateClientAddresses,
@@ -145,3 +147,21 @@ def test_every_change_keeps_the_feature_level(change: Change) -> None:
     assert (raised.level, raised.voters, raised.learners) == (2, CURRENT.voters, CURRENT.learners)
     after = decide_change(raised, change)
     assert (after.level, leave_joint(after).level) == (2, 2)
+
+
+def test_disruption_grant_is_replicated_until_it_is_revoked_or_its_voter_is_removed() -> None:
+    grant = Grant(3, "operator", 1)
+    granted = decide_change(Membership.of([1, 2, 3], [4]), SetGrant(grant))
+    assert Membership.decode(granted.encode()).grant == grant
+    assert decide_change(granted, Remove(4)).grant == grant
+    assert decide_change(granted, SetGrant(None)).grant is None
+    assert leave_joint(decide_change(granted, Remove(3))).grant is None
+    with pytest.raises(ChangeRejected, match=ChangeRejection.WRONG_ROLE.value):
+        decide_change(granted, SetGrant(Grant(4, "operator", 1)))
+
+
+def test_membership_does_not_change_during_a_leadership_transfer() -> None:
+    core = core_of(ensemble(), 1)
+    core.transfer(2)
+    with pytest.raises(ChangeRejected, match=ChangeRejection.BUSY.value):
+        core.change(Remove(2), core.config_index)

@@ -54,3 +54,30 @@ def test_read_index_reply_from_before_a_restart_is_ignored() -> None:
     assert not node.alive.ready().reads
     node.alive.step(ReadReply(1, 3, 2, contexts[1], 2))
     assert [grant.token for grant in node.alive.ready().reads] == [7]
+
+
+def test_forwarded_read_fails_when_the_leader_changes() -> None:
+    core = core_of(ensemble(), 2)
+    core.read_index(7)
+    core.ready()
+    core.step(Heartbeat(3, 2, 3, 0, 1))
+    assert core.ready().reads_failed == (7,)
+
+
+def test_forwarded_read_fails_if_the_leader_never_responds() -> None:
+    core = core_of(ensemble(), 2)
+    core.read_index(7)
+    core.ready()
+    for _ in range(2 * core.election_ticks):
+        core.step(Heartbeat(1, 2, 2, 2, 0))
+        core.tick()
+    assert core.ready().reads_failed == (7,)
+
+
+def test_deposed_leader_fails_only_its_own_reads() -> None:
+    core = core_of(ensemble(), 1)
+    core.read_index(7)
+    core.confirm_leadership(8)
+    core.step(ReadRequest(2, 1, 2, 9))
+    core.step(Heartbeat(3, 1, 3, 0, 1))
+    assert core.ready().reads_failed == (7, 8)

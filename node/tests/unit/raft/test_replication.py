@@ -166,3 +166,34 @@ def test_disk_read_is_dropped_if_the_follower_has_caught_up() -> None:
     found = [node.disk.log[index] for index in (3, 4)]
     node.alive.entries_read(disk_read, found)
     assert not [m for m in node.alive.ready().messages if isinstance(m, Append)]
+
+
+def test_entry_beyond_the_log_is_neither_counted_nor_committed() -> None:
+    core = core_of(ensemble(), 1)
+    with pytest.raises(InvariantViolation, match="entry 3, which a follower acknowledged"):
+        core.step(AppendReply(2, 1, 2, 2, True, 3, 0, 1))
+    with pytest.raises(InvariantViolation, match="commit index 3 must be within the log"):
+        core.commit(3)
+
+
+def test_late_rejection_does_not_interrupt_replication() -> None:
+    core = core_of(ensemble(), 1)
+    core.step(AppendReply(2, 1, 2, 2, False, 1, 1, 1))
+    assert core.followers()[0].state is FollowerState.REPLICATE
+
+
+def test_follower_gets_a_snapshot_if_only_its_next_entry_was_compacted() -> None:
+    scenario = ensemble(window_count=1)
+    for line in ("cut 3", "propose 1 a", "settle", "propose 1 b", "settle", "snapshot 1", "tick 1"):
+        scenario.do(line)
+    follower = core_of(scenario, 1).followers()[1]
+    assert (follower.next_index, follower.state) == (4, FollowerState.SNAPSHOT)
+
+
+@pytest.mark.parametrize("member", [1, 2], ids=["leader", "follower"])
+def test_reports_about_a_member_that_is_not_a_follower_are_ignored(member: int) -> None:
+    core = core_of(ensemble(), member)
+    before = core.followers()
+    core.note_contact(9, is_inbound=True)
+    core.mark_ineligible(9, "its disk is slow")
+    assert core.followers() == before

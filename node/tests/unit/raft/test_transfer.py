@@ -29,8 +29,11 @@ def test_invalid_leadership_transfer_is_rejected() -> None:
     assert core_of(scenario, 4).term == core_of(scenario, 2).term == 2
     with pytest.raises(TransferRejected, match="4 is not a voter"):
         core_of(scenario, 1).transfer(4)
-    with pytest.raises(NotLeader):
+    with pytest.raises(TransferRejected, match="1 is already the leader"):
+        core_of(scenario, 1).transfer(1)
+    with pytest.raises(NotLeader) as rejected:
         core_of(scenario, 2).transfer()
+    assert rejected.value.leader_id == 1
 
 
 def test_proposals_are_rejected_during_a_leadership_transfer() -> None:
@@ -97,3 +100,12 @@ def test_leader_being_removed_does_not_select_a_preferred_leader() -> None:
     assert core.role is Role.LEADER
     assert 1 not in core.membership.member_ids
     assert core.preferred_leader == NO_MEMBER
+
+
+def test_leadership_is_not_transferred_to_a_learner_or_a_silent_voter() -> None:
+    scenario = ensemble("nodes 3 learners=4")
+    core = core_of(scenario, 1)
+    for line in ("cut 2", "cut 3", f"tick 1 {core.election_ticks + 1}", "settle"):
+        scenario.do(line)
+    with pytest.raises(TransferRejected, match="no other voter is reachable"):
+        core.transfer()
