@@ -298,6 +298,11 @@ class FaultyFiles:
     def paths(self) -> list[Path]:
         return sorted(path for path, _ in self._inodes())
 
+    def unsynced_paths(self) -> list[Path]:
+        """Return the files and directories with changes that a power failure could undo."""
+        files = [path for path, inode in self._inodes() if inode.unsynced]
+        return sorted(files + [path for path, one in self._directories.items() if one.unsynced])
+
     def durable_content(self, path: Path) -> bytes:
         """Return the bytes of a file that have reached the disk."""
         return bytes(self._directories[path.parent].seen[path.name].durable)

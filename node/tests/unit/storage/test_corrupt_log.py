@@ -8,6 +8,7 @@ import pytest
 from tests.unit.storage.restartable_directory import CLUSTER, ROOT, RestartableDirectory, settle
 
 from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor
+from raftkeeper._engine import crc32c
 from raftkeeper.storage import Recovered, SnapshotMeta, StorageError
 from raftkeeper.storage.hard_state import EMPTY_LOG, MARK_OFFSET
 from raftkeeper.storage.layout import quarantine_path, segment_name, segment_sequence
@@ -114,7 +115,9 @@ def test_log_corruption_not_covered_by_a_snapshot_fails_startup(
         assert member.recover().last_index == LAST
         return
     before = member.files.paths()
-    with pytest.raises(StorageError, match=r"0000[12]\.log"):
+    with pytest.raises(
+        StorageError, match=r"0000[12]\.log.*(corrupt block|header is corrupt|segment is missing)"
+    ):
         member.recover()
     assert member.files.paths() == before
 
@@ -213,3 +216,48 @@ def test_torn_block_past_the_recorded_end_is_not_data_loss(member: Member) -> No
     member.files.rot(member.path(3), 512 + 4 * 1536 + 600, 3)
     recovered = member.recover()
     assert (recovered.last_index, recovered.lost) == (LAST, None)
+
+
+def test_snapshot_does_not_replace_a_fully_corrupt_log_with_later_entries(member: Member) -> None:
+    member.snapshot(LAST - 1)
+    for sequence in member.segments():
+        member.files.rot(member.path(sequence), 20, 3)
+    with pytest.raises(StorageError, match=r"00001\.log.*header is corrupt"):
+        member.recover()
+
+
+def test_segment_of_a_newer_format_is_not_quarantined(member: Member) -> None:
+    member.snapshot(12)
+    content = member.files.content(member.path(1))
+    content[4] = 2
+    content[508:512] = crc32c(bytes(content[:508])).to_bytes(4, "little")
+    with pytest.raises(StorageError, match="the log has format version 2"):
+        member.recover()
+
+
+@pytest.mark.parametrize("is_clean", [True, False])
+def test_snapshot_covers_a_lost_tail_only_after_a_clean_shutdown(
+    member: Member, is_clean: bool
+) -> None:
+    member.snapshot(LAST)
+    if not is_clean:
+        member.start()
+        assert ROOT / "hard_state" not in member.files.unsynced_paths()
+    corrupt_last_block(member)
+    assert (member.recover().lost is None) == is_clean
+
+
+def test_corrupt_durable_block_is_erased_only_when_the_writer_starts(member: Member) -> None:
+    corrupt_last_block(member)
+    before = bytes(member.files.content(member.path(3)))
+    end = member.recover().log.segments[-1].end
+    assert member.files.content(member.path(3)) == before
+    member.start()
+    assert not any(member.files.durable_content(member.path(3))[end:])
+
+
+def test_truncated_log_that_contradicts_the_snapshot_fails_startup(member: Member) -> None:
+    member.open().snapshots.begin(SnapshotMeta(5, 2, 0, b"members", CLUSTER)).finish()
+    corrupt_last_block(member)
+    with pytest.raises(StorageError, match="does not contain the snapshot's last entry"):
+        member.recover()

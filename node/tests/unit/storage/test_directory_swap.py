@@ -299,3 +299,55 @@ def test_invalid_swap_file_fails_startup() -> None:
         with pytest.raises(StorageError, match="swap"):
             open_data(files)
         files = files.copy()
+
+
+def test_swap_marker_changes_only_when_the_data_is_durable() -> None:
+    files = FaultyFiles()
+    populate(files)
+    unsynced: dict[str, list[Path]] = {}
+
+    def record(step: str) -> None:
+        unsynced.setdefault(step, files.unsynced_paths())
+
+    files.on_step = record
+    replace_data(files)
+    assert unsynced["create swap.tmp"] == []
+    assert set(unsynced["remove swap"]) <= {ROOT / "staging", ROOT / "staging" / "snapshots"}
+
+
+def test_resumed_swap_syncs_the_log_that_a_killed_process_created() -> None:
+    files = FaultyFiles()
+    populate(files)
+
+    def kill_after_the_rename(step: str) -> None:
+        if step.startswith("rename") and step.endswith(".log.tmp"):
+            files.crash_at = files.steps + 1
+
+    files.on_step = kill_after_the_rename
+    with pytest.raises(Crashed, match="sync directory log"):
+        replace_data(files)
+    resumed = files.after_crash(Survival.KILLED, random.Random(0))
+    open_data(resumed)
+    assert find_state(resumed.after_crash(Survival.LOST, random.Random(0))) == "new"
+
+
+def test_unfinished_restore_is_not_taken_for_an_empty_directory() -> None:
+    files = FaultyFiles()
+    directory = open_data(files)
+    directory.prepare_swap()
+    directory.close()
+    with pytest.raises(StorageError, match="contains an unfinished restore"):
+        open_data(files)
+    assert DataDirectory.open(ROOT, OPTIONS, files=files, restoring=True).identity is None
+
+
+@pytest.mark.parametrize(("old_dir", "stage"), [("", "out"), ("discarded-1", "other")])
+def test_swap_marker_with_an_invalid_stage_moves_nothing(old_dir: str, stage: str) -> None:
+    files = FaultyFiles()
+    populate(files)
+    marker = json.dumps({"old_dir": old_dir, "stage": stage}).encode()
+    files.write(files.create(ROOT / "swap"), marker, 0)
+    before = files.paths()
+    with pytest.raises(StorageError, match="has an invalid stage"):
+        open_data(files)
+    assert files.paths() == before

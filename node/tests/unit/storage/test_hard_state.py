@@ -100,3 +100,12 @@ def test_corrupt_end_of_log_marker_is_ignored(files: FaultyFiles) -> None:
     files.content(PATH)[MARK_OFFSET + 20] ^= 1
     assert HardStateFile.open(files, PATH).mark == LogMark()
     assert read(files) == (3, 1)
+
+
+@pytest.mark.parametrize("offset", SLOT_OFFSETS)
+def test_repaired_copy_is_durable(files: FaultyFiles, offset: int) -> None:
+    HardStateFile.create(files, PATH, term=3)
+    intact = files.durable_content(PATH)
+    files.rot(PATH, offset + 10, 0)
+    HardStateFile.open(files, PATH)
+    assert files.durable_content(PATH) == intact

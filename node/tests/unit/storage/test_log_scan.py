@@ -3,11 +3,11 @@
 import logging
 
 import pytest
-from tests.unit.storage.log_fixture import LogFixture, end_of
+from tests.unit.storage.log_fixture import LOG, LogFixture, end_of
 
 from raftkeeper.storage import log_index, log_scan
 from raftkeeper.storage.hard_state import LogEnd
-from raftkeeper.storage.layout import RESTART
+from raftkeeper.storage.layout import RESTART, segment_name
 from raftkeeper.storage.storage_errors import StorageError
 
 BIG = b"x" * 1200
@@ -122,7 +122,7 @@ def test_invalid_block_in_mid_log_is_reported_as_corruption(log: LogFixture, vic
         log.scan()
     content[:] = saved
     content[offset : offset + 1536] = bytes(1536)
-    with pytest.raises(StorageError):
+    with pytest.raises(StorageError, match=r"followed by valid blocks|preceding block is missing"):
         log.scan()
 
 
@@ -246,3 +246,17 @@ def test_temporary_segments_are_removed(log: LogFixture) -> None:
     log.files.create(path)
     log.scan()
     assert path not in log.files.paths()
+
+
+def test_invalid_blocks_in_two_segments_are_not_a_torn_tail(log: LogFixture) -> None:
+    positions = [log.append((index, 1, 2, BIG)) for index in (1, 2, 3)]
+    for sequence, offset in positions[1:]:
+        log.content(sequence)[offset + 100] ^= 4
+    with pytest.raises(StorageError, match="a corrupt block is followed by more data"):
+        log.scan()
+
+
+def test_segment_under_another_name_is_rejected(log: LogFixture) -> None:
+    log.files.rename(LOG / segment_name(1), LOG / segment_name(2))
+    with pytest.raises(StorageError, match="file name or size does not match its header"):
+        log.scan()

@@ -18,7 +18,7 @@ from raftkeeper.storage import (
     StorageError,
 )
 from raftkeeper.storage.hard_state import HardStateFile
-from raftkeeper.storage.layout import snapshot_name
+from raftkeeper.storage.layout import quarantine_path, segment_name, snapshot_name, temporary_path
 
 Records = list[tuple[int, int, int, bytes]]
 
@@ -188,3 +188,76 @@ def test_purge_drops_the_term_ranges_of_removed_segments(member: Member) -> None
     member.snapshot(6, 2)
     recovered = member.recover()
     assert recovered.term_starts == ((6, 2), (9, 3))
+
+
+def test_recovery_syncs_what_a_killed_process_left_in_the_page_cache(member: Member) -> None:
+    """The member acknowledges whatever it recovers, so that must survive a later power failure."""
+    member.write(1, entries(1, 5))
+    data, files = member.open(), member.files
+    for path in (ROOT / "hard_state", ROOT / "log" / segment_name(1)):
+        files.write(files.open(path), bytes(files.content(path)), 0)
+    for directory in (ROOT, ROOT / "log", ROOT / "snapshots"):
+        files.create(directory / "new")
+    assert len(files.unsynced_paths()) == 5
+    data.recover()
+    assert files.unsynced_paths() == []
+
+
+def test_recovery_deletes_only_unfinished_files(member: Member) -> None:
+    unfinished = [
+        ROOT / "log" / segment_name(9),
+        ROOT / "snapshots" / snapshot_name(9, 1, installed=False),
+    ]
+    for path in unfinished:
+        member.files.create(quarantine_path(path))
+    kept = member.files.paths()
+    for path in unfinished:
+        member.files.create(temporary_path(path))
+    member.recover()
+    assert member.files.paths() == kept
+
+
+def test_received_snapshot_of_the_current_term_keeps_the_vote(member: Member) -> None:
+    member.write(2, entries(1, 5))
+    member.snapshot(50, 2, installed=True)
+    recovered = member.recover()
+    assert (recovered.term, recovered.vote) == (2, 1)
+
+
+def test_term_of_a_received_snapshot_is_written_one_copy_at_a_time(member: Member) -> None:
+    member.snapshot(50, 2, installed=True)
+    data = member.open()
+    steps: list[str] = []
+    member.files.on_step = steps.append
+    assert data.recover().term == 2
+    assert steps[:4] == ["write", "sync", "write", "sync"]
+
+
+@pytest.mark.parametrize(
+    ("term", "lost", "message"),
+    [
+        (2, ("*.log", "*.snap"), "the log is missing"),
+        (0, ("*.log",), "the log is missing"),
+        (2, ("hard_state", "*.snap"), "term and vote is missing"),
+        (2, ("hard_state", "*.log"), "term and vote is missing"),
+        (2, ("identity", "*.log"), "identity file is missing, but hard_state exists"),
+        (2, ("identity", "hard_state"), "identity file is missing, but 0+1.log exists"),
+    ],
+)
+def test_member_that_lost_files_does_not_start_as_a_new_one(
+    member: Member, term: int, lost: tuple[str, ...], message: str
+) -> None:
+    member.write(term, [])
+    member.snapshot(7, 2, installed=True)
+    for path in member.files.paths():
+        if any(map(path.match, lost)):
+            member.files.remove(path)
+    with pytest.raises(StorageError, match=message):
+        member.recover()
+
+
+def test_corrupt_snapshot_with_an_empty_log_fails_startup(member: Member) -> None:
+    member.snapshot(7, 1, installed=True)
+    corrupt_snapshot(member, 7, 1, installed=True)
+    with pytest.raises(StorageError, match="is corrupt, there is no older snapshot"):
+        member.recover()

@@ -96,14 +96,23 @@ def test_transfer_of_a_different_snapshot_starts_from_zero() -> None:
     writer.close()
 
 
-@pytest.mark.parametrize("offset", [20, 60, -10])
-def test_corrupt_received_snapshot_is_rejected(offset: int) -> None:
+@pytest.mark.parametrize(
+    ("offset", "reason"),
+    [
+        (0, "not a RaftKeeper snapshot"),
+        (4, "has format version 0"),
+        (20, "checksum mismatch"),
+        (60, "checksum mismatch"),
+        (-10, "trailer does not match"),
+    ],
+)
+def test_corrupt_received_snapshot_is_rejected(offset: int, reason: str) -> None:
     data, writer = Follower().start()
     sent = bytearray(bytes_of_snapshot(50, 4))
     sent[offset] ^= 1
     incoming = data.snapshots.receive(50, 4, len(sent))
     incoming.add(bytes(sent))
-    with pytest.raises((StorageError, ValueError)):
+    with pytest.raises(StorageError, match=reason):
         incoming.finish()
     incoming.abandon()
     assert data.snapshots.newest() is None
@@ -126,7 +135,7 @@ def test_log_reset_discards_a_longer_conflicting_log() -> None:
     writer.write(2, (5, 1), [(51, 5, 2, b"right")], restart=(50, 4))
     settle(writer)
     assert list(writer.read(51, 51)) == [(51, 5, 2, b"right")]
-    with pytest.raises(KeyError):
+    with pytest.raises(KeyError, match="entry 49 is not in the log"):
         list(writer.read(49, 50))
     writer.close()
     recovered = follower.open().recover()
@@ -272,3 +281,12 @@ def test_unjoined_directory_is_initialized_only_once() -> None:
     data.recover()
     with pytest.raises(ValueError, match="belongs to"):
         data.create(Identity(CLUSTER, 4, b"a" * 16))
+
+
+def test_snapshot_must_have_the_announced_size() -> None:
+    incoming = Follower().open().snapshots.receive(50, 4, 10)
+    with pytest.raises(StorageError, match="larger than the announced 10 bytes"):
+        incoming.add(bytes(11))
+    incoming.add(bytes(9))
+    with pytest.raises(StorageError, match="received 9 of 10 bytes"):
+        incoming.finish()

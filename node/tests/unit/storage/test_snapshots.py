@@ -166,7 +166,7 @@ def test_snapshot_write_on_a_full_disk_fails_and_leaves_no_files(
         job.add(random.Random(2).randbytes(5000))
     job.abandon()
     job.abandon()
-    with pytest.raises(StorageError):
+    with pytest.raises(StorageError, match="the snapshot was abandoned"):
         job.add(b"x")
     assert files.paths() == []
     files.capacity_bytes = 1 << 30
@@ -247,9 +247,38 @@ def test_previous_snapshot_is_used_after_a_corrupt_one_is_quarantined(
 def test_failed_snapshot_start_leaks_no_resources(files: FaultyFiles, store: SnapshotStore) -> None:
     files.capacity_bytes = 10
     for _ in range(3):
-        with pytest.raises(StorageFull):
+        with pytest.raises(StorageFull, match="creating a snapshot failed: No space"):
             store.begin(meta_of(7))
     assert files.paths() == []
     assert files.open_count == 0
     files.capacity_bytes = 1 << 20
     take(store, 7)
+
+
+def test_snapshot_that_reads_back_corrupt_is_not_published(
+    files: FaultyFiles, store: SnapshotStore
+) -> None:
+    job = store.begin(meta_of(7))
+    job.add(b"state")
+    files.rot(files.paths()[0], job.file_bytes - 1, 0)
+    with pytest.raises(StorageError, match="checksum mismatch in a snapshot chunk"):
+        job.finish()
+    assert store.newest_index() == 0
+
+
+def test_removed_snapshots_do_not_return_after_a_power_failure(
+    files: FaultyFiles, store: SnapshotStore
+) -> None:
+    for index in (7, 8, 9):
+        take(store, index)
+    assert files.unsynced_paths() == []
+    store.keep_only(meta_of(8))
+    assert (store.newest_index(), files.unsynced_paths()) == (8, [])
+
+
+def test_release_keeps_snapshots_taken_since_the_choice(store: SnapshotStore) -> None:
+    store.keep_from = 0
+    for index in range(1, 6):
+        take(store, index)
+    store.release([2])
+    assert [meta.index for meta, _ in store.headers()] == [5, 4, 3, 2]

@@ -85,3 +85,8 @@ def test_durable_entries_are_readable_during_a_write(
     log.disk.manual = True
     log.append((2, 1, 2, b"b"))
     assert [record[0] for record in log.wal.read(1, 1)] == [1]
+
+
+def test_new_segment_is_durable_before_it_is_used(log: LogFixture) -> None:
+    log.allocator.make(2)
+    assert log.files.unsynced_paths() == []

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from tests.unit.storage.log_fixture import end_of
+from tests.unit.storage.restartable_directory import settle
 
 from harness.faulty_files import (
     CountingWakeup,
@@ -26,6 +27,7 @@ from raftkeeper.storage import (
     Writer,
 )
 from raftkeeper.storage.hard_state import EMPTY_LOG, HardStateFile, LogMark
+from raftkeeper.storage.layout import segment_name
 from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX
 
 SMALL = StorageOptions(segment_bytes=8192, record_bytes_max=1500)
@@ -422,3 +424,60 @@ def test_purge_after_snapshots_honors_the_retained_bytes_limit() -> None:
     assert fixture.writer.purge(snapshots.purge_index(fixture.writer.before_tail)) == 6
     with pytest.raises(KeyError, match="entry 5"):
         next(fixture.writer.read(5, 6))
+
+
+def fill_first_segment(fixture: WriterFixture) -> None:
+    """Submit one write that continues in the second segment."""
+    fixture.writer.tick()
+    fixture.writer.write(1, None, [(index, 1, 2, bytes(1400)) for index in range(1, 7)])
+
+
+def test_segment_with_a_write_in_flight_is_neither_closed_nor_purged() -> None:
+    fixture = WriterFixture()
+    fill_first_segment(fixture)
+    assert fixture.writer.purge(6) == 1
+    fixture.disk.run()
+    assert fixture.writer.poll() == 1
+    assert fixture.writer.purge(6) == 6
+
+
+def test_segments_are_purged_in_order_after_a_failed_removal() -> None:
+    """Removing a later segment first would leave a gap in the log."""
+    fixture = WriterFixture(manual=False)
+    for index in range(1, 13):
+        fixture.writer.write(index, None, [(index, 1, 2, bytes(1400))])
+        settle(fixture.writer)
+    fixture.files.fail_at[fixture.files.steps + 1] = errno.ENOSPC
+    fixture.writer.purge(5)
+    for _ in range(2):
+        fixture.writer.purge(10)
+        fixture.writer.tick()
+    assert fixture.files.names(Path("/data/log"))[0] == segment_name(3)
+
+
+@pytest.mark.parametrize("action", ["creating the next log segment", "removing old log segments"])
+def test_writer_stays_failed_after_an_io_error_in_the_background(action: str) -> None:
+    executor = InlineExecutor()
+    fixture = WriterFixture(manual=False, executor=executor)
+    executor.manual = action.startswith("creating")
+    fill_first_segment(fixture)
+    settle(fixture.writer)
+    fixture.files.fail_at[fixture.files.steps + 1] = errno.EIO
+    fixture.writer.purge(5)
+    executor.run()
+    for _ in range(2):
+        with pytest.raises(StorageFailed, match=f"{action} failed.*Input/output error"):
+            fixture.writer.tick()
+    fixture.writer.close()
+    assert not HardStateFile.open(fixture.files, Path("/data/hard_state")).mark.closed
+
+
+def test_slow_allocation_creates_each_segment_once() -> None:
+    """A second allocation would replace the file after entries were written to it."""
+    executor = InlineExecutor(manual=True)
+    fixture = WriterFixture(executor=executor)
+    steps: list[str] = []
+    fixture.files.on_step = steps.append
+    fixture.writer.tick()
+    executor.run()
+    assert steps.count(f"create {segment_name(2)}.tmp") == 1
