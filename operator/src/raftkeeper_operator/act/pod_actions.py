@@ -2,7 +2,6 @@
 
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.clients.keeper import KeeperError
 from raftkeeper_operator.clients.resources import CONFIG_MAPS, PODS, VOLUME_CLAIMS
 from raftkeeper_operator.decide.plan import (
     AdoptVolume,
@@ -142,14 +141,7 @@ async def _membership(context: ActionContext) -> Ensemble:
     access = context.observation.access
     if access is None:
         raise PreconditionFailed("cannot query the members to check whether the volume is in use")
-    try:
-        responses = await query_members(
-            context.clients.keeper, access, context.observation.endpoints
-        )
-    except KeeperError as error:
-        raise PreconditionFailed(
-            f"cannot query the members to check whether the volume is in use: {error}"
-        ) from error
+    responses = await query_members(context.clients.keeper, access, context.observation.endpoints)
     if responses.ensemble is None:
         raise PreconditionFailed(
             "cannot check whether the volume is in use: no leader is reachable"
