@@ -323,3 +323,12 @@ def test_election_timeout_grows_while_elections_time_out_and_shrinks_under_a_lea
         core.step(Heartbeat(2, 1, core.term, 0, 0))
         core.tick()
     assert core.election_ticks == configured
+
+
+def test_member_that_is_being_removed_grants_pre_votes_while_it_campaigns() -> None:
+    core = leaderless(3)
+    removal = Entry(2, 2, EntryKind.CONFIG, Membership.of([1, 2], next_id=4).encode())
+    core.step(Append(1, 3, 2, 1, 1, (removal,), 1, 1))
+    core.campaign()
+    assert grants(core, PreVoteRequest(2, 3, 3, 2, 2)) == [True]
+    assert core.role is Role.PRE_CANDIDATE

@@ -191,7 +191,8 @@ def test_snapshot_keeps_the_acknowledged_entries_after_it() -> None:
 
 def test_conflict_with_an_acknowledged_entry_reveals_a_rolled_back_disk() -> None:
     core = follower_with_uncommitted_entries()
-    core.step(Heartbeat(2, 3, 3, 3, 1))
+    core.step(Heartbeat(2, 3, 3, 3, 2))
+    core.step(Heartbeat(2, 3, 3, 0, 1))  # delayed
     with pytest.raises(AcknowledgedEntryLost, match="entry 3 differs from the committed entry"):
         core.step(Append(2, 3, 3, 2, 2, (Entry(3, 3, 2, b"c"),), 3, 1))
 

@@ -4,7 +4,9 @@ from tests.scenarios.scenario_runner import is_empty
 from tests.unit.raft.ensemble import core_of, ensemble
 
 from raftkeeper.raft import (
+    AppendReply,
     Heartbeat,
+    HeartbeatReply,
     ReadReply,
     ReadRequest,
 )
@@ -81,3 +83,14 @@ def test_deposed_leader_fails_only_its_own_reads() -> None:
     core.step(ReadRequest(2, 1, 2, 9))
     core.step(Heartbeat(3, 1, 3, 0, 1))
     assert core.ready().reads_failed == (7, 8)
+
+
+def test_read_at_an_offered_index_is_granted_only_once_that_index_is_committed() -> None:
+    scenario = ensemble()
+    for line in ("forward 1 2 a", "forward 1 2 b", "persist 1", "read 1 7"):
+        scenario.do(line)
+    core = core_of(scenario, 1)
+    core.step(HeartbeatReply(3, 1, 2, 2))
+    for index, granted in ((3, []), (4, [7])):
+        core.step(AppendReply(3, 1, 2, 2, True, index, 0, 1))
+        assert [read.token for read in core.ready().reads] == granted

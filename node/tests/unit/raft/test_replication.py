@@ -197,3 +197,16 @@ def test_reports_about_a_member_that_is_not_a_follower_are_ignored(member: int) 
     core.note_contact(9, is_inbound=True)
     core.mark_ineligible(9, "its disk is slow")
     assert core.followers() == before
+
+
+def test_duplicate_reply_does_not_hide_pending_work() -> None:
+    core = core_of(ensemble(), 1)
+    core.read_index(7)
+    core.step(AppendReply(2, 1, 2, 1, True, 2, 0, 1))
+    assert core.may_have_ready
+
+
+def test_follower_tolerates_the_calls_that_a_leader_had_scheduled() -> None:
+    core = core_of(ensemble(), 2)
+    core.release_notices()
+    assert core.transferee == core.find_transferee() == 0
