@@ -261,3 +261,21 @@ def test_truncated_log_that_contradicts_the_snapshot_fails_startup(member: Membe
     corrupt_last_block(member)
     with pytest.raises(StorageError, match="does not contain the snapshot's last entry"):
         member.recover()
+
+
+def test_log_that_lost_every_entry_after_a_purge_is_truncated(member: Member) -> None:
+    member.snapshot(10)
+    member.lose(1)
+    member.lose(2)
+    content = member.files.content(member.path(3))
+    content[512:] = bytes(len(content) - 512)
+    recovered = member.recover()
+    assert (recovered.last_index, recovered.lost_tail) == (10, (1, LAST))
+    _, writer = member.start()
+    assert writer.first_index == writer.metrics()["log_last_index"] == 0
+
+
+def test_mark_of_a_truncated_log_names_its_last_remaining_entry(member: Member) -> None:
+    left = corrupt_last_block(member)
+    member.start()
+    assert member.recover().hard_state_file.mark.last == (1, left)

@@ -351,3 +351,11 @@ def test_swap_marker_with_an_invalid_stage_moves_nothing(old_dir: str, stage: st
     with pytest.raises(StorageError, match="has an invalid stage"):
         open_data(files)
     assert files.paths() == before
+
+
+def test_swap_does_not_reuse_the_name_of_a_log_discarded_on_its_own_volume() -> None:
+    files = FaultyFiles()
+    populate(files)
+    files.make_directory(ROOT / "log" / "discarded-1")
+    files.create(ROOT / "log" / "discarded-1" / "old.log")
+    assert replace_data(files) == ROOT / "discarded-1-2"

@@ -232,3 +232,11 @@ def test_fewer_blocks_overlap_if_descriptors_run_out(descriptors: int) -> None:
     for index in range(2, 8):
         member.writer.write(index, None, [entry(index)])
     assert len({job.fd for job in member.disk.waiting}) == len(member.disk.waiting) == descriptors
+
+
+def test_torn_block_right_after_the_mark_is_not_corruption() -> None:
+    member = with_blocks_in_flight()
+    member.files.sync(member.recovered.hard_state_file.fd)
+    second = member.disk.in_flight[1]
+    assert (member.disk.write(second) or member.disk.sync(second)) is None
+    check_recovery(crash(member.files), DURABLE)
