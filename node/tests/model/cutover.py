@@ -26,8 +26,10 @@ from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.learner.control import Side
 from raftkeeper.migration.learner.fence import Fence
 from raftkeeper.migration.learner.handover import Handover
+from raftkeeper.migration.learner.quorum_protocol import OBSERVER_ID
 from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
 from raftkeeper.migration.live.mirror import AlreadyComplete, Mirror, ReleaseUnknown
+from raftkeeper.migration.live.ownership import Superseded
 from raftkeeper.migration.live.shadow import Shadow
 
 SESSION_TIMEOUT_US = 4 * SECOND_US
@@ -39,6 +41,7 @@ RUN_US_MAX = 600 * SECOND_US
 
 LOST_WRITE = "an acknowledged write is missing on the target"
 TWO_HOLDERS = "a lock has two holders"
+SUPERSEDED = "another process owns the import"
 
 
 class Stop(Enum):
@@ -168,6 +171,14 @@ class Cutover:
     def slow_links(self) -> None:
         self.zab.link_delay_us = SECOND_US
 
+    def slow_observer(self) -> None:
+        for handler in self.tool.handlers:
+            if handler.server_id == OBSERVER_ID:
+                handler.extra_delay_us = SECOND_US
+
+    def slow_disks(self) -> None:
+        self.zab.fsync_us = SECOND_US // 20
+
     def freeze_links(self) -> None:
         for handler in self.tool.handlers:
             handler.is_frozen = True
@@ -178,6 +189,11 @@ class Cutover:
 
     def lose_target(self) -> None:
         self.is_target_up = False
+
+    def supersede_tool(self) -> None:
+        """Give the import to another process, which is then responsible for the source."""
+        if self.owner is not None and self.released is None:
+            self.owner.is_superseded, self.owner = True, None
 
 
 class ToolLoop(SimEventLoop):
@@ -191,6 +207,7 @@ class Tool:
     def __init__(self, world: Cutover) -> None:
         self.machine = MachineLoop(world.loop, self._guard)
         self.handlers: list[LearnerHandler] = []
+        self.has_sent_release = False
         self._world = world
         self._event_loop = ToolLoop(self.machine, cast("Any", None))
         self._task: asyncio.Task[None] | None = None
@@ -226,7 +243,10 @@ class Tool:
             raise Violation("the tool reports a release that did not happen")
         if "The source serves again" in outcome and world.clients_reach != "source":
             raise Violation("the tool reports a source that clients cannot reach")
-        if control.has_stopped and world.released is None and "may or may not" not in outcome:
+        if "may or may not" in outcome and not self.has_sent_release:
+            raise Violation("the tool doubts a release that it never sent")
+        must_restore = "may or may not" not in outcome and outcome != SUPERSEDED
+        if control.has_stopped and world.released is None and must_restore:
             raise Violation("the tool exits without starting the source again")
         world.loop.after(0, self.exit, outcome)
 
@@ -298,6 +318,7 @@ class ModelEnsemble(ZooKeeperEnsemble):
 class ModelMirror:
     def __init__(self, world: Cutover) -> None:
         self._world = world
+        self.is_superseded = False
 
     async def report(self, *_: object) -> None:
         pass
@@ -306,6 +327,7 @@ class ModelMirror:
         await self._call(lambda: None, timeout_s, CannotReach)
 
     async def release(self, shadow: Shadow, _summary: str, timeout_s: float = 60) -> None:
+        self._world.tool.has_sent_release = True
         writes = set(shadow.session_timeouts_ms())
         await self._call(lambda: self._world.release(self, writes), timeout_s, ReleaseUnknown)
 
@@ -318,6 +340,8 @@ class ModelMirror:
         self, effect: Callable[[], None], timeout_s: float, error: type[ClientError]
     ) -> None:
         await self._world.act(0.004, effect)
+        if self.is_superseded:
+            raise Superseded(SUPERSEDED)
         if not self._world.is_target_up:
             await asyncio.sleep(timeout_s)
             raise error("the target is unavailable")

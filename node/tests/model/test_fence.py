@@ -1,5 +1,6 @@
 """Injects faults at every step of a simulated cutover (ADR 31). `cutover.py` states the assumptions."""
 
+import asyncio
 import socket
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -7,7 +8,7 @@ from functools import partial
 from itertools import product
 
 import pytest
-from tests.model.cutover import LOST_WRITE, TWO_HOLDERS, Cutover, Fault, Scenario, Stop
+from tests.model.cutover import LOST_WRITE, SUPERSEDED, TWO_HOLDERS, Cutover, Fault, Scenario, Stop
 from tests.model.zab import Violation
 
 from harness.sim.rng import RandomStream
@@ -64,7 +65,46 @@ def test_any_fault_at_any_step_is_safe(voters: int) -> None:
 @pytest.mark.parametrize("position", range(3))
 def test_bad_stop_command_aborts_and_restores_the_source(behavior: Stop, position: int) -> None:
     run = Cutover(Scenario(3, stops=stop_at(position, behavior))).run()
+    reason = {
+        Stop.HANGS: f"stopping server.{position + 1} took more than",
+        Stop.FAILS: "the stop command failed",
+        Stop.LIES: "still commits writes" if position < 2 else "leader's connection to close",
+    }[behavior]
+    assert reason in run.outcomes[0]
     assert "The source serves again" in run.outcomes[0]
+
+
+def test_slow_link_does_not_hide_a_follower_that_was_not_stopped() -> None:
+    scenarios = at_every_step(Scenario(3, stops=stop_at(1, Stop.LIES)), [Cutover.slow_links])
+    assert next(violations(scenarios), None) is None
+
+
+def test_slow_disk_does_not_hide_a_follower_that_was_not_stopped() -> None:
+    run = Cutover(Scenario(3, ((1, Cutover.slow_disks),), stop_at(1, Stop.LIES))).run()
+    assert "still commits writes" in run.outcomes[0]
+
+
+def test_cutover_waits_for_an_observer_that_lags_behind_the_witness() -> None:
+    for scenario in at_every_step(Scenario(3), [Cutover.slow_observer]):
+        assert Cutover(scenario).run().outcomes == [""], scenario
+
+
+def test_superseded_tool_reports_neither_a_release_nor_a_restored_source() -> None:
+    scenarios = at_every_step(Scenario(3), [Cutover.supersede_tool])
+    assert {Cutover(scenario).run().outcomes[0] for scenario in scenarios} == {"", SUPERSEDED}
+
+
+@pytest.mark.parametrize("link", [-2, -1], ids=["observer", "witness"])
+def test_link_that_broke_earlier_is_not_proof_that_the_leader_stopped(link: int) -> None:
+    class LosesLink(Fence):
+        async def _stop_leader(self) -> None:
+            if not run.outcomes:
+                run.tool.handlers[link].reset()
+                await asyncio.sleep(0.01)
+            await super()._stop_leader()
+
+    run = Cutover(Scenario(3, stops=stop_at(2, Stop.LIES), fence=LosesLink))
+    assert "stopping server.3 failed: the leader closed the connection" in run.run().outcomes[0]
 
 
 def test_cutover_does_not_start_while_a_voter_is_down() -> None:

@@ -76,6 +76,7 @@ class Zab:
         self.acknowledged: set[int] = set()
         self.link_delay_us = NETWORK_US
         """The time that the leader's packets take to reach the tool."""
+        self.fsync_us = FSYNC_US
         self.snapshots = 0
         self._writes = 0
         self._elect()
@@ -170,7 +171,9 @@ class Reign:
             handler.forward(transaction, is_committed=False)
         for peer in self.zab.peers.values():
             if peer.reign is self and peer is not self.leader:
-                self.zab.loop.after(NETWORK_US + FSYNC_US, self._log, peer, index, transaction)
+                self.zab.loop.after(
+                    NETWORK_US + self.zab.fsync_us, self._log, peer, index, transaction
+                )
 
     def _log(self, peer: Peer, index: int, transaction: Transaction) -> None:
         if peer.reign is self and len(peer.log) == index:
@@ -220,6 +223,7 @@ class LearnerHandler:
         self.is_synchronized = False
         self.is_frozen = False
         """Whether the network drops everything, including the end of the connection."""
+        self.extra_delay_us = 0
         self.heard_us = reign.zab.loop.now_us
         self._reign, self._tool, self._loop = reign, tool, reign.zab.loop
         self._is_follower = False
@@ -261,7 +265,8 @@ class LearnerHandler:
 
     def send(self, data: bytes) -> None:
         self._queue.append(data)
-        self._due_us = max(self._due_us, self._loop.now_us + self._reign.zab.link_delay_us)
+        delay_us = self._reign.zab.link_delay_us + self.extra_delay_us
+        self._due_us = max(self._due_us, self._loop.now_us + delay_us)
         self._tool.after(self._due_us - self._loop.now_us, self._deliver)
 
     def forward(self, transaction: Transaction, *, is_committed: bool) -> None:
