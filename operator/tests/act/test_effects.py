@@ -109,6 +109,16 @@ def test_every_action_has_an_implementation() -> None:
     assert kinds == set(EFFECTS)
 
 
+async def assert_stale(
+    env: Harness, action: Action, reason: str, observed: Observation | None = None
+) -> None:
+    """Assert that the action is skipped for the given reason, and changes no object."""
+    before = repr(env.api.objects.by_key)
+    report = await env.act(action, observed)
+    assert (report.result, reason in report.message) == (STALE, True), (action, report)
+    assert repr(env.api.objects.by_key) == before
+
+
 # Actions on supporting objects
 
 
@@ -118,6 +128,7 @@ async def test_object_not_owned_by_the_cluster_is_not_modified(empty: Harness) -
     report = await empty.act(plans.ApplyObject("Service", "zoo"))
     assert report.result is REJECTED
     assert "does not belong" in report.message
+    assert (await empty.act(plans.ApplyObject("Service", "zoo", unwanted=True))).result is DONE
     assert empty.get("services", "zoo")["spec"] == {"theirs": True}
 
 
@@ -145,6 +156,11 @@ async def test_name_conflict_with_an_unrelated_object_is_reported(
         assert (report.result, report.foreign) == (result, foreign)
         problem = "exists and does not belong" if foreign else "belongs to a previous cluster"
         assert f"{kind} {name} {problem}" in report.message
+
+
+async def test_object_that_the_spec_does_not_require_is_not_written(empty: Harness) -> None:
+    await assert_stale(empty, plans.ApplyObject("Service", "other"), "no longer required")
+    await assert_stale(empty, plans.RenewCertificate("other"), "does not hold an operator-issued")
 
 
 async def test_admin_token_is_generated_once(empty: Harness) -> None:
@@ -176,7 +192,7 @@ async def test_concurrent_ca_creation_keeps_the_first_ca(empty: Harness) -> None
     assert (await empty.act(action, observed)).result is DONE
     first = decode(empty.get("secrets", "zoo-ca"))
     empty.api.faults.append(_hide_once("/secrets/zoo-ca"))
-    assert (await empty.act(action, observed)).result is STALE
+    await assert_stale(empty, action, "already exists", observed)
     assert decode(empty.get("secrets", "zoo-ca")) == first
 
 
@@ -243,7 +259,9 @@ async def test_deleting_unwanted_object_is_idempotent(env: Harness) -> None:
 async def test_bootstrap_config_is_never_overwritten(empty: Harness) -> None:
     observed = await empty.observe()
     assert (await empty.act(plans.CreateBootstrapConfig(((1, "a:1"),)), observed)).result is DONE
-    assert (await empty.act(plans.CreateBootstrapConfig(((1, "b:1"),)), observed)).result is STALE
+    await assert_stale(
+        empty, plans.CreateBootstrapConfig(((1, "b:1"),)), "already exists", observed
+    )
     assert empty.get("configmaps", "zoo-bootstrap")["data"]["members"] == "1=a:1"
 
 
@@ -270,6 +288,9 @@ async def lose_two(env: Harness) -> None:
 async def test_forced_recovery_is_recorded_in_the_config_map(env: Harness) -> None:
     await lose_two(env)
     observed = await env.observe()
+    for kind in ("Pod", "PersistentVolumeClaim"):  # these cannot hold a member's data
+        meta = {"namespace": SPACE, "name": "backup", "labels": {labels.CLUSTER: "zoo"}}
+        env.api.put({"kind": kind, "metadata": meta, "spec": {}})
     assert (await env.act(recovery(env, observed), observed)).result is DONE
     data = env.get("configmaps", "zoo-bootstrap")["data"]
     assert data["recovery"] == "1@zoo-2.zoo-members:2888"
@@ -306,16 +327,17 @@ async def test_forced_recovery_is_rejected_if_the_observation_is_stale(
         in report.message
     )
     observed = await env.observe()
+    without_access = replace(observed, access=None)
+    await assert_stale(env, recovery(env, observed), "cannot query the members", without_access)
     old = replace(recovery(env, observed), resource_version="1")
-    assert (await env.act(old, observed)).result is STALE
+    await assert_stale(env, old, "has been modified", observed)
     assert env.get("configmaps", "zoo-bootstrap")["data"]["recovery"] == ""
 
 
 async def test_enabling_bootstrap_is_rejected_with_a_stale_resource_version(
     env: Harness,
 ) -> None:
-    report = await env.act(plans.OpenBootstrap(((1, "a:1"),), "1"))
-    assert report.result is STALE
+    await assert_stale(env, plans.OpenBootstrap(((1, "a:1"),), "1"), "has been modified")
     assert env.get("configmaps", "zoo-bootstrap")["data"]["bootstrap"] == "false"
 
 
@@ -326,14 +348,16 @@ async def test_stateful_set_actions_are_rejected_with_a_stale_resource_version_o
     env: Harness,
 ) -> None:
     revision = (await env.observe()).template.revision
-    for action in (
-        plans.ScaleStatefulSet("zoo", 5, "1"),
-        plans.SetPodTemplate("zoo", revision, "1"),
-        plans.UpdateStatefulSet("zoo", "1"),
-        plans.DeleteStatefulSet("zoo", env.uid("statefulsets", "zoo"), "1"),
-        plans.OrphanStatefulSet("zoo", "another"),
+    for action, reason in (
+        (plans.ScaleStatefulSet("zoo", 5, "1"), "modified concurrently"),
+        (plans.ScaleStatefulSet("gone", 5, "1"), "or deleted"),
+        (plans.SetPodTemplate("zoo", revision, "1"), "modified concurrently"),
+        (plans.UpdateStatefulSet("zoo", "1"), "modified concurrently"),
+        (plans.UpdateStatefulSet("gone", "1"), "does not exist"),
+        (plans.DeleteStatefulSet("zoo", env.uid("statefulsets", "zoo"), "1"), "resourceVersion is"),
+        (plans.OrphanStatefulSet("zoo", "another"), "the uid is"),
     ):
-        assert (await env.act(action)).result is STALE, action
+        await assert_stale(env, action, reason)
     assert env.get("statefulsets", "zoo")["spec"]["replicas"] == 3
 
 
@@ -346,7 +370,7 @@ async def test_scaling_preserves_other_stateful_set_fields(env: Harness) -> None
     stateful_set = env.get("statefulsets", "zoo")
     assert stateful_set["spec"]["replicas"] == 4
     assert stateful_set["metadata"]["annotations"]["theirs"] == "yes"
-    assert (await env.act(action)).result is STALE
+    await assert_stale(env, action, "modified concurrently")
 
 
 async def test_template_is_recorded_before_stateful_set_update(env: Harness) -> None:
@@ -377,6 +401,22 @@ async def test_set_pod_template_rejects_an_unrecorded_revision(
     assert (report.result, "is not in the revisions ConfigMap" in report.message) == (STALE, True)
 
 
+async def test_rollback_restores_the_recorded_template(env: Harness) -> None:
+    good = (await env.observe()).template.revision
+    before = env.get("statefulsets", "zoo")["spec"]["template"]
+    env.api.put({**env.get("raftkeeperclusters", "zoo"), "spec": {"version": "1.0.1"}})
+    observed = await env.observe()
+    for revision in (observed.template.revision, good):
+        action = plans.SetPodTemplate("zoo", revision, env.version("statefulsets", "zoo"))
+        assert (await env.act(action, observed)).result is DONE
+    assert env.get("statefulsets", "zoo")["spec"]["template"] == before
+    # A lost template must not be replaced with that of an untested revision.
+    del env.get("configmaps", "zoo-revisions")["data"][f"template-{good}"]
+    record = plans.RecordGoodRevision(good, "", 1, env.version("configmaps", "zoo-revisions"))
+    assert (await env.act(record, observed)).result is DONE
+    assert f"template-{good}" not in env.get("configmaps", "zoo-revisions")["data"]
+
+
 async def test_repeated_revision_update_writes_nothing(env: Harness) -> None:
     revision = (await env.observe()).template.revision
     for action in (plans.RejectRevision("bad"), plans.RecordGoodRevision(revision, "bad", 1)):
@@ -384,8 +424,8 @@ async def test_repeated_revision_update_writes_nothing(env: Harness) -> None:
         once = replace(action, resource_version=observed)
         assert (await env.act(once)).result is DONE
         version = env.version("configmaps", "zoo-revisions")
-        assert (await env.act(once)).result is STALE
-        assert (await env.act(action)).result is STALE
+        await assert_stale(env, once, "modified concurrently")
+        await assert_stale(env, action, "modified concurrently")
         assert env.version("configmaps", "zoo-revisions") == version
     state = (await env.observe()).state
     assert (state.revisions.good, state.revisions.rejected) == (revision, "bad")
@@ -429,19 +469,33 @@ async def test_disruption_budget_update_is_rejected_with_a_stale_resource_versio
 ) -> None:
     """A PodDisruptionBudget computed from stale state could allow two voters to be evicted."""
     version = env.version("poddisruptionbudgets", "zoo")
-    for stale in (
-        plans.SetDisruptionBudget("zoo-0", ""),
-        plans.SetDisruptionBudget("zoo-0", "1"),
-        plans.DeleteDisruptionBudget("1"),
+    for stale, reason in (
+        (plans.SetDisruptionBudget("zoo-0", ""), "changed since it was observed"),
+        (plans.SetDisruptionBudget("zoo-0", "1"), "changed since it was observed"),
+        (plans.DeleteDisruptionBudget("1"), "resourceVersion is"),
     ):
-        assert (await env.act(stale)).result is STALE, stale
+        await assert_stale(env, stale, reason)
     assert "zoo-0" not in str(env.get("poddisruptionbudgets", "zoo")["spec"])
     assert (await env.act(plans.SetDisruptionBudget("zoo-0", version))).result is DONE
     assert "zoo-0" in str(env.get("poddisruptionbudgets", "zoo")["spec"])
-    assert (await env.act(plans.SetDisruptionBudget("", version))).result is STALE
+    await assert_stale(env, plans.SetDisruptionBudget("", version), "changed since it was observed")
     version = env.version("poddisruptionbudgets", "zoo")
     assert (await env.act(plans.DeleteDisruptionBudget(version))).result is DONE
     assert (await env.act(plans.SetDisruptionBudget(""))).result is DONE
+
+
+async def test_disruption_budget_that_changes_after_the_check_is_not_overwritten(
+    env: Harness,
+) -> None:
+    def race(method: str, _path: str) -> None:
+        if method == "PATCH":
+            env.api.objects.touch(("poddisruptionbudgets", SPACE, "zoo"))
+
+    env.api.faults.append(race)
+    report = await env.act(
+        plans.SetDisruptionBudget("zoo-0", env.version("poddisruptionbudgets", "zoo"))
+    )
+    assert (report.result, "has been modified" in report.message) == (STALE, True)
 
 
 async def test_orphaning_a_stateful_set_keeps_its_pods(env: Harness) -> None:
@@ -475,8 +529,8 @@ async def test_deleting_a_stateful_set_keeps_the_volumes_it_owns(env: Harness) -
 
 async def test_pod_deletion_and_eviction_require_a_matching_uid(env: Harness) -> None:
     await env.act(plans.SetDisruptionBudget("zoo-0", env.version("poddisruptionbudgets", "zoo")))
-    assert (await env.act(plans.DeletePod("zoo-0", "another"))).result is STALE
-    assert (await env.act(plans.EvictPod("zoo-0", "another"))).result is STALE
+    await assert_stale(env, plans.DeletePod("zoo-0", "another"), "the uid is")
+    await assert_stale(env, plans.EvictPod("zoo-0", "another"), "the uid is")
     assert env.get("pods", "zoo-0")
     action = plans.DeletePod("zoo-0", env.uid("pods", "zoo-0"))
     assert (await env.act(action)).result is DONE
@@ -494,7 +548,7 @@ async def test_volume_of_a_current_member_is_never_deleted(env: Harness) -> None
     Without a leader, the membership is unknown, so no volume may be deleted.
     """
     action = plans.DeleteVolume("data-zoo-0", env.uid("persistentvolumeclaims", "data-zoo-0"))
-    assert (await env.act(action)).result is STALE
+    await assert_stale(env, action, "pod of a current member")
     moved = env.keepers.rows[0]
     moved.address = "elsewhere.example:2888"
     env.get("persistentvolumeclaims", "data-zoo-0")["metadata"]["labels"][labels.MEMBER] = "1"
@@ -505,7 +559,72 @@ async def test_volume_of_a_current_member_is_never_deleted(env: Harness) -> None
     env.keepers.leader_id = 0
     report = await env.act(action, observed)
     assert (report.result, "no leader is reachable" in report.message) == (STALE, True)
+    await assert_stale(env, action, "cannot query the members", replace(observed, access=None))
     assert env.get("persistentvolumeclaims", "data-zoo-0")
+
+
+async def test_volume_at_a_members_pod_is_deleted_only_if_its_labels_name_a_removed_member(
+    env: Harness,
+) -> None:
+    observed, ours = await env.observe(), env.keepers.cluster_id
+    metadata = env.get("persistentvolumeclaims", "data-zoo-0")["metadata"]
+    action = plans.DeleteVolume("data-zoo-0", metadata["uid"])
+    for member, ensemble, reason in (
+        ("2", ours, "holds the data of member 2"),
+        ("2", "another", "pod of a current member"),
+        ("9", "", "pod of a current member"),
+        ("", ours, "pod of a current member"),
+    ):
+        metadata["labels"] |= {labels.MEMBER: member, labels.ENSEMBLE: ensemble}
+        await assert_stale(env, action, reason, observed)
+    metadata["labels"] |= {labels.MEMBER: "9", labels.ENSEMBLE: ours}
+    assert (await env.act(action, observed)).result is DONE
+
+
+def unbootstrap(env: Harness) -> plans.DeleteEmptyVolume:
+    """Make zoo-2 a waiting node of a cluster that has no ensemble. Return the action that deletes its volume."""
+    env.keepers.leader_id = env.keepers.nodes["zoo-2"].disk.member_id = 0
+    env.get("configmaps", "zoo-bootstrap")["data"]["cluster-id"] = ""
+    return plans.DeleteEmptyVolume("data-zoo-2", env.uid("persistentvolumeclaims", "data-zoo-2"))
+
+
+async def test_empty_volume_is_deleted_only_while_its_node_waits_and_no_ensemble_exists(
+    env: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    action, reason = unbootstrap(env), "cannot confirm that zoo-2 has an empty disk"
+    observed = await env.observe()
+    for identity in (
+        {"state": "member", "member_id": 3},
+        {"state": "waiting", "member_id": 3},
+        {"state": "starting", "member_id": 0},
+    ):
+        with monkeypatch.context() as patch:
+            patch.setattr(env.keepers, "status", lambda _, one=identity: {"identity": one})
+            await assert_stale(env, action, reason, observed)
+    await assert_stale(env, action, reason, replace(observed, endpoints={}))
+    env.keepers.leader_id = 1
+    await assert_stale(env, action, reason, observed)
+    env.keepers.leader_id = 0
+    await assert_stale(env, replace(action, uid="another"), "deleted or replaced", observed)
+    await assert_stale(env, replace(action, volume="data-zoo-9"), "deleted or replaced", observed)
+    assert (await env.act(action, observed)).result is DONE
+    assert env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["deletionTimestamp"]
+
+
+async def test_empty_volume_is_kept_if_its_node_could_join_an_ensemble(env: Harness) -> None:
+    action, reason = unbootstrap(env), "cannot confirm that zoo-2 has not joined an ensemble"
+    observed = await env.observe()
+    await assert_stale(env, action, reason, replace(observed, access=None))
+    config = env.get("configmaps", "zoo-bootstrap")
+    closed = config["data"]
+    for change in ({"bootstrap": "true"}, {"cluster-id": env.keepers.cluster_id}):
+        config["data"] = closed | change
+        await assert_stale(env, action, reason, observed)
+    env.api.objects.delete(("configmaps", SPACE, "zoo-bootstrap"), {})
+    await assert_stale(env, action, reason, observed)
+    # No node can have written to a claim that was never bound.
+    env.get("persistentvolumeclaims", "data-zoo-2")["status"] = {"phase": "Pending"}
+    assert (await env.act(action, observed)).result is DONE
 
 
 async def test_retaining_volumes_updates_the_policy_and_owner_references(
@@ -515,7 +634,7 @@ async def test_retaining_volumes_updates_the_policy_and_owner_references(
     stateful_set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] = "Delete"
     env.api.objects.touch(("statefulsets", SPACE, "zoo"))
     version = env.version("statefulsets", "zoo")
-    assert (await env.act(plans.RetainVolumes("zoo", "1"))).result is STALE
+    await assert_stale(env, plans.RetainVolumes("zoo", "1"), "modified concurrently")
     assert (await env.act(plans.RetainVolumes("zoo", version))).result is DONE
     policy = env.get("statefulsets", "zoo")["spec"]["persistentVolumeClaimRetentionPolicy"]
     assert policy == {"whenDeleted": "Retain", "whenScaled": "Retain"}
@@ -523,7 +642,7 @@ async def test_retaining_volumes_updates_the_policy_and_owner_references(
     owner = {"kind": "StatefulSet", "uid": env.uid("statefulsets", "zoo"), "name": "zoo"}
     env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"] = [other, owner]
     uid = env.uid("persistentvolumeclaims", "data-zoo-2")
-    assert (await env.act(plans.RemoveVolumeOwner("data-zoo-2", "another"))).result is STALE
+    await assert_stale(env, plans.RemoveVolumeOwner("data-zoo-2", "another"), "deleted or replaced")
     for _ in range(2):
         assert (await env.act(plans.RemoveVolumeOwner("data-zoo-2", uid))).result is DONE
     owners = env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]["ownerReferences"]
@@ -533,11 +652,32 @@ async def test_retaining_volumes_updates_the_policy_and_owner_references(
 async def test_unused_volume_deletion_requires_a_matching_uid(env: Harness) -> None:
     env.keepers.rows = [row for row in env.keepers.rows if row.id != 3]
     await env.controllers.tick()
-    assert (await env.act(plans.DeleteVolume("data-zoo-2", "another"))).result is STALE
+    await assert_stale(env, plans.DeleteVolume("data-zoo-2", "another"), "deleted or replaced")
     uid = env.uid("persistentvolumeclaims", "data-zoo-2")
     assert (await env.act(plans.DeleteVolume("data-zoo-2", uid))).result is DONE
     claim = env.get("persistentvolumeclaims", "data-zoo-2")
     assert claim["metadata"]["deletionTimestamp"]
+
+
+async def test_volumes_and_ca_are_marked_for_deletion_only_as_the_retention_policy_says(
+    env: Harness,
+) -> None:
+    uid = env.uid("persistentvolumeclaims", "data-zoo-2")
+    for scaled, deleted in (("Retain", "Retain"), ("Quarantine", "Delete")):
+        storage = {"retention": {"whenScaled": scaled, "whenDeleted": deleted}}
+        env.api.put({**env.get("raftkeeperclusters", "zoo"), "spec": {"storage": storage}})
+        observed = await env.observe()
+        for action in (
+            plans.RetireVolume("data-zoo-2", uid),
+            plans.AdoptVolume("data-zoo-2", uid),
+            plans.FinishDeletion(),
+        ):
+            assert (await env.act(action, observed)).result is DONE
+        claim = env.get("persistentvolumeclaims", "data-zoo-2")["metadata"]
+        assert labels.RETIRED in claim["labels"]
+        assert (labels.DELETE_AFTER in claim["annotations"]) == (scaled == "Quarantine")
+        owners = env.get("secrets", "zoo-ca")["metadata"].get("ownerReferences")
+        assert bool(owners) == (deleted == "Delete")
 
 
 async def test_volume_actions_are_idempotent(env: Harness) -> None:
@@ -552,7 +692,7 @@ async def test_volume_actions_are_idempotent(env: Harness) -> None:
         volume = next(v for v in (await env.observe()).state.volumes if v.name == "data-zoo-2")
         assert bool(volume.retired_ms) is isinstance(action, plans.RetireVolume)
         other = replace(action, uid="another")
-        assert (await env.act(other)).result is STALE
+        await assert_stale(env, other, "deleted or replaced")
     assert volume.requested_bytes == 20 << 30
     assert volume.owned
 
@@ -565,7 +705,7 @@ async def test_remove_member_rejects_a_stale_config_index_and_is_idempotent(
 ) -> None:
     observed = await env.observe()
     index = env.keepers.config_index
-    assert (await env.act(plans.RemoveMember(3, index - 1), observed)).result is STALE
+    await assert_stale(env, plans.RemoveMember(3, index - 1), "CONFIG_INDEX_STALE", observed)
     assert len(env.keepers.rows) == 3
     for _ in range(2):
         assert (await env.act(plans.RemoveMember(3, index), observed)).result is DONE
@@ -573,17 +713,26 @@ async def test_remove_member_rejects_a_stale_config_index_and_is_idempotent(
     assert env.keepers.config_index == index + 1
 
 
+async def test_member_keeps_its_address_unless_the_update_has_one(env: Harness) -> None:
+    observed, row = await env.observe(), env.keepers.row(2)
+    for address, expected in (("", row.address), ("moved:2888", "moved:2888")):
+        action = plans.UpdateMember(2, "z", env.keepers.config_index, address)
+        assert (await env.act(action, observed)).result is DONE
+        assert row.address == expected
+
+
 async def test_membership_actions_are_reported_as_stale_without_a_leader(env: Harness) -> None:
     env.keepers.leader_id = 0
     for action in (
         plans.PromoteLearner(1, 1),
         plans.ReplaceMember(1, 2, 1),
+        plans.RemoveMember(1, 1),
         plans.UpdateMember(1, "z", 1),
         plans.SetClientAddress(1, "a:1", 1),
         plans.TransferLeadership(1, 2, 1),
         plans.AddLearner("zoo-0", "a:1", "00", "z", 1),
     ):
-        assert (await env.act(action)).result is STALE, action
+        await assert_stale(env, action, "has no leader")
 
 
 async def test_leadership_transfer_can_be_repeated_in_a_later_term(env: Harness) -> None:
@@ -598,7 +747,9 @@ async def test_leadership_transfer_can_be_repeated_in_a_later_term(env: Harness)
 
 async def test_drain_requires_a_matching_pod_uid(env: Harness) -> None:
     uid = env.uid("pods", "zoo-1")
-    assert (await env.act(plans.DrainMember("zoo-1", "another", 2))).result is STALE
+    await assert_stale(
+        env, plans.DrainMember("zoo-1", "another", 2), "admin API of zoo-1 is unavailable"
+    )
     assert (await env.act(plans.DrainMember("zoo-1", uid, 2))).result is DONE
     assert env.keepers.nodes["zoo-1"].draining
     assert (await env.act(plans.UndrainMember("zoo-1", uid, 2))).result is DONE

@@ -242,6 +242,29 @@ async def test_schedule_creates_one_backup_and_reports_its_next_run(
     assert len(await kube.list_objects(BACKUPS, "default")) == before
 
 
+async def test_each_schedule_backs_up_to_its_own_destination(api: FakeApi, kube: Kube) -> None:
+    for name in ("one", "two"):
+        destination = {"volume": {"claimName": f"claim-{name}"}}
+        api.put(
+            {
+                "apiVersion": "raftkeeper.io/v1",
+                "kind": "RaftKeeperBackupSchedule",
+                "metadata": {"namespace": "default", "name": name},
+                "spec": {"cluster": "zoo", "schedule": "@daily", "destination": destination},
+            },
+            status={"lastScheduledAt": "2030-03-15T00:00:00Z"},
+        )
+    specs: dict[str, str] = {}
+    for _ in range(6):
+        await reconcile_backups(kube, observation())
+        for job in await kube.list_objects(JOBS, "default"):
+            name = job["metadata"]["name"]
+            specs[name.partition("-")[0]] = json.dumps(job["spec"])
+            await end_job(api, kube, name, json.dumps(RESULT))
+    assert "claim-one" in specs["one"]
+    assert "claim-two" in specs["two"]
+
+
 async def test_backup_of_a_missing_cluster_reports_cluster_not_found(
     api: FakeApi, kube: Kube
 ) -> None:

@@ -264,6 +264,7 @@ class Keepers:
 
     def _update(self, body: dict[str, Any]) -> None:
         row = self.row(body["id"])
+        row.address = body.get("address", row.address)
         row.zone = body.get("zone", row.zone)
         row.client_address = body.get("client_address", row.client_address)
 
