@@ -84,6 +84,16 @@ def test_slow_disk_does_not_hide_a_follower_that_was_not_stopped() -> None:
     assert "still commits writes" in run.outcomes[0]
 
 
+def test_commit_of_the_marker_alone_aborts_the_cutover() -> None:
+    class SeesTheMarkerCommit(Fence):
+        async def _check_no_quorum(self, marker: int, until: float) -> None:
+            self._witnesses[0].learner.committed = marker
+            await super()._check_no_quorum(marker, until)
+
+    with pytest.raises(Violation, match=f"{NEVER_COMPLETES}.*still commits writes"):
+        Cutover(Scenario(3, fence=SeesTheMarkerCommit)).run()
+
+
 def test_cutover_waits_for_an_observer_that_lags_behind_the_witness() -> None:
     for scenario in at_every_step(Scenario(3), [Cutover.slow_observer]):
         assert Cutover(scenario).run().outcomes == [""], scenario
