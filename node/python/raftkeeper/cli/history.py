@@ -1,26 +1,18 @@
-"""The `history` command, and the options that select the source of the history."""
+"""The `history` command, and the access to the history that `get` and `restore` share."""
 
 import shlex
 import sys
 import time
-from dataclasses import dataclass
-from pathlib import Path
+from functools import cached_property
 from typing import Annotated
 
 import typer
 
 from raftkeeper import history
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
-from raftkeeper.cli.connection import (
-    AdminCaOption,
-    AdminCertificateOption,
-    AdminKeyOption,
-    EndpointsOption,
-    TimeoutOption,
-    TokenFileOption,
-)
+from raftkeeper.cli.connection import TimeoutOption
 from raftkeeper.cli.ensemble import open_admin_client
-from raftkeeper.cli.history_options import TIME_FORMATS, FromDataDirOption, WorkDirOption
+from raftkeeper.cli.history_options import TIME_FORMATS, SourceOptions, SourceOptionsGroup
 from raftkeeper.cli.history_text import (
     describe_difference,
     format_history,
@@ -37,45 +29,29 @@ from raftkeeper.protocol.wire import Stat
 commands = Commands(errors=(HistoryError, AdminError))
 
 
-@dataclass(frozen=True, slots=True)
 class Sources:
     """The source of the history to read, together with the running ensemble given by --endpoints."""
 
-    source: history.Source
-    ensemble: history.EnsembleSource
-    work_dir: Path | None
-    arguments: tuple[str, ...]
-    """The command-line arguments that selected these sources, for use in a suggested `restore` command."""
+    def __init__(self, options: SourceOptionsGroup, timeout_s: TimeoutOption = 60.0) -> None:
+        self.options = options
+        self.work_dir = options.work_dir
+        self._timeout_s = timeout_s
+
+    @cached_property
+    def ensemble(self) -> history.EnsembleSource:
+        # Credentials are read only when needed. An init container's environment names files that it does not mount.
+        given = self.options
+        files = given.token_file, given.ca, given.certificate, given.key
+        client = open_admin_client(given.endpoints, *files, timeout_s=self._timeout_s)
+        return history.EnsembleSource(client)
+
+    @cached_property
+    def source(self) -> history.Source:
+        directory = self.options.from_data_dir
+        return history.DirectorySource(directory) if directory else self.ensemble
 
 
-def open_sources(
-    *,
-    from_data_dir: FromDataDirOption = None,
-    work_dir: WorkDirOption = None,
-    endpoints: EndpointsOption = DEFAULT_ENDPOINT,
-    token_file: TokenFileOption = None,
-    ca: AdminCaOption = None,
-    certificate: AdminCertificateOption = None,
-    key: AdminKeyOption = None,
-    timeout_s: TimeoutOption = 60.0,
-) -> Sources:
-    client = open_admin_client(endpoints, token_file, ca, certificate, key, timeout_s=timeout_s)
-    ensemble = history.EnsembleSource(client)
-    given = {
-        "--from-data-dir": from_data_dir,
-        "--work-dir": work_dir,
-        "--endpoints": None if endpoints == DEFAULT_ENDPOINT else endpoints,
-        "--token-file": token_file,
-        "--admin-ca": ca,
-        "--admin-certificate": certificate,
-        "--admin-key": key,
-    }
-    arguments = tuple(word for flag, value in given.items() if value for word in (flag, str(value)))
-    source = history.DirectorySource(from_data_dir) if from_data_dir else ensemble
-    return Sources(source, ensemble, work_dir, arguments)
-
-
-SourcesGroup = Annotated[Sources, OptionGroup(open_sources)]
+SourcesGroup = Annotated[Sources, OptionGroup(Sources)]
 
 
 @commands.add("history", "/app", "/app/config --diff --since 2h", "--endpoints zk-1:8081,zk-2:8081")
@@ -132,7 +108,7 @@ def show_history(
         changed = found.changes if diff else ()
         values = history.read_changed_values(sources.source, changed, sources.work_dir, progress)
     diffs = {key: describe_difference(*pair) for key, pair in values.items()}
-    restore_commands = [_restore_command(one, sources) for one in found.deletions]
+    restore_commands = [_restore_command(one, sources.options) for one in found.deletions]
     document = history.to_json(found)
     for deletion, command in zip(document["deletions"], restore_commands, strict=True):
         deletion["restore_command"] = command
@@ -156,14 +132,14 @@ def parse_zxid(text: str) -> Point:
 
 
 def read_earlier(
-    sources: Sources, path: str, zxid: str | None, moment: str
+    path: str, options: SourceOptions, zxid: str | None, moment: str
 ) -> tuple[bytes | None, Stat]:
     """Return a znode's data and Stat as of a zxid, or else a time, and say on standard error where they are from."""
     point = parse_time(moment, "--time") if zxid is None else parse_zxid(zxid)
     try:
         with progress_bar() as progress:
             data, stat, origin = history.read_value(
-                sources.source, path, point, sources.work_dir, progress
+                Sources(options).source, path, point, options.work_dir, progress
             )
     except (HistoryError, AdminError) as error:
         fail(str(error), hint=error.hint)
@@ -171,6 +147,16 @@ def read_earlier(
     return data, stat
 
 
-def _restore_command(deletion: Deletion, sources: Sources) -> str:
-    words = ["raftkeeper", "restore", deletion.path, "--deletion", str(deletion.zxids)]
-    return shlex.join([*words, *sources.arguments])
+def _restore_command(deletion: Deletion, options: SourceOptions) -> str:
+    given = {
+        "--deletion": str(deletion.zxids),
+        "--from-data-dir": options.from_data_dir,
+        "--work-dir": options.work_dir,
+        "--endpoints": None if options.endpoints == DEFAULT_ENDPOINT else options.endpoints,
+        "--token-file": options.token_file,
+        "--admin-ca": options.ca,
+        "--admin-certificate": options.certificate,
+        "--admin-key": options.key,
+    }
+    arguments = [word for flag, value in given.items() if value for word in (flag, str(value))]
+    return shlex.join(["raftkeeper", "restore", deletion.path, *arguments])

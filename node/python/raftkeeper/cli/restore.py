@@ -210,7 +210,7 @@ def restore(
         )
     if to_data_dir and path != "/":
         raise typer.BadParameter(f"--to-data-dir restores the whole tree: pass / instead of {path}")
-    source, work_dir = sources.source, sources.work_dir
+    work_dir = sources.work_dir
     format_result: Callable[[Mapping[str, Any]], str] = format_whole_restore
     with progress_bar() as progress:
         if to_data_dir:
@@ -223,12 +223,17 @@ def restore(
                 format_result = format_fields
             else:
                 result = history.restore_data_directory(
-                    source, state, member, dry_run=dry_run, work_dir=work_dir, progress=progress
+                    sources.source,
+                    state,
+                    member,
+                    dry_run=dry_run,
+                    work_dir=work_dir,
+                    progress=progress,
                 )
         else:
             assert isinstance(state, Point)
             result = history.restore_backup(
-                source,
+                sources.source,
                 path,
                 state,
                 to_backup or "",

@@ -105,7 +105,10 @@ def get(
     if earlier is None:
         data, stat = context.client.get(path, watch=watch)
     else:
-        data, stat = earlier((chroot_of(context.options.addresses) + path).rstrip("/") or "/")
+        from raftkeeper.cli.history import read_earlier  # a slow import
+
+        absolute = (chroot_of(context.options.addresses) + path).rstrip("/") or "/"
+        data, stat = read_earlier(absolute, *earlier)
     if data is None:
         data = b"null" if context.in_shell and not as_json else b""
     if as_json:
