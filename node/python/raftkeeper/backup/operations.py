@@ -33,8 +33,6 @@ from raftkeeper.backup.repository import (
 from raftkeeper.backup.selection import find_backup
 from raftkeeper.backup.subtree import extract_subtree
 from raftkeeper.client.admin import AdminClient, AdminError
-from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.targets import LEFTOVERS, check_empty
 from raftkeeper.protocol.serving_state import Service, ServingState
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
@@ -43,6 +41,7 @@ from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import Identity, SnapshotMeta, StorageError
 from raftkeeper.storage.files import RealFiles, opened
+from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import IDENTITY
 from raftkeeper.storage.snapshot_file import read_contents
@@ -294,7 +293,10 @@ def check_unused(data_dir: Path) -> None:
         raise BackupError(
             f"{data_dir} already belongs to a member; restore into an empty directory"
         )
-    _check_empty(data_dir)
+    try:
+        check_empty(data_dir, *LEFTOVERS, *(path.name for path in data_dir.glob(f"{WORK_PREFIX}*")))
+    except StorageError as error:
+        raise BackupError(str(error)) from error
 
 
 def create_member(target: RestoreTarget, snapshot: LoadedSnapshot) -> dict[str, Any]:
@@ -328,14 +330,6 @@ def _read_identity(data_dir: Path) -> Identity | None:
         raise BackupError(str(error)) from error
     except OSError as error:
         raise BackupError(f"cannot read {data_dir}: {error.strerror}") from error
-
-
-def _check_empty(data_dir: Path) -> None:
-    """Check that the directory is empty, apart from leftovers of an interrupted restore."""
-    try:
-        check_empty(data_dir, *LEFTOVERS, *(path.name for path in data_dir.glob(f"{WORK_PREFIX}*")))
-    except ConversionError as error:
-        raise BackupError(str(error)) from error
 
 
 def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":

@@ -18,15 +18,16 @@ from raftkeeper.migration.offline.detection import check_stopped, detect_source,
 from raftkeeper.migration.offline.report import Outage, Report
 from raftkeeper.migration.offline.source import Loaded, Source
 from raftkeeper.migration.offline.targets import (
-    LEFTOVERS,
-    check_empty,
     write_first_member,
     write_zookeeper,
 )
 from raftkeeper.server.settings.sources import ConfigError
+from raftkeeper.storage import StorageError
+from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
 
 commands = Commands(
-    errors=(ConversionError, BackupError, InspectionError, OSError), usage_errors=(ConfigError,)
+    errors=(ConversionError, BackupError, InspectionError, StorageError, OSError),
+    usage_errors=(ConfigError,),
 )
 
 

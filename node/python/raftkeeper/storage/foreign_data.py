@@ -1,4 +1,4 @@
-"""Detects the data files of ZooKeeper, ClickHouse Keeper and RaftKeeper 2.x by name.
+"""Detects foreign files by name, such as the data of ZooKeeper, ClickHouse Keeper and RaftKeeper 2.x.
 
 A new member that started next to such files would serve an empty tree to the old server's clients.
 """
@@ -7,7 +7,23 @@ import re
 import shlex
 from pathlib import Path
 
-from raftkeeper.storage.layout import IDENTITY
+from raftkeeper.storage.directory_swap import is_swapping
+from raftkeeper.storage.layout import (
+    EVENTS,
+    HARD_STATE,
+    IDENTITY,
+    LOCK,
+    LOG,
+    SNAPSHOTS,
+    STAGING,
+    SUPERUSER_TOKEN,
+    SWAP,
+    TEMPORARY_SUFFIX,
+    is_unfinished,
+    segment_sequence,
+    snapshot_position,
+)
+from raftkeeper.storage.storage_errors import StorageError
 
 CLICKHOUSE_SNAPSHOT = re.compile(r"snapshot_(\d+)(?:_[0-9a-f]{16})?\.bin(?:\.zstd)?")
 CLICKHOUSE_LOG = re.compile(r"changelog_(\d+)_(\d+)\.bin(?:\.zstd)?")
@@ -24,6 +40,12 @@ _SERVERS = (
 
 _LEVELS = ("*", "*/*", "*/*/*")
 """Glob patterns that search three levels deep, enough to find files such as coordination/log/changelog_*.bin."""
+
+LEFTOVERS = (LOCK, EVENTS, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
+"""Files that an interrupted conversion or restore may leave behind. The next attempt overwrites them."""
+
+LOST_FOUND = "lost+found"
+"""The directory that every new ext4 volume has. It is ignored when checking that a data directory is empty."""
 
 
 def describe_foreign_data(directory: Path) -> str:
@@ -44,3 +66,35 @@ def describe_foreign_data(directory: Path) -> str:
                     " and set storage.data_dir to NEW_DIRECTORY. To join an existing ensemble, use an empty directory"
                 )
     return ""
+
+
+def check_empty(directory: Path, *allowed: str) -> None:
+    """Raise StorageError unless the directory is missing or contains only `allowed` names."""
+    hint = "Choose an empty directory"
+    try:
+        names = {path.name for path in directory.iterdir()} - {LOST_FOUND, *allowed}
+        # Allow the files left by an earlier conversion that was interrupted while it moved the new
+        # data into place.
+        if is_swapping(directory):
+            names.discard(HARD_STATE)
+        for inner in {LOG, SNAPSHOTS}.intersection(allowed):
+            # ClickHouse Keeper gives its log and snapshot directories the same names as RaftKeeper does. Look
+            # inside them, so that its files are not mistaken for RaftKeeper's.
+            names |= {
+                f"{inner}/{path.name}"
+                for path in directory.glob(f"{inner}/*")
+                if not _is_ours(path.name)
+            }
+    except FileNotFoundError:
+        return
+    except OSError as error:
+        raise StorageError(directory, f"cannot use it: {error.strerror}", hint) from error
+    if names:
+        raise StorageError(
+            directory, f"the directory is not empty (it contains {min(names)})", hint
+        )
+
+
+def _is_ours(name: str) -> bool:
+    is_known = segment_sequence(name) is not None or snapshot_position(name) is not None
+    return is_known or name == LOST_FOUND or is_unfinished(name)

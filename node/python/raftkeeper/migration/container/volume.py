@@ -27,7 +27,7 @@ from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.detection import check_stopped
 from raftkeeper.migration.offline.report import Report
 from raftkeeper.migration.offline.source import Loaded, new_state
-from raftkeeper.migration.offline.targets import FIRST_TERM, LEFTOVERS, check_empty
+from raftkeeper.migration.offline.targets import FIRST_TERM
 from raftkeeper.migration.offline.zookeeper_source import (
     VERSION_DIRECTORY,
     ZXIDS_PER_EPOCH,
@@ -46,6 +46,7 @@ from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.storage import Identity
 from raftkeeper.storage.directory_swap import is_swapping
 from raftkeeper.storage.files import RealFiles, replace_file
+from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import IDENTITY, TEMPORARY_SUFFIX
 

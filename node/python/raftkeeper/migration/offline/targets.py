@@ -11,21 +11,9 @@ from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.storage import Identity, StorageError
-from raftkeeper.storage.directory_swap import is_swapping
 from raftkeeper.storage.files import RealFiles, sync_to_disk
 from raftkeeper.storage.layout import (
-    EVENTS,
-    HARD_STATE,
-    LOCK,
-    LOG,
     SNAPSHOTS,
-    STAGING,
-    SUPERUSER_TOKEN,
-    SWAP,
-    TEMPORARY_SUFFIX,
-    is_unfinished,
-    segment_sequence,
-    snapshot_position,
 )
 
 FIRST_TERM = 1
@@ -33,43 +21,6 @@ FIRST_TERM = 1
 JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
 JUTE_HEADROOM_BYTES = 1024
 """Allowance for request and response headers, added to a znode's size to compute the required jute.maxbuffer."""
-
-LEFTOVERS = (LOCK, EVENTS, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
-"""Files that an interrupted conversion or restore may leave behind. The next attempt overwrites them."""
-
-LOST_FOUND = "lost+found"
-"""The directory that every new ext4 volume has. It is ignored when checking that a data directory is empty."""
-
-
-def check_empty(directory: Path, *allowed: str) -> None:
-    """Raise ConversionError unless the directory is missing or contains only `allowed` names."""
-    try:
-        names = {path.name for path in directory.iterdir()} - {LOST_FOUND, *allowed}
-        # Allow the files left by an earlier conversion that was interrupted while it moved the new
-        # data into place.
-        if is_swapping(directory):
-            names.discard(HARD_STATE)
-        for inner in {LOG, SNAPSHOTS}.intersection(allowed):
-            # ClickHouse Keeper gives its log and snapshot directories the same names as RaftKeeper does. Look
-            # inside them, so that its files are not mistaken for RaftKeeper's.
-            names |= {
-                f"{inner}/{path.name}"
-                for path in directory.glob(f"{inner}/*")
-                if not _is_ours(path.name)
-            }
-    except FileNotFoundError:
-        return
-    except OSError as error:
-        raise ConversionError(f"cannot use {directory}: {error.strerror}") from error
-    if names:
-        raise ConversionError(
-            f"{directory} is not empty (it contains {min(names)}); choose an empty directory"
-        )
-
-
-def _is_ours(name: str) -> bool:
-    is_known = segment_sequence(name) is not None or snapshot_position(name) is not None
-    return is_known or name == LOST_FOUND or is_unfinished(name)
 
 
 def write_first_member(state: StateImport, directory: Path, address: str) -> tuple[Identity, Path]:
