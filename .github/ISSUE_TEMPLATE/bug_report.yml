@@ -23,7 +23,7 @@ body:
     id: version
     attributes:
       label: Versions
-      description: The output of `raftkeeper version`, and the client and Kubernetes versions.
+      description: The output of `raftkeeper --version`, and the client and Kubernetes versions.
     validations:
       required: true
   - type: textarea

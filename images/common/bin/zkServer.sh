@@ -41,7 +41,7 @@ case $1 in
         fi
         ;;
     version)
-        echo "RaftKeeper, version $(raftkeeper version), compatible with Apache ZooKeeper 3.9"
+        echo "RaftKeeper, version $(raftkeeper --version), compatible with Apache ZooKeeper 3.9"
         ;;
     *)
         usage

@@ -93,7 +93,7 @@ def test_backup_can_be_restored(sample: Path, expected: Any, tmp_path: Path) -> 
     (snapshot,) = shutil.copytree(sample / samples.BACKUPS, tmp_path / "backups").glob("*.snap")
     node = make_node(tmp_path)
     run_command(
-        *("backup", "restore", snapshot.as_uri(), "--data-dir", node.data_directory),
+        *("restore", "/", "--from-backup", snapshot.as_uri(), "--to-data-dir", node.data_directory),
         *("--address", f"{HOST}:{node.settings['peer_port']}"),
     )
     with node:

@@ -84,7 +84,7 @@ def test_backup_taken_under_write_load_can_be_restored(tmp_path: Path, client_of
 
     peer_port = free_port()
     restored, _ = run(
-        *("backup", "restore", backup["location"], "--data-dir", target / "data"),
+        *("restore", "/", "--from-backup", backup["location"], "--to-data-dir", target / "data"),
         *("--address", f"127.0.0.1:{peer_port}"),
     )
     assert restored["restored"]
@@ -151,7 +151,14 @@ def test_sessions_from_before_a_restore_are_expired(
     node.kill()
     for name in ("first", "second"):
         (tmp_path / name).mkdir()
-        run("backup", "restore", backup["location"], "--data-dir", tmp_path / name / "data")
+        run(
+            "restore",
+            "/",
+            "--from-backup",
+            backup["location"],
+            "--to-data-dir",
+            tmp_path / name / "data",
+        )
         with Node(tmp_path / name) as restored:
             now = _hold_a_lock(restored)
             for session, password, zxid in before:
@@ -196,7 +203,13 @@ def test_subtree_backup_is_restored_into_a_running_ensemble(
     assert without_stats(read_tree(client)) == without_stats(before)
     assert client.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000001204"
     _, stderr = run(
-        "backup", "restore", tmp_path / "parts", "--data-dir", tmp_path / "whole", code=1
+        "restore",
+        "/",
+        "--from-backup",
+        tmp_path / "parts",
+        "--to-data-dir",
+        tmp_path / "whole",
+        code=1,
     )
     assert "no full backup found" in stderr, "a subtree backup is not a full backup"
     run(
@@ -272,9 +285,12 @@ def test_bootstrap_restore_runs_once_and_only_on_the_first_member(
         "RAFTKEEPER__ENSEMBLE__MEMBERS": "1=pod-0:2888",
         "RAFTKEEPER__ENSEMBLE__BOOTSTRAP": "true",
         "RAFTKEEPER__PEER__ADDRESS": "pod-0:2888",
-        "RAFTKEEPER__STORAGE__DATA_DIR": str(data),
+        # The init container has the node's environment, but not its Secrets.
+        "RAFTKEEPER_ADMIN_TOKEN_FILE": "/not/mounted",
+        "RAFTKEEPER_ADMIN_CA": "/not/mounted",
+        "RAFTKEEPER_NODE_CONFIG": "/not/mounted",
     }
-    command = ("backup", "restore", backups, "--bootstrap-only")
+    command = ("restore", "/", "--from-backup", backups, "--to-data-dir", data, "--bootstrap-only")
     other, _ = run(*command, **{**bootstrap, "RAFTKEEPER__PEER__ADDRESS": "pod-1:2888"})
     assert (other["restored"], data.exists()) == (False, False)
     closed = {"RAFTKEEPER__ENSEMBLE__MEMBERS": "", "RAFTKEEPER__ENSEMBLE__BOOTSTRAP": "false"}
@@ -286,7 +302,9 @@ def test_bootstrap_restore_runs_once_and_only_on_the_first_member(
     assert (again["restored"], "already contains data" in again["reason"]) == (False, True)
     shutil.rmtree(data)
     data.mkdir()
-    _, stderr = run("backup", "restore", backups / "none.snap", "--data-dir", data, code=1)
+    _, stderr = run(
+        "restore", "/", "--from-backup", backups / "none.snap", "--to-data-dir", data, code=1
+    )
     assert "No such file" in stderr
     assert list(data.iterdir()) == []
 
@@ -301,10 +319,10 @@ def test_restore_rejects_a_corrupt_backup(single: tuple[Node, str], tmp_path: Pa
     whole[-30] ^= 1
     file.write_bytes(whole)
     target = tmp_path / "target"
-    _, stderr = run("backup", "restore", file, "--data-dir", target, code=1)
+    _, stderr = run("restore", "/", "--from-backup", file, "--to-data-dir", target, code=1)
     assert "does not match its metadata file" in stderr
     (backups / f"{backup['name']}.snap.json").unlink()
-    _, stderr = run("backup", "restore", file, "--data-dir", target, code=1)
+    _, stderr = run("restore", "/", "--from-backup", file, "--to-data-dir", target, code=1)
     assert "corrupt backup" in stderr
     assert list(target.iterdir()) == []
 

@@ -74,7 +74,6 @@ ROWS: list[Row | list[Row]] = [
         ("member undrain", "--endpoints {third}", 0, ""),
     ],
     ("snapshot create", "", 0, "zxid"),
-    ("snapshot download", "{directory}/state.snap", 0, "state.snap"),
     ("top", "--once", 0, "leader"),
     ("lock show", "/lock", 0, "{session}"),
     ("session list", "", 0, "{session}"),
@@ -119,7 +118,7 @@ POLLED = {"status", "member list", "member can-stop", "top", "leader transfer"}
 WITH_OWN_TEST = {"watch", "console"}
 OFFLINE = {
     *("server", "config check", "config translate", "config reference", "secret create"),
-    *("backup list", "backup restore", "backup delete", "import position", "completion", "version"),
+    *("backup list", "backup delete", "import position", "completion"),
     *("data inspect", "data recover", "data convert", "data export"),
 }
 

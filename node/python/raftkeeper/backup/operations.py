@@ -236,10 +236,10 @@ class RestoreTarget:
     priority: int = 1
 
     @classmethod
-    def of(cls, settings: Config, data_dir: Path | None, address: str) -> Self:
-        """Build a restore target from `settings`. If set, `data_dir` and `address` override the settings."""
+    def of(cls, settings: Config, data_dir: Path, address: str) -> Self:
+        """Build a restore target from `settings`. If set, `address` overrides the settings."""
         return cls(
-            data_dir or settings.storage.data_dir,
+            data_dir,
             address or (settings.peer_address if settings.has_peer_port else ""),
             settings.ensemble.zone,
             settings.ensemble.priority,

@@ -49,7 +49,7 @@ SECTIONS = {
         "member": Entry("List, add, remove and drain members.", "ensemble on_call.members"),
         "grant": Entry("Request and revoke the permission to stop a member.", "ensemble"),
         "leader": Entry("Transfer leadership.", "ensemble"),
-        "snapshot": Entry("Create and download snapshots.", "ensemble"),
+        "snapshot": Entry("Take a snapshot on a member.", "ensemble"),
         "bench": Entry("Measure the throughput and latency of an ensemble.", "bench"),
     },
     "Diagnose an incident": {
@@ -79,7 +79,6 @@ SECTIONS = {
     },
     "Other commands": {
         "completion": Entry("Print a shell completion script.", "app"),
-        "version": Entry("Print the version.", "app"),
     },
 }
 HIDDEN = {"import": Entry("Import data directories into a running ensemble.", "imports")}
@@ -102,14 +101,6 @@ def server() -> None:
     from raftkeeper.cli.server import run_server
 
     raise typer.Exit(run_server([]))
-
-
-@commands.add("version", "")
-def version() -> None:
-    """Print the version."""
-    from importlib import metadata
-
-    print(metadata.version("raftkeeper"))
 
 
 @commands.add(
@@ -145,12 +136,10 @@ def load_command(name: str) -> Any:
     found = find_commands(name)
     group = _new_app()
     if name not in found:
-        examples = [command.examples[0] for command in found.values() if command.examples]
+        examples = [command.examples[0] for command in found.values()]
         group.callback(help=ENTRIES[name].summary, epilog=_epilog(examples))(lambda: None)
     for full_name, command in found.items():
-        group.command(
-            full_name.split()[-1], epilog=_epilog(command.examples), hidden=not command.examples
-        )(command.callback)
+        group.command(full_name.split()[-1], epilog=_epilog(command.examples))(command.callback)
     loaded = get_command(group)
     loaded.name = name
     return loaded
@@ -197,7 +186,9 @@ app = _new_app(_LazyGroup)
 
 def _version_flag(given: bool) -> None:  # noqa: FBT001  Typer passes the value positionally
     if given:
-        version()
+        from importlib import metadata
+
+        print(metadata.version("raftkeeper"))
         raise typer.Exit
 
 

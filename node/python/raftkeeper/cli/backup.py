@@ -1,6 +1,5 @@
-"""The `backup` commands. The operator runs them in Jobs and init containers, and reads their --result-file output."""
+"""The `backup` commands. The operator runs them in Jobs, and reads their --result-file output."""
 
-import os
 import sys
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -9,11 +8,7 @@ from typing import Annotated
 
 import typer
 
-from raftkeeper.backup.operations import (
-    RestoreTarget,
-    create_backup,
-    restore_member,
-)
+from raftkeeper.backup.operations import create_backup
 from raftkeeper.backup.repository import (
     BackupError,
     check_name,
@@ -23,13 +18,10 @@ from raftkeeper.backup.repository import (
 from raftkeeper.backup.selection import SHORT_ID, delete_unchanged, plan_prune
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
 from raftkeeper.cli.ensemble import Admin, admin_options
-from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption, check_address
-from raftkeeper.cli.output import format_fields, format_table, print_result, progress_bar
+from raftkeeper.cli.output import format_table, print_result, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
 from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.protocol.plans import Step
-from raftkeeper.server.settings.config import Config
-from raftkeeper.server.settings.sources import ConfigError, load_config
 from raftkeeper.wording import count, format_size
 
 RepositoryArgument = Annotated[
@@ -47,7 +39,7 @@ ClusterIdOption = Annotated[
     ),
 ]
 
-commands = Commands(errors=(BackupError, AdminError), usage_errors=(ConfigError,))
+commands = Commands(errors=(BackupError, AdminError))
 
 
 @commands.add("backup create", "/backups", "s3://bucket/zk --endpoints zk-1:8081,zk-2:8081")
@@ -110,43 +102,6 @@ def list_backups(location: RepositoryArgument, *, as_json: JsonOption = False) -
     table = format_table([("NAME", "CREATED", "CLUSTER", "ZNODES", "SIZE", "PATH"), *rows])
     text = table if rows else f"No backups in {repository.url}"
     print_result([record.as_json() for record in records], text, as_json=as_json)
-
-
-@commands.add("backup restore")
-def restore(
-    source: Annotated[
-        str,
-        typer.Argument(
-            help="The backup to restore (LOCATION/NAME.snap). Pass only LOCATION to restore the "
-            "newest full backup."
-        ),
-    ],
-    *,
-    config: ConfigOption = None,
-    data_dir: DataDirOption = None,
-    address: AddressOption = "",
-    bootstrap_only: Annotated[
-        bool,
-        typer.Option(
-            "--bootstrap-only",
-            hidden=True,
-            help="Skip the restore if the data directory already has data, or if this node is "
-            "not the one that creates the ensemble (the lowest ID in ensemble.members). "
-            "Intended for an init container that runs in every pod.",
-        ),
-    ] = False,
-    as_json: JsonOption = False,
-    result_file: ResultFileOption = None,
-) -> None:
-    """Restore a backup in an init container. Elsewhere, use `restore --from-backup`."""
-    check_address(address)
-    settings = load_config(config, os.environ, {})
-    if bootstrap_only and (reason := _skip_reason(settings)):
-        result = {"restored": False, "reason": reason}
-    else:
-        target = RestoreTarget.of(settings, data_dir, address)
-        result = restore_member(target, source, skip_if_used=bootstrap_only)
-    print_result(result, format_fields(result), as_json=as_json, result_file=result_file)
 
 
 @commands.add("backup prune", "s3://bucket/zk --keep 7 --keep-days 30")
@@ -228,14 +183,3 @@ def delete(
     )
     result = {"deleted": [name] if exists else []}
     print_result(result, text, as_json=as_json, result_file=result_file)
-
-
-def _skip_reason(settings: Config) -> str:
-    """Return why this node does not bootstrap the ensemble, or '' if it does."""
-    ensemble = settings.ensemble
-    if not ensemble.bootstrap or not ensemble.members:
-        return (
-            "this node is not bootstrapping an ensemble: ensemble.members is empty or "
-            "ensemble.bootstrap is false"
-        )
-    return "" if settings.is_founder else f"only member {settings.founder_id} restores the backup"

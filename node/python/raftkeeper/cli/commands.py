@@ -59,10 +59,7 @@ class Commands:
         self._usage_errors = usage_errors
 
     def add(self, name: str, *examples: str) -> Callable[[F], F]:
-        """Register a command. Each example lists the arguments that follow the command's name.
-
-        A command without examples is for the operator only, and is hidden from the help and the reference.
-        """
+        """Register a command. Each example lists the arguments that follow the command's name."""
 
         def register(function: F) -> F:
             lines = tuple(f"raftkeeper {name} {example}".rstrip() for example in examples)

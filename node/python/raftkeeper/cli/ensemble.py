@@ -6,7 +6,6 @@ With --json, the API's response is validated and printed unchanged.
 import os
 import socket
 import sys
-from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -303,30 +302,6 @@ def create_snapshot(*, as_json: JsonOption = False, client: Admin) -> None:
         progress("Taking snapshot", 0, 0)
         snapshot = client.take_snapshot(client.access.endpoints[0])
     _print(snapshot, as_json=as_json)
-
-
-@commands.add("snapshot download", "state.snap --endpoints zk-2:8081")
-def download_snapshot(
-    file: Annotated[Path, typer.Argument(help="Path to save the snapshot to.")],
-    *,
-    snapshot_id: Annotated[
-        str | None,
-        typer.Option("--id", help="ID of an existing snapshot. Default: take a new snapshot."),
-    ] = None,
-    as_json: JsonOption = False,
-    client: Admin,
-) -> None:
-    """Download a snapshot from a member and verify its checksum.
-
-    Acts on the first address in --endpoints.
-    """
-    endpoint = client.access.endpoints[0]
-    with progress_bar() as progress:
-        if not snapshot_id:
-            progress("Taking snapshot", 0, 0)
-            snapshot_id = str(client.take_snapshot(endpoint)["id"])
-        result = client.download(endpoint, snapshot_id, file, partial(progress, "Downloading"))
-    _print(result, as_json=as_json)
 
 
 def _endpoint_of(

@@ -1,12 +1,11 @@
 """The `restore` command."""
 
 import os
-from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass
 from dataclasses import replace as with_fields
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
 
@@ -26,6 +25,7 @@ from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.history import HistoryError, Point, ZxidRange
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config
 from raftkeeper.transfer.subtree_merge import Mode
 from raftkeeper.wording import count
@@ -175,6 +175,15 @@ def restore(
     ] = None,
     config: ConfigOption = None,
     address: AddressOption = "",
+    bootstrap_only: Annotated[
+        bool,
+        typer.Option(
+            "--bootstrap-only",
+            hidden=True,
+            help="For an init container that runs in every pod: skip the restore if the directory "
+            "already has data, or if another node creates the ensemble.",
+        ),
+    ] = False,
     as_json: JsonOption = False,
     sources: SourcesGroup,
 ) -> None:
@@ -192,6 +201,8 @@ def restore(
         raise typer.BadParameter(
             "--deletion cannot be combined with --replace, --to-backup or --to-data-dir; use --zxid"
         )
+    if bootstrap_only and not (to_data_dir and isinstance(state, str)):
+        raise typer.BadParameter("--bootstrap-only requires --from-backup and --to-data-dir")
     if to_backup and (to_data_dir or isinstance(state, str)):
         raise typer.BadParameter(
             "--to-backup cannot be combined with --to-data-dir or --from-backup"
@@ -211,16 +222,22 @@ def restore(
     if to_data_dir and path != "/":
         raise typer.BadParameter(f"--to-data-dir restores the whole tree: pass / instead of {path}")
     work_dir = sources.work_dir
-    format_result: Callable[[Mapping[str, Any]], str] = format_whole_restore
     with progress_bar() as progress:
         if to_data_dir:
             check_address(address)
-            member = RestoreTarget.of(load_config(config, os.environ, {}), to_data_dir, address)
-            if isinstance(state, str):
+            settings = load_config(config, os.environ, {})
+            member = RestoreTarget.of(settings, to_data_dir, address)
+            if bootstrap_only and (reason := _skip_reason(settings)):
+                result = {"restored": False, "reason": reason}
+            elif isinstance(state, str):
                 result = restore_member(
-                    member, state, cluster_id=cluster_id, dry_run=dry_run, progress=progress
+                    member,
+                    state,
+                    skip_if_used=bootstrap_only,
+                    cluster_id=cluster_id,
+                    dry_run=dry_run,
+                    progress=progress,
                 )
-                format_result = format_fields
             else:
                 result = history.restore_data_directory(
                     sources.source,
@@ -241,7 +258,8 @@ def restore(
                 work_dir=work_dir,
                 progress=progress,
             )
-    print_result(result, format_result(result), as_json=as_json)
+    text = format_fields(result) if isinstance(state, str) else format_whole_restore(result)
+    print_result(result, text, as_json=as_json)
 
 
 def _restore_live(
@@ -299,3 +317,14 @@ def _restore_live(
             else "they are ephemeral; run the command again when their sessions have ended",
             exit_code=EXIT_INCOMPLETE,
         )
+
+
+def _skip_reason(settings: Config) -> str:
+    """Return why this node does not bootstrap the ensemble, or '' if it does."""
+    ensemble = settings.ensemble
+    if not ensemble.bootstrap or not ensemble.members:
+        return (
+            "this node is not bootstrapping an ensemble: ensemble.members is empty or "
+            "ensemble.bootstrap is false"
+        )
+    return "" if settings.is_founder else f"only member {settings.founder_id} restores the backup"

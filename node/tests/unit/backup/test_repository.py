@@ -191,7 +191,16 @@ def test_full_restore_does_not_select_a_subtree_backup(tmp_path: Path, file: Pat
 def test_restore_rejects_invalid_peer_address(tmp_path: Path) -> None:
     assert (
         main(
-            ["backup", "restore", str(tmp_path), "--data-dir", f"{tmp_path}/new", "--address", "a"]
+            [
+                "restore",
+                "/",
+                "--from-backup",
+                str(tmp_path),
+                "--to-data-dir",
+                f"{tmp_path}/new",
+                "--address",
+                "a",
+            ]
         )
         == 2
     )
@@ -207,7 +216,17 @@ def test_copy_error_names_the_destination(tmp_path: Path, file: Path) -> None:
 def test_restore_does_not_modify_a_non_empty_directory(tmp_path: Path) -> None:
     (tmp_path / "letters").write_text("dear")
     assert (
-        main(["backup", "restore", str(tmp_path / "none.snap"), "--data-dir", str(tmp_path)]) == 1
+        main(
+            [
+                "restore",
+                "/",
+                "--from-backup",
+                str(tmp_path / "none.snap"),
+                "--to-data-dir",
+                str(tmp_path),
+            ]
+        )
+        == 1
     )
     with pytest.raises(BackupError, match=r"is not empty.*letters"):
         restore_member(RestoreTarget(tmp_path, ""), f"{tmp_path}/none.snap")

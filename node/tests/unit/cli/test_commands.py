@@ -103,7 +103,7 @@ sys.exit(main())
 
 @pytest.mark.parametrize(
     ("module", "argument"),
-    [("pydantic", "server"), ("typer", "version"), ("raftkeeper.server.app", "server")],
+    [("pydantic", "server"), ("typer", "--version"), ("raftkeeper.server.app", "server")],
 )
 def test_ctrl_c_during_imports_exits_without_traceback(module: str, argument: str) -> None:
     command = [sys.executable, "-c", INTERRUPTED, module, argument]

@@ -23,7 +23,7 @@ COMMANDS = {name: command for top in ENTRIES for name, command in find_commands(
 
 # `server` has its own argument parser, which is tested in test_commands.py.
 TYPER_COMMANDS = [name for name in COMMANDS if name != "server"]
-WITHOUT_JSON = {"server", "secret create", "delete", "completion", "version", "shell"}
+WITHOUT_JSON = {"server", "secret create", "delete", "completion", "shell"}
 CONNECTION_FLAGS = {
     *("--server", "--auth", "--endpoints", "--token-file"),
     *("--ca", "--certificate", "--key", "--admin-ca", "--admin-certificate", "--admin-key"),
@@ -58,7 +58,7 @@ def test_help_fits_80_columns_without_truncation(name: str) -> None:
 @pytest.mark.parametrize("name", TYPER_COMMANDS)
 def test_every_command_has_valid_examples_in_its_help(name: str) -> None:
     examples = COMMANDS[name].examples
-    assert examples or name == "backup restore", "only the operator's commands are hidden"
+    assert examples
     for example in examples:
         assert example in help_text(name)
         arguments = shlex.split(re.split(" [<>] ", example)[0])[1 + len(name.split()) :]
@@ -85,7 +85,10 @@ def test_every_command_that_prints_a_result_accepts_the_json_flag() -> None:
 
 
 def test_what_only_the_operator_uses_is_hidden() -> None:
-    texts = [build_reference(), *map(help_text, ["", "migrate", "console", "backup create"])]
+    texts = [
+        build_reference(),
+        *map(help_text, ["", "migrate", "console", "backup create", "restore"]),
+    ]
     hidden = r"^\W*import\b|--(result-file|bootstrap-only|cut-over-file|exit-with-stdin)"
     assert re.findall(hidden, "\n".join(texts), re.MULTILINE) == []
 

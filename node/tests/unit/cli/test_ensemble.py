@@ -9,12 +9,13 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer, TestClient
 from click.testing import Result
-from tests.unit.admin.admin_node import AdminNode, serving
+from tests.unit.admin.admin_node import TOKEN, AdminNode, serving
 from tests.unit.admin.fake_ensemble import FakeEnsemble
 from typer.testing import CliRunner
 
 from raftkeeper.admin.snapshot_api import OpenSnapshot
 from raftkeeper.cli.app import app
+from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.raft import Remove
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
@@ -209,14 +210,13 @@ async def test_membership_change_reports_why_the_leader_was_not_found(node: Admi
 async def test_failed_download_keeps_existing_file(node: AdminNode, tmp_path: Path) -> None:
     target = tmp_path / "backup.snap"
     async with serving(node) as client:
-        result = await run(endpoint(client), node, "snapshot", "download", str(target), "--json")
-        assert result.exit_code == 0, result.output
-        assert json_of(result)["id"] == "42-3"
-        assert target.read_bytes() == node.snapshotter.content
-        missing = await run(
-            endpoint(client), node, "snapshot", "download", "--id", "1-1", str(target)
-        )
-        assert "NOT_FOUND" in missing.stderr
+        assert (await run(endpoint(client), node, "snapshot", "create")).exit_code == 0
+        download = AdminClient(Access((), TOKEN)).download
+        await asyncio.to_thread(download, endpoint(client), "42-3", target)
+        with pytest.raises(AdminError) as missing:
+            await asyncio.to_thread(download, endpoint(client), "1-1", target)
+    assert missing.value.code == "NOT_FOUND"
+    assert target.read_bytes() == node.snapshotter.content
     assert [path.name for path in tmp_path.glob("backup*")] == ["backup.snap"]
 
 
@@ -224,9 +224,10 @@ async def test_corrupt_download_leaves_no_file(
     node: AdminNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(OpenSnapshot, "digest", lambda _self: "0" * 64)
+    node.snapshotter.indexes *= 100  # the command retries until its timeout
     async with serving(node) as client:
         result = await run(
-            endpoint(client), node, "snapshot", "download", str(tmp_path / "backup.snap")
+            endpoint(client), node, "backup", "create", str(tmp_path / "backup.snap")
         )
     assert result.exit_code == 1
     assert "is incomplete or corrupt" in result.stderr

@@ -57,7 +57,15 @@ def add_restore(
     url = f"{storage.address}/{source.file}"
     container = {
         "name": RESTORE_CONTAINER,
-        "args": ["backup", "restore", url, "--data-dir", DATA_DIR, "--bootstrap-only"],
+        "args": [
+            "restore",
+            "/",
+            "--from-backup",
+            url,
+            "--to-data-dir",
+            DATA_DIR,
+            "--bootstrap-only",
+        ],
         "env": [*environment, NO_PEER_PORT, *storage.environment],
         "volumeMounts": storage.mounts,
     }

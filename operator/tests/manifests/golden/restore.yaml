@@ -244,10 +244,11 @@ spec:
             drop:
             - ALL
         args:
-        - backup
         - restore
+        - /
+        - --from-backup
         - s3://backups/zoo/nightly-1.snap
-        - --data-dir
+        - --to-data-dir
         - /var/lib/raftkeeper/data
         - --bootstrap-only
         env:

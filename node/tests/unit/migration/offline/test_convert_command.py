@@ -123,7 +123,12 @@ def test_converted_snapshot_can_be_restored_as_backup(
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
     report = json.loads(capsys.readouterr().out)
     other = str(tmp_path / "other")
-    assert main(["backup", "restore", report["snapshot"], "--data-dir", other, "--json"]) == 0
+    assert (
+        main(
+            ["restore", "/", "--from-backup", report["snapshot"], "--to-data-dir", other, "--json"]
+        )
+        == 0
+    )
     assert json.loads(capsys.readouterr().out)["znodes"] == report["znodes"]
 
 
