@@ -6,63 +6,21 @@ Parsing is strict: unknown fields are rejected, so that a misspelled `force` is 
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import MISSING, dataclass, fields
+from dataclasses import MISSING, fields
 from functools import cache
-from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
+from typing import Any, get_type_hints
 
 from aiohttp import web
+from pydantic import ConfigDict, TypeAdapter, ValidationError
 
 from raftkeeper.admin.api_messages import bad_request
-from raftkeeper.protocol.admin_models.fields import Range, Text
 from raftkeeper.protocol.admin_models.route import RequestT, Route
 from raftkeeper.server.log_limiter import truncate
 
 _INTEGER = re.compile(r"-?[0-9]{1,19}")
 _BOOLEANS = {"0": False, "false": False, "1": True, "true": True}
-_TYPE_NAMES = {int: "an integer", str: "a string", bool: "true or false"}
-_SURROGATE = re.compile("[\ud800-\udfff]")
-
-
-@dataclass(frozen=True, slots=True)
-class _Parameter:
-    """One field of a request model."""
-
-    attribute: str
-    kind: type
-    required: bool
-    nullable: bool
-    choices: tuple[object, ...]
-    constraint: Range | Text | None
-
-    def from_text(self, text: str) -> object:
-        """Convert the text of a path or query parameter to the parameter's type.
-
-        Text that cannot be converted is returned unchanged, so that `problem_with` rejects it.
-        """
-        if self.kind is int and _INTEGER.fullmatch(text):
-            return int(text)
-        return _BOOLEANS.get(text.lower(), text) if self.kind is bool else text
-
-    def problem_with(self, value: object) -> str:
-        """Return the requirement that `value` violates, such as "between 1 and 64", or '' if the value is valid."""
-        if value is None and self.nullable:
-            return ""
-        if type(value) is not self.kind:
-            return _TYPE_NAMES[self.kind]
-        if isinstance(value, str) and _SURROGATE.search(value):
-            return "valid UTF-8"
-        if self.choices and value not in self.choices:
-            return f"one of {', '.join(map(str, self.choices))}"
-        match self.constraint, value:
-            case Range(minimum, maximum), int(number) if not minimum <= number <= maximum:
-                return f"between {minimum} and {maximum}"
-            case Text(length_max=length_max), str(text) if len(text) > length_max:
-                return f"at most {length_max} characters long"
-            case Text(pattern, expected), str(text) if not re.fullmatch(pattern, text):
-                return expected
-            case _:
-                return ""
+_STRICT = ConfigDict(strict=True, str_min_length=0)
+"""pydantic checks that a string is valid Unicode only if it has a constraint."""
 
 
 async def parse_request(route: Route[RequestT, Any], request: web.Request) -> RequestT:
@@ -72,7 +30,7 @@ async def parse_request(route: Route[RequestT, Any], request: web.Request) -> Re
         AdminApiError: A parameter is unknown, missing or invalid.
     """
     model: type = route.request
-    parameters = _parameters_of(model)
+    parameters = {field.name.rstrip("_"): field for field in fields(model)}
     given: dict[str, Any] = {}
     if route.method != "GET":
         given = await _read_json(request)
@@ -83,15 +41,27 @@ async def parse_request(route: Route[RequestT, Any], request: web.Request) -> Re
     _reject_unknown(request.query, in_query, "query parameter")
     if len(set(request.query)) < len(request.query):
         raise bad_request("each query parameter may be given only once")
-    for name, text in (*request.query.items(), *request.match_info.items()):
-        given[name] = parameters[name].from_text(text)
-    for name, parameter in parameters.items():
-        if name not in given:
-            if parameter.required:
-                raise bad_request(f"required field {name!r} is missing")
-        elif expected := parameter.problem_with(given[name]):
-            raise bad_request(f"{name!r} must be {expected}, not {_quote(given[name])}")
-    return route.request(**{parameters[name].attribute: value for name, value in given.items()})
+    texts, values = {**request.query, **request.match_info}, {}
+    for name, field in parameters.items():
+        adapter, kind = _validator_of(model, field.name)
+        if name in texts:
+            given[name] = _from_text(texts[name], kind)
+        if name in given:
+            try:
+                values[field.name] = adapter.validate_python(given[name])
+            except ValidationError as error:
+                problem = error.errors()[0]["msg"].replace("Input should", "must")
+                raise bad_request(f"{name!r} {problem}, not {_quote(given[name])}") from None
+        elif field.default is MISSING:
+            raise bad_request(f"required field {name!r} is missing")
+    return route.request(**values)
+
+
+def _from_text(text: str, kind: object) -> object:
+    """Convert a path or query parameter to its type, if possible. pydantic would also accept `1_0`, `1.0` or `on`."""
+    if kind in (int, int | None) and _INTEGER.fullmatch(text):
+        return int(text)
+    return _BOOLEANS.get(text.lower(), text) if kind in (bool, bool | None) else text
 
 
 async def _read_json(request: web.Request) -> dict[str, Any]:
@@ -123,24 +93,7 @@ def _quote(value: object) -> str:
 
 
 @cache
-def _parameters_of(model: type) -> dict[str, _Parameter]:
-    """Describe the fields of a request model, by their names in the API."""
-    hints = get_type_hints(model, include_extras=True)
-    parameters = {}
-    for field in fields(model):
-        kind, constraint = hints[field.name], None
-        nullable = get_origin(kind) in {Union, UnionType}
-        if nullable:
-            (kind,) = (one for one in get_args(kind) if one is not NoneType)
-        if get_origin(kind) is Annotated:
-            kind, constraint = get_args(kind)
-        choices = get_args(kind) if get_origin(kind) is Literal else ()
-        parameters[field.name.rstrip("_")] = _Parameter(
-            attribute=field.name,
-            kind=type(choices[0]) if choices else kind,
-            required=field.default is MISSING,
-            nullable=nullable,
-            choices=choices,
-            constraint=constraint,
-        )
-    return parameters
+def _validator_of(model: type, field: str) -> tuple[TypeAdapter[Any], object]:
+    """Return the validator of a request model's field, and the field's type without its constraints."""
+    constrained = get_type_hints(model, include_extras=True)[field]
+    return TypeAdapter(constrained, config=_STRICT), get_type_hints(model)[field]

@@ -221,7 +221,7 @@ async def test_malformed_request_error_names_the_field(node: AdminNode) -> None:
             (b"[]", "object"),
             (b'{"adress": "h:1"}', "adress"),
             (b'{"zone": "a"}', "address"),
-            (b'{"address": 1}', "a string"),
+            (b'{"address": 1}', "a valid string"),
             (b'{"address": "h"}', "host:port"),
             (b'{"address": "h:1", "incarnation": "12"}', "incarnation"),
             (b'{"address": "h:1", "timeout_ms": 0}', "timeout_ms"),
@@ -329,3 +329,39 @@ async def test_snapshot_is_retaken_if_the_first_one_is_out_of_date(
 def test_every_error_code_is_documented_with_its_http_status() -> None:
     rows = re.findall(r"^\| `([A-Z_]+)` \| (\d+) \|", PAGE.read_text(), re.MULTILINE)
     assert {name: int(status) for name, status in rows} == {c.name: c.status for c in Code}
+
+
+@pytest.mark.parametrize(
+    ("target", "body", "message"),
+    [
+        ("POST /v1/shed", {}, "required field 'count' is missing"),
+        ("POST /v1/shed", {"count": "1"}, "'count' must be a valid integer, not '1'"),
+        ("POST /v1/shed", {"count": True}, "'count' must be a valid integer, not True"),
+        ("POST /v1/shed", {"count": 1.0}, "'count' must be a valid integer, not 1.0"),
+        ("POST /v1/shed", {"count": None}, "'count' must be a valid integer, not None"),
+        ("POST /v1/shed", {"count": 501}, "'count' must be less than or equal to 500, not 501"),
+        ("POST /v1/shed", {"count": {"token": "canary"}}, "integer, not an object"),
+        ("POST /v1/shed", {"count": 1, "token": "canary"}, "unknown field 'token'"),
+        ("POST /v1/drain", {"leadership": 0}, "'leadership' must be a valid boolean, not 0"),
+        ("POST /v1/leader/transfer", {"from_": 1}, "unknown field 'from_'"),
+        ("POST /v1/leader/transfer", {"from": -1}, "'from' must be greater than or equal to 0"),
+        ("POST /v1/members", {"address": "\ud800"}, "'address' must be a valid string"),
+        ("POST /v1/members", {"address": "a:1", "role": "voter"}, "'role' must be 'learner'"),
+        ("POST /v1/members", {"address": "a:1", "role": "\ud800"}, "'role' must be"),
+        ("POST /v1/superuser-token", {"purpose": "a\n"}, "'purpose' must be one line of text"),
+        ("POST /v1/superuser-token", {"purpose": "a" * 1025}, "at most 1024 characters"),
+        ("DELETE /v1/members/2.0", None, "'id' must be a valid integer, not '2.0'"),
+        ("DELETE /v1/members/2?force=on", None, "'force' must be a valid boolean, not 'on'"),
+        ("GET /v1/events?limit=1_0", None, "'limit' must be a valid integer, not '1_0'"),
+        ("GET /v1/status?token=canary", None, "unknown query parameter 'token'"),
+        ("GET /v1/znode?path=/a/", None, "'path' must be an absolute path"),
+    ],
+)
+async def test_invalid_parameter_is_rejected_with_its_name_and_requirement(
+    node: AdminNode, target: str, body: object, message: str
+) -> None:
+    method, path = target.split()
+    async with serving(node) as client:
+        error = await error_of(client, method, path, 400, json=body, headers=CHANGE)
+    assert message in error["message"]
+    assert "canary" not in str(error)

@@ -3,9 +3,10 @@
 from dataclasses import dataclass
 from typing import Annotated, Any, Final, Literal, NotRequired
 
+from annotated_types import Interval
 from typing_extensions import TypedDict  # pydantic rejects typing.TypedDict on Python 3.11
 
-from raftkeeper.protocol.admin_models.fields import TIMEOUT_MS, Count, Range, Text, TimeoutMs
+from raftkeeper.protocol.admin_models.fields import TIMEOUT_MS, Count, Text, TimeoutMs
 from raftkeeper.protocol.disruption import Disruption, GrantStatus
 from raftkeeper.protocol.serving_state import ServingState
 
@@ -103,7 +104,7 @@ class GrantTarget(Operation):
 class GrantRequest(GrantTarget):
     """A request for the permission to stop or remove a member."""
 
-    holder: Annotated[str, Text("[ -~]{1,200}", "1 to 200 printable ASCII characters")]
+    holder: Annotated[str, Text("[ -~]+", "non-empty, printable ASCII text", 200)]
     """Who will revoke the grant, such as `ann@host`. Repeating a request with the same holder changes nothing."""
     removal: bool = False
     """The member will be removed, not restarted."""
@@ -131,7 +132,7 @@ class Drain(Operation):
 class Shed(Operation):
     """A request to disconnect some clients, so that they reconnect to other members."""
 
-    count: Annotated[int, Range(1, SHED_CONNECTIONS_MAX)]
+    count: Annotated[int, Interval(ge=1, le=SHED_CONNECTIONS_MAX)]
     """Maximum number of clients to disconnect."""
     round: int | None = None
     """The expected sequence number of this request.

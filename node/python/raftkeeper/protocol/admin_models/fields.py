@@ -1,7 +1,9 @@
 """Field types and constraints. The node enforces the constraints, and the OpenAPI document publishes them."""
 
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Annotated, Any
+
+from annotated_types import Interval
 
 TIMEOUT_MS = 10_000
 """Default timeout of an operation."""
@@ -24,17 +26,6 @@ SESSION_ID_PATTERN = "0x[0-9a-fA-F]{1,16}"
 
 
 @dataclass(frozen=True, slots=True)
-class Range:
-    """The inclusive bounds of an integer field."""
-
-    minimum: int
-    maximum: int
-
-    def __get_pydantic_json_schema__(self, schema: Any, handler: Any) -> dict[str, Any]:
-        return {**handler(schema), **asdict(self)}
-
-
-@dataclass(frozen=True, slots=True)
 class Text:
     """The format of a string field. `expected` describes it in error messages."""
 
@@ -42,13 +33,20 @@ class Text:
     expected: str
     length_max: int = 1_024
 
-    def __get_pydantic_json_schema__(self, schema: Any, handler: Any) -> dict[str, Any]:
-        return {**handler(schema), "pattern": f"^(?:{self.pattern})$", "maxLength": self.length_max}
+    def __get_pydantic_core_schema__(self, source: type, handler: Any) -> dict[str, Any]:
+        # StringConstraints would import pydantic, and would report the pattern instead of `expected`.
+        limits = {"pattern": f"^(?:{self.pattern})$", "max_length": self.length_max}
+        return {
+            "type": "custom-error",
+            "schema": handler(source) | limits,
+            "custom_error_type": "text",
+            "custom_error_message": f"Input should be {self.expected} (at most {self.length_max} characters)",
+        }
 
 
-Count = Annotated[int, Range(0, INT64_MAX)]
-TimeoutMs = Annotated[int, Range(1, TIMEOUT_MS_MAX)]
-Limit = Annotated[int, Range(1, PAGE_ROWS_MAX)]
+Count = Annotated[int, Interval(ge=0, le=INT64_MAX)]
+TimeoutMs = Annotated[int, Interval(ge=1, le=TIMEOUT_MS_MAX)]
+Limit = Annotated[int, Interval(ge=1, le=PAGE_ROWS_MAX)]
 SessionId = Annotated[str, Text(SESSION_ID_PATTERN, "a hexadecimal session ID such as 0x1a2b")]
 SessionIds = Annotated[
     str,

@@ -3,9 +3,11 @@
 from dataclasses import dataclass
 from typing import Annotated
 
-from raftkeeper.protocol.admin_models.fields import INT64_MAX, Range
+from annotated_types import Interval
 
-LogIndex = Annotated[int, Range(1, INT64_MAX)]
+from raftkeeper.protocol.admin_models.fields import INT64_MAX
+
+LogIndex = Annotated[int, Interval(ge=1, le=INT64_MAX)]
 
 
 @dataclass(frozen=True, kw_only=True)

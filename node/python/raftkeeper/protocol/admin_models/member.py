@@ -3,7 +3,9 @@
 from dataclasses import dataclass
 from typing import Annotated, Literal
 
-from raftkeeper.protocol.admin_models.fields import DURATION_MS_MAX, Count, Limit, Range
+from annotated_types import Interval
+
+from raftkeeper.protocol.admin_models.fields import DURATION_MS_MAX, Count, Limit
 from raftkeeper.protocol.disruption import Disruption
 from raftkeeper.protocol.problems import Problem
 from raftkeeper.protocol.serving_state import ServingState
@@ -184,7 +186,7 @@ class SetLogLevel:
     """A new log level for one member."""
 
     level: LogLevelName
-    duration_ms: Annotated[int, Range(0, DURATION_MS_MAX)] = 0
+    duration_ms: Annotated[int, Interval(ge=0, le=DURATION_MS_MAX)] = 0
     """Return to the configured level after this time. With 0, the new level lasts until a restart or SIGHUP."""
 
 

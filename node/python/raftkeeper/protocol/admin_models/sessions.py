@@ -3,11 +3,12 @@
 from dataclasses import dataclass
 from typing import Annotated, Literal
 
+from annotated_types import Interval
+
 from raftkeeper.protocol.admin_models.fields import (
     DURATION_MS_MAX,
     TIMEOUT_MS,
     Limit,
-    Range,
     SessionId,
     SessionIds,
     TimeoutMs,
@@ -85,8 +86,8 @@ class ThrottleTarget:
 class SetThrottle(ThrottleTarget):
     """A limit on a client's request rate. It replaces the client's previous limit."""
 
-    requests_per_second: Annotated[int, Range(1, 1_000_000)]
-    duration_ms: Annotated[int, Range(1, DURATION_MS_MAX)] = 600_000
+    requests_per_second: Annotated[int, Interval(ge=1, le=1_000_000)]
+    duration_ms: Annotated[int, Interval(ge=1, le=DURATION_MS_MAX)] = 600_000
     """How long the rate limit lasts, in milliseconds."""
 
 

@@ -3,7 +3,9 @@
 from dataclasses import dataclass
 from typing import Annotated, Literal
 
-from raftkeeper.protocol.admin_models.fields import Limit, Range, Text, TimeoutMs, ZnodePath
+from annotated_types import Interval
+
+from raftkeeper.protocol.admin_models.fields import Limit, Text, TimeoutMs, ZnodePath
 
 ZnodeKind = Literal["persistent", "ephemeral", "container", "ttl"]
 
@@ -37,7 +39,7 @@ class UsageQuery:
     """A subtree to measure."""
 
     path: ZnodePath = "/"
-    depth: Annotated[int, Range(1, 64)] = 3
+    depth: Annotated[int, Interval(ge=1, le=64)] = 3
     """List subtrees down to this many levels below `path`."""
     limit: Limit = 20
     """Maximum number of entries in each of the two lists: subtrees and child lists."""
