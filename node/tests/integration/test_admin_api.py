@@ -118,9 +118,7 @@ def test_membership_change_is_idempotent_across_leader_changes(ensemble: AdminEn
     moved = admin.transfer(0)
     assert moved["leader_id"] != leader
     new_leader = moved["leader_id"]
-    wait_until(
-        lambda: admin.find_leader() == ensemble.endpoint(new_leader), "the new leader is found"
-    )
+    wait_until(lambda: admin.find_leader().id == new_leader, "the new leader is found")
     other = admin.change(routes.ADD_MEMBER, models.AddMember(address=address), index)
     assert other == {**first, "changed": False}
     assert len(admin.members()["members"]) == 4
@@ -216,12 +214,12 @@ def test_drained_member_has_no_clients_and_no_leadership(
     own = KazooClient(ensemble.hosts(leader), timeout=10)
     own.start(TIMEOUT_S)
     own.create("/mine", ephemeral=True)
-    response = admin.drain(ensemble.endpoint(leader), leadership=True, undo=False)
+    response = admin.call(ensemble.endpoint(leader), routes.DRAIN, models.Drain())
     assert (response["leadership"], response["clients_left"]) == ("", 0)
     assert response["leader_id"] != leader
     assert ensemble.status(leader)["clients"] == 0
     wait_until(lambda: client.exists("/mine") is not None, "the session is still alive")
-    admin.drain(ensemble.endpoint(leader), leadership=True, undo=True)
+    admin.call(ensemble.endpoint(leader), routes.UNDRAIN, models.Operation())
     wait_until(lambda: own.connected and own.exists("/mine") is not None, "the client reconnects")
     own.stop()
     own.close()
@@ -239,7 +237,8 @@ def test_load_shedding_moves_a_client_without_ending_its_session(
         moved.create("/mine", ephemeral=True)
         first, other = (1, 2) if ensemble.status(1)["clients"] else (2, 1)
         session = moved.client_id
-        assert ensemble.client().shed(ensemble.endpoint(first), 5)["shed"] == 1
+        result = ensemble.client().call(ensemble.endpoint(first), routes.SHED, models.Shed(count=5))
+        assert result["shed"] == 1
         wait_until(
             lambda: ensemble.status(other)["clients"] == 1 and moved.connected, "the client moves"
         )
@@ -260,7 +259,7 @@ def test_leadership_transfer_skips_a_drained_member(
     admin = ensemble.client()
     preferred = ensemble.leader()
     admin.change(routes.UPDATE_MEMBER, models.UpdateMember(id=preferred, priority=9), None)
-    admin.drain(ensemble.endpoint(preferred), leadership=True, undo=False)
+    admin.call(ensemble.endpoint(preferred), routes.DRAIN, models.Drain())
 
     def leader_reports(ineligible: str) -> bool:
         rows = admin.members()["members"]
@@ -271,7 +270,7 @@ def test_leadership_transfer_skips_a_drained_member(
     second = ensemble.leader()
     third = ({1, 2, 3} - {preferred, second}).pop()
     assert admin.transfer(0)["leader_id"] == third
-    admin.drain(ensemble.endpoint(preferred), leadership=True, undo=True)
+    admin.call(ensemble.endpoint(preferred), routes.UNDRAIN, models.Operation())
     wait_until(lambda: leader_reports(""), "the member is eligible again")
     body = {"to": 0, "from": third}
     admin.ask(ensemble.endpoint(third), "POST", "/v1/leader/transfer", body)
@@ -357,8 +356,8 @@ def test_follower_snapshot_can_be_downloaded_and_inspected(
 
     wait_until(applied, "the follower has applied the write")
     taken = admin.take_snapshot(ensemble.endpoint(follower))
-    saved = admin.download(ensemble.endpoint(follower), taken["id"], target)
-    assert hashlib.sha256(target.read_bytes()).hexdigest() == saved["sha256"]
+    sha256 = admin.download(ensemble.endpoint(follower), taken["id"], target)
+    assert hashlib.sha256(target.read_bytes()).hexdigest() == sha256
     assert ensemble.nodes[follower].terminate() == 0
     directory = ensemble.nodes[follower].directory / "data"
     tree = inspect(directory, "--snapshot", "newest", "--data")

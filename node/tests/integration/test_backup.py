@@ -26,6 +26,7 @@ from harness.raw_client import RawClient
 from raftkeeper.backup.operations import create_backup
 from raftkeeper.backup.repository import open_repository
 from raftkeeper.client.admin import Access, AdminClient
+from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.wire import EPHEMERAL
@@ -104,7 +105,7 @@ def test_backup_taken_under_write_load_can_be_restored(tmp_path: Path, client_of
         pairs = client.get_children("/pairs")
         assert {n[2:] for n in pairs if n[0] == "a"} == {n[2:] for n in pairs if n[0] == "b"}
         client.create("/after", b"new")
-        admin = AdminClient(Access((f"127.0.0.1:{admin_port}",), TOKEN))
+        admin = LeaderClient(Access((f"127.0.0.1:{admin_port}",), TOKEN))
         second.launch()
         try:
             wait_until(lambda: bool(second.events("node.waiting")), "the second node is waiting")
@@ -353,7 +354,7 @@ def without_stats(tree: dict[str, Any]) -> dict[str, Any]:
 def test_backup_does_not_spend_its_timeout_on_a_hung_member(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("raftkeeper.client.admin.PROBE_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("raftkeeper.diagnostics.fanout.PROBE_TIMEOUT_S", 0.1)
     repository, _ = open_repository(str(tmp_path / "backups"))
     with Node(tmp_path, admin=True) as node, socket.create_server(("127.0.0.1", 0)) as hung:
         endpoints = f"127.0.0.1:{hung.getsockname()[1]}", f"{node.host}:{node.admin_port}"

@@ -4,11 +4,18 @@ from pathlib import Path
 from typing import Any
 
 from harness.polling import wait_until
-from raftkeeper.client.admin import Access, AdminClient, AdminError
+from raftkeeper.client.admin import Access, AdminError
+from raftkeeper.diagnostics.leader import LeaderClient
 
 from .ensemble import Ensemble
 from .node import TOKEN, Node
 from .ports import HOST, free_port
+
+
+class EnsembleClient(LeaderClient):
+    def members(self) -> dict[str, Any]:
+        """Return the membership as JSON, using a linearizable read on the leader."""
+        return self.ask(self.find_leader().endpoint, "GET", "/v1/members?linearizable=true")
 
 
 class AdminEnsemble(Ensemble[Node]):
@@ -17,9 +24,9 @@ class AdminEnsemble(Ensemble[Node]):
     def __init__(self, directory: Path, **options: Any) -> None:
         super().__init__(directory, admin=True, **options)
 
-    def client(self, *numbers: int, timeout_s: float = 10.0) -> AdminClient:
+    def client(self, *numbers: int, timeout_s: float = 10.0) -> EnsembleClient:
         """Return an admin client for the given members, or for all members."""
-        return AdminClient(
+        return EnsembleClient(
             Access(tuple(map(self.endpoint, numbers or self.nodes)), TOKEN, None, timeout_s)
         )
 

@@ -33,6 +33,9 @@ from raftkeeper.backup.repository import (
 from raftkeeper.backup.selection import find_backup
 from raftkeeper.backup.subtree import extract_subtree
 from raftkeeper.client.admin import AdminClient, AdminError
+from raftkeeper.diagnostics.fanout import probe
+from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.serving_state import Service, ServingState
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
@@ -110,8 +113,8 @@ def create_backup(
                 time.sleep(RETRY_S)
             progress("Verifying", 0, 0)
             file, record = prepare_backup(file, path, name, sha256=sha256)
-            member_id = int(status["identity"]["member_id"])
-            record = replace(record, member_id=member_id, version=str(status["version"]))
+            member_id = status["identity"]["member_id"]
+            record = replace(record, member_id=member_id, version=status["version"])
             repository.store(record, file, progress)
     except OSError as error:
         raise BackupError(
@@ -197,21 +200,17 @@ def load_engine(source: Path) -> Engine:
     return engine
 
 
-def _fetch_from_any(
-    client: AdminClient, file: Path, progress: Progress
-) -> tuple[dict[str, Any], str]:
+def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> tuple[Status, str]:
     """Download a new snapshot from the best member that has one. Return that member's status and the file's SHA-256."""
     progress("Taking snapshot", 0, 0)
-    statuses = client.for_probes().statuses()
+    statuses = probe(client.access, routes.STATUS)
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
     ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["state"] in _SOURCES}
     for endpoint in sorted(ready, key=lambda e: _rank_as_source(ready[e])):
         try:
             taken = client.take_snapshot(endpoint)
-            saved = client.download(
-                endpoint, str(taken["id"]), file, partial(progress, "Downloading")
-            )
-            return ready[endpoint], saved["sha256"]
+            sha256 = client.download(endpoint, taken["id"], file, partial(progress, "Downloading"))
+            return ready[endpoint], sha256
         except AdminError as error:
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
@@ -219,7 +218,7 @@ def _fetch_from_any(
     raise AdminError("no member provided a snapshot: " + "; ".join(reasons))
 
 
-def _rank_as_source(status: dict[str, Any]) -> tuple[bool, bool, int]:
+def _rank_as_source(status: Status) -> tuple[bool, bool, int]:
     """Return a sort key that prefers serving members, which are current, then serving followers, then newer state."""
     is_leader = status["leader_id"] == status["identity"]["member_id"]
     return not status["ready"], status["ready"] and is_leader, -status["applied_index"]

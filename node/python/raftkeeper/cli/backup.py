@@ -21,6 +21,8 @@ from raftkeeper.cli.ensemble import Admin, admin_options
 from raftkeeper.cli.output import format_table, print_result, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
 from raftkeeper.client.admin import AdminClient, AdminError
+from raftkeeper.diagnostics.fanout import probe
+from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.plans import Step
 from raftkeeper.wording import count, format_size
 
@@ -131,9 +133,10 @@ def prune(
     def ask_ensemble() -> str:
         statuses = []
         with suppress(AdminError):  # pruning needs no admin token
-            statuses = [one for one in client.statuses().values() if isinstance(one, dict)]
+            results = probe(client.access, routes.STATUS)
+            statuses = [one for one in results.values() if isinstance(one, dict)]
         found = {one["identity"]["cluster_id"] for one in statuses if one["identity"]["member_id"]}
-        return str(found.pop()) if len(found) == 1 else ""
+        return found.pop() if len(found) == 1 else ""
 
     repository, name = open_repository(location)
     if name:

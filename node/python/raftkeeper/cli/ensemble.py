@@ -1,11 +1,12 @@
 """The `member`, `grant`, `leader` and `snapshot` commands, which use the admin API.
 
-With --json, the API's response is validated and printed unchanged.
+With --json, the API's response is validated and printed.
 """
 
 import os
 import socket
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -26,16 +27,18 @@ from raftkeeper.cli.ensemble_tables import format_members, format_statuses
 from raftkeeper.cli.output import format_fields, paragraph, print_result, progress_bar
 from raftkeeper.client.admin import (
     Access,
-    AdminClient,
     AdminError,
     build_tls,
     read_token,
     split_endpoint,
 )
 from raftkeeper.diagnostics import Diagnostics
+from raftkeeper.diagnostics.fanout import Fanout, no_response, to_failure
+from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import DEFAULT_ENDPOINT
 from raftkeeper.protocol.admin_models import ensemble as models
+from raftkeeper.protocol.admin_models.route import NoParameters
 
 
 def open_admin_client(
@@ -46,17 +49,17 @@ def open_admin_client(
     key: Path | None,
     *,
     timeout_s: float,
-) -> AdminClient:
-    """Build an AdminClient from the values of the admin API options."""
+) -> LeaderClient:
+    """Build an admin client from the values of the admin API options."""
     addresses = parse_addresses(endpoints, "--endpoints")
     for address in addresses:
         split_endpoint(address)  # or a mistyped endpoint would look like a member that is down
     token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
-    return AdminClient(Access(addresses, token, build_tls(ca, certificate, key), timeout_s))
+    return LeaderClient(Access(addresses, token, build_tls(ca, certificate, key), timeout_s))
 
 
 def admin_options(default_timeout_s: float) -> OptionGroup:
-    """Return the group of command-line options from which an AdminClient is built."""
+    """Return the group of command-line options from which an admin client is built."""
 
     def build_client(
         *,
@@ -66,13 +69,13 @@ def admin_options(default_timeout_s: float) -> OptionGroup:
         certificate: AdminCertificateOption = None,
         key: AdminKeyOption = None,
         timeout_s: TimeoutOption = default_timeout_s,
-    ) -> AdminClient:
+    ) -> LeaderClient:
         return open_admin_client(endpoints, token_file, ca, certificate, key, timeout_s=timeout_s)
 
     return OptionGroup(build_client)
 
 
-Admin = Annotated[AdminClient, admin_options(10.0)]
+Admin = Annotated[LeaderClient, admin_options(10.0)]
 MemberArgument = Annotated[int, typer.Argument(help="ID of the member.", min=1)]
 TARGET_HELP = "ID of the member. Required unless --endpoints has only that member's address."
 TargetArgument = Annotated[int | None, typer.Argument(help=TARGET_HELP, min=1)]
@@ -101,18 +104,22 @@ commands = Commands(errors=(AdminError,))
 def list_members(*, as_json: JsonOption = False, client: Admin) -> None:
     """List the members, their lag and their Raft state.
 
-    Only the leader knows the lag, so include it in --endpoints. Without a leader, the command shows
-    what the endpoints know, and exits with 1.
+    Only the leader knows the lag. Without a leader, the command shows what the other members
+    know, and exits with 1.
     """
-    statuses = client.statuses()
-    source, members, problem = client.best_members(statuses)
+    fanout = Fanout(client.access)
+    statuses = fanout.ask(client.access.endpoints, routes.STATUS, NoParameters())
+    failures = [to_failure(None, e, s) for e, s in statuses.items() if isinstance(s, AdminError)]
+    if len(failures) == len(statuses):
+        raise no_response(failures)
+    source, members, problem = client.best_members(fanout)
     views = {
         endpoint: _error_json(state) if isinstance(state, AdminError) else state
         for endpoint, state in statuses.items()
     }
     tables = [format_members(source, members)] if members else []
     text = "\n\n".join([*tables, format_statuses(statuses)])
-    print_result({**members, "endpoints": views}, text, as_json=as_json)
+    print_result({**(members or {}), "endpoints": views}, text, as_json=as_json)
     if problem:
         raise problem
 
@@ -224,13 +231,15 @@ def drain(
                 f"no other member is known to accept clients; undo with `member undrain {member}`"
             )
             print(paragraph(warning, "warning: "), file=sys.stderr)
-    _print(client.drain(endpoint, leadership=leadership, undo=False), as_json=as_json)
+    request = client.with_timeout(models.Drain(leadership=leadership))
+    _print(client.call(endpoint, routes.DRAIN, request), as_json=as_json)
 
 
 @commands.add("member undrain", "2")
 def undrain(member: TargetArgument = None, *, as_json: JsonOption = False, client: Admin) -> None:
     """Let a drained member accept clients again."""
-    _print(client.drain(_endpoint_of(client, member), leadership=False, undo=True), as_json=as_json)
+    endpoint = _endpoint_of(client, member)
+    _print(client.call(endpoint, routes.UNDRAIN, models.Operation()), as_json=as_json)
 
 
 @commands.add("member shed", "20 --member 2")
@@ -245,7 +254,8 @@ def shed(
 
     ClickHouse clients stay connected, because they cannot resume their sessions on another member.
     """
-    _print(client.shed(_endpoint_of(client, member), count), as_json=as_json)
+    endpoint = _endpoint_of(client, member)
+    _print(client.call(endpoint, routes.SHED, models.Shed(count=count)), as_json=as_json)
 
 
 @commands.add("grant request", "2", "2 --holder kernel-update")
@@ -305,7 +315,7 @@ def create_snapshot(*, as_json: JsonOption = False, client: Admin) -> None:
 
 
 def _endpoint_of(
-    client: AdminClient, member: int | None, diagnostics: Diagnostics | None = None
+    client: LeaderClient, member: int | None, diagnostics: Diagnostics | None = None
 ) -> str:
     """Return the admin address of the member that a command disconnects clients from. Never guess among several."""
     if member is not None:
@@ -317,7 +327,7 @@ def _endpoint_of(
     return endpoints[0]
 
 
-def _print(response: dict[str, Any], *, as_json: bool) -> None:
+def _print(response: Mapping[str, object], *, as_json: bool) -> None:
     print_result(response, format_fields(response), as_json=as_json)
 
 

@@ -1,17 +1,17 @@
 """Formats the output tables of `member list`."""
 
 from collections.abc import Sequence
-from typing import Any
 
 from raftkeeper.cli.output import format_table, format_value
 from raftkeeper.client.admin import AdminError
+from raftkeeper.protocol.admin_models.ensemble import MemberProgress, Members, Status
 from raftkeeper.protocol.disruption import explain_grant
 
 STATUS_COLUMNS = "ENDPOINT ID ROLE LEADER TERM COMMIT APPLIED CLIENTS LEVEL".split()
 MEMBER_COLUMNS = "ID ROLE STATE MATCH LAG CONTACT ADDRESS ZONE".split()
 
 
-def format_statuses(statuses: dict[str, dict[str, Any] | AdminError]) -> str:
+def format_statuses(statuses: dict[str, Status | AdminError]) -> str:
     """Format one row per endpoint, followed by any errors and warnings."""
     rows: list[Sequence[object]] = [STATUS_COLUMNS]
     notes = []
@@ -32,13 +32,12 @@ def format_statuses(statuses: dict[str, dict[str, Any] | AdminError]) -> str:
         )
         if warning := _warning(status):
             notes.append(f"{endpoint}: {warning}")
-        memory = status.get("memory", {})
-        if memory.get("level") in {"warning", "alarm"}:
+        if (memory := status.get("memory")) and memory["level"] in {"warning", "alarm"}:
             notes.append(f"{endpoint}: memory {memory['level']}: {memory['reason']}")
     return "\n".join([format_table(rows), *notes])
 
 
-def format_members(endpoint: str, membership: dict[str, Any]) -> str:
+def format_members(endpoint: str, membership: Members) -> str:
     """Format one row per member, with its lag behind the leader's commit index."""
     title = (
         f"Leader {membership['leader_id'] or 'none'}, term {membership['term']}, "
@@ -65,11 +64,11 @@ def format_members(endpoint: str, membership: dict[str, Any]) -> str:
         if member["ineligible"]:
             notes.append(f"member {member['id']} is not eligible to lead: {member['ineligible']}")
     if grant := membership["grant"]:
-        notes.append(explain_grant(grant["member_id"], grant["holder"]))
+        notes.append(explain_grant(grant.member_id, grant.holder))
     return "\n".join([title, "", format_table(rows), *notes])
 
 
-def _replication_state(member: dict[str, Any]) -> str:
+def _replication_state(member: MemberProgress) -> str:
     if member["active"] is None:
         return "connected" if member["link_up"] else "disconnected"
     if not member["active"]:
@@ -77,21 +76,17 @@ def _replication_state(member: dict[str, Any]) -> str:
     return "in-sync" if member["caught_up"] else member["state"] or "lagging"
 
 
-def _feature_level(status: dict[str, Any]) -> str:
+def _feature_level(status: Status) -> str:
     """Format the ensemble's feature level, and also the member's highest supported level if that is different."""
     active, supported = status.get("ensemble_feature_level"), status["feature_level"]
     return format_value(active) if active in (None, supported) else f"{active} of {supported}"
 
 
-def _warning(status: dict[str, Any]) -> str:
+def _warning(status: Status) -> str:
     if status.get("diverged"):
-        return str(status["diverged"])
+        return status["diverged"]
     if status["identity"]["state"] == "waiting":
         return f"waiting to be added, incarnation {status['identity']['incarnation']}"
-    disk = status.get("disk", {})
-    if disk.get("writes_rejected"):
-        return str(disk["writes_rejected"])
-    quotas = str(status.get("quota_enforcement", ""))
-    if status["ready"] and quotas not in {"", "off", "on"}:
-        return f"quotas: {quotas}"
-    return "" if status["ready"] else str(status["reason"])
+    if (disk := status.get("disk")) and disk["writes_rejected"]:
+        return disk["writes_rejected"]
+    return "" if status["ready"] else status["reason"]

@@ -1,4 +1,4 @@
-"""A synchronous client for the admin API, which finds the leader among several endpoints."""
+"""A synchronous client for the admin API. `diagnostics` finds the members and the leader."""
 
 import base64
 import hashlib
@@ -6,14 +6,9 @@ import http.client
 import json
 import os
 import ssl
-import threading
-import time
-import uuid
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future, as_completed
-from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
@@ -22,18 +17,12 @@ from raftkeeper.client.dial import dial
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import ADMIN_PORT, split_address
 from raftkeeper.protocol.admin_models import ensemble as models
-from raftkeeper.protocol.admin_models.route import NoParameters, Route
+from raftkeeper.protocol.admin_models.route import Route
 
 RequestT = TypeVar("RequestT")
 ResponseT = TypeVar("ResponseT")
 OperationT = TypeVar("OperationT", bound=models.Operation)
 
-
-LEADER_POLL_S = 0.1
-"""Interval between polls for a leader. An election takes about 200 ms."""
-
-PROBE_TIMEOUT_S = 10.0
-"""Timeout for asking every member before choosing one, so that a hung member does not block a long operation."""
 
 CHUNK_BYTES = 1024 * 1024
 
@@ -155,25 +144,6 @@ def encode_request(
     return target, parts["body"] or None
 
 
-def call_in_thread(request: Callable[[], ResponseT]) -> Future[ResponseT | AdminError]:
-    """Start a request, and return the future of its response or AdminError.
-
-    The thread is a daemon, so that a hung member does not delay the exit of a command.
-    """
-    future: Future[ResponseT | AdminError] = Future()
-
-    def run() -> None:
-        try:
-            future.set_result(request())
-        except AdminError as error:
-            future.set_result(error)
-        except Exception as error:  # noqa: BLE001  `future.result` raises it in the caller
-            future.set_exception(error)
-
-    threading.Thread(target=run, daemon=True).start()
-    return future
-
-
 @cache
 def _decoder(model: type) -> Callable[[object], Any]:
     from pydantic import TypeAdapter  # imported lazily, because the import is slow
@@ -197,11 +167,6 @@ class AdminClient:
     def __init__(self, access: Access) -> None:
         self.access = access
 
-    def for_probes(self) -> "AdminClient":
-        """Return a client whose timeout is at most PROBE_TIMEOUT_S."""
-        timeout_s = min(self.access.timeout_s, PROBE_TIMEOUT_S)
-        return AdminClient(replace(self.access, timeout_s=timeout_s))
-
     def ask(
         self,
         endpoint: str,
@@ -211,16 +176,7 @@ class AdminClient:
         headers: dict[str, str] | None = None,
     ) -> dict[str, Any]:
         """Send a raw request to one endpoint and return the JSON response. Commands use typed routes instead."""
-        connection, response = self._send(endpoint, method, path, body, headers or {})
-        try:
-            payload = self._parse(endpoint, _read_body(response))
-        except (OSError, http.client.HTTPException) as error:
-            raise _unreachable(endpoint, error) from error
-        finally:
-            connection.close()
-        if response.status >= 300:
-            raise _rejection(endpoint, response.status, payload)
-        return payload
+        return self._parse(endpoint, self._exchange(endpoint, method, path, body, headers or {}))
 
     def call(
         self,
@@ -249,9 +205,21 @@ class AdminClient:
     def fetch(self, endpoint: str, route: Route[RequestT, bytes], request: RequestT) -> bytes:
         """Send a typed request to one endpoint, and return its binary response."""
         target, body = encode_request(route, request)
-        connection, response = self._send(endpoint, route.method, target, body, {})
+        return self._exchange(endpoint, route.method, target, body, {}, bytes_max=FETCH_BYTES_MAX)
+
+    def _exchange(
+        self,
+        endpoint: str,
+        method: str,
+        path: str,
+        body: dict[str, Any] | None,
+        headers: dict[str, str],
+        *,
+        bytes_max: int = RESPONSE_BYTES_MAX,
+    ) -> bytes:
+        connection, response = self._send(endpoint, method, path, body, headers)
         try:
-            data = _read_body(response, min(response.length or RESPONSE_BYTES_MAX, FETCH_BYTES_MAX))
+            data = _read_body(response, min(response.length or RESPONSE_BYTES_MAX, bytes_max))
         except (OSError, http.client.HTTPException) as error:
             raise _unreachable(endpoint, error) from error
         finally:
@@ -259,19 +227,6 @@ class AdminClient:
         if response.status != 200:
             raise _rejection(endpoint, response.status, self._parse(endpoint, data))
         return data
-
-    def _request(
-        self,
-        endpoint: str,
-        route: Route[RequestT, Any],
-        request: RequestT,
-        headers: dict[str, str] | None = None,
-    ) -> dict[str, Any]:
-        """Send a typed request, validate the response and return it as received, so that `--json` omits nothing."""
-        target, body = encode_request(route, request)
-        payload = self.ask(endpoint, route.method, target, body, headers)
-        _decode(endpoint, route, payload)
-        return payload
 
     def _send(
         self,
@@ -313,138 +268,9 @@ class AdminClient:
             )
         return payload
 
-    def statuses(self, *, until_leader: bool = False) -> dict[str, dict[str, Any] | AdminError]:
-        """Return the status of each endpoint, or the error that prevented reading it.
-
-        The endpoints are asked concurrently. With `until_leader`, those that respond after the leader are omitted, so
-        that a hung member causes no delay.
-        """
-        endpoints = dict.fromkeys(self.access.endpoints)
-        calls = {
-            call_in_thread(partial(self._request, one, routes.STATUS, NoParameters())): one
-            for one in endpoints
-        }
-        found: dict[str, dict[str, Any] | AdminError] = {}
-        for call in as_completed(calls):
-            found[calls[call]] = status = call.result()
-            if isinstance(status, AdminError) and status.code == "UNAUTHENTICATED":
-                raise status
-            if until_leader and isinstance(status, dict) and _is_leader(status):
-                break
-        return {one: found[one] for one in endpoints if one in found}
-
-    def find_leader(self) -> str:
-        """Return the leader's endpoint, waiting for an election if one is in progress.
-
-        If the leader is not among the endpoints, use the admin address that it advertises to them.
-        """
-        deadline = time.monotonic() + self.access.timeout_s
-        while True:
-            statuses = self.statuses(until_leader=True)
-            for endpoint, status in statuses.items():
-                if isinstance(status, dict) and _is_leader(status):
-                    return endpoint
-            if endpoint := self._advertised_leader(statuses):
-                return endpoint
-            if time.monotonic() > deadline:
-                raise _no_leader(statuses)
-            time.sleep(LEADER_POLL_S)
-
-    def _advertised_leader(self, statuses: dict[str, dict[str, Any] | AdminError]) -> str:
-        following = [e for e, s in statuses.items() if isinstance(s, dict) and s.get("leader_id")]
-        with suppress(AdminError, StopIteration):
-            summary = self.call(follower := next(iter(following)), routes.SUMMARY, NoParameters())
-            address = next(p.admin_address for p in summary.members if p.id == summary.leader_id)
-            # Keep the scheme, so that the token is not sent in plaintext.
-            endpoint = f"https://{address}" if follower.startswith("https://") else address
-            if address and _is_leader(self._request(endpoint, routes.STATUS, NoParameters())):
-                return endpoint
-        return ""
-
-    def members(self) -> dict[str, Any]:
-        """Return the membership, using a linearizable read on the leader."""
-        query = models.MembersQuery(linearizable=True)
-        return self._request(self.find_leader(), routes.MEMBERS, query)
-
-    def best_members(
-        self, statuses: dict[str, dict[str, Any] | AdminError]
-    ) -> tuple[str, dict[str, Any], AdminError | None]:
-        """Return an endpoint, the membership according to it, and an error if no leader is known.
-
-        The endpoint is the leader if it can confirm its leadership, and otherwise the most recent one. The
-        membership is empty if no endpoint has one. Raises AdminError if no endpoint responded.
-        """
-        found = {e: s for e, s in statuses.items() if isinstance(s, dict)}
-        if not found:
-            raise _no_leader(statuses)
-        problem = None if any(s.get("leader_id") for s in found.values()) else _no_leader(statuses)
-        ranks = {
-            e: (s.get("term") or 0, _is_leader(s), s.get("commit_index") or 0)
-            for e, s in found.items()
-        }
-        endpoint = max(found, key=ranks.__getitem__)
-        for linearizable in (True, False) if _is_leader(found[endpoint]) else (False,):
-            try:
-                query = models.MembersQuery(linearizable=linearizable)
-                return endpoint, self._request(endpoint, routes.MEMBERS, query), problem
-            except AdminError as error:
-                problem = problem or error
-        return endpoint, {}, problem
-
-    def change(
-        self, route: Route[OperationT, Any], request: OperationT, config_index: int | None
-    ) -> dict[str, Any]:
-        """Send a membership change to the leader, retrying across leader changes.
-
-        Retries are safe because the request carries a config index and a unique operation ID.
-
-        If `config_index` is None, the change applies to the latest membership. The config index can
-        advance without any administrator action, for example when the feature level is raised. The
-        request is then retried with the new index, unless an earlier attempt may already have been
-        applied.
-        """
-        use_latest = config_index is None
-        operation_id = str(uuid.uuid4())
-        deadline = time.monotonic() + self.access.timeout_s
-        while True:
-            leader = self.find_leader()
-            try:
-                if config_index is None:
-                    members = self._request(leader, routes.MEMBERS, models.MembersQuery())
-                    config_index = int(members["config_index"])
-                headers = {"If-Config-Index": str(config_index), "Op-Id": operation_id}
-                return self._request(leader, route, self._with_timeout(request), headers)
-            except AdminError as error:
-                was_rejected = error.code in {"CONFIG_INDEX_STALE", "CHANGE_IN_PROGRESS"}
-                use_latest = use_latest and was_rejected
-                transient = {"NOT_LEADER", "NO_LEADER", "CHANGE_IN_PROGRESS", "UNREACHABLE"}
-                if not (use_latest or error.code in transient) or time.monotonic() > deadline:
-                    raise
-                if use_latest:
-                    config_index = None
-            time.sleep(LEADER_POLL_S)
-
-    def transfer(self, to: int) -> dict[str, Any]:
-        """Transfer leadership to member `to`, or to the best candidate if `to` is 0."""
-        leader = self.find_leader()
-        status = self._request(leader, routes.STATUS, NoParameters())
-        request = models.Transfer(to=to, from_=status["identity"]["member_id"])
-        return self._request(leader, routes.TRANSFER_LEADERSHIP, self._with_timeout(request))
-
-    def drain(self, endpoint: str, *, leadership: bool, undo: bool) -> dict[str, Any]:
-        """Start or, with `undo`, stop draining the member at `endpoint`."""
-        if undo:
-            return self._request(endpoint, routes.UNDRAIN, models.Operation())
-        request = models.Drain(leadership=leadership)
-        return self._request(endpoint, routes.DRAIN, self._with_timeout(request))
-
-    def shed(self, endpoint: str, count: int) -> dict[str, Any]:
-        """Disconnect up to `count` clients from the member at `endpoint`."""
-        return self._request(endpoint, routes.SHED, models.Shed(count=count))
-
-    def take_snapshot(self, endpoint: str) -> dict[str, Any]:
+    def take_snapshot(self, endpoint: str) -> models.TakenSnapshot:
         """Take a snapshot on the member at `endpoint`."""
-        return self._request(endpoint, routes.TAKE_SNAPSHOT, self._with_timeout(models.Operation()))
+        return self.call(endpoint, routes.TAKE_SNAPSHOT, self.with_timeout(models.Operation()))
 
     def superuser_token(self, endpoint: str, purpose: str = "") -> bytes:
         """Return the token that makes a client of the member at `endpoint` a superuser."""
@@ -460,8 +286,11 @@ class AdminClient:
         snapshot: str,
         target: Path,
         progress: Callable[[int, int], None] | None = None,
-    ) -> dict[str, Any]:
-        """Download a snapshot, calling `progress(done, total)`. `target` is created only if the checksum matches."""
+    ) -> str:
+        """Download a snapshot, calling `progress(done, total)`, and return its SHA-256.
+
+        `target` is created only if the checksum matches.
+        """
         route = routes.DOWNLOAD_SNAPSHOT
         path, body = encode_request(route, models.SnapshotQuery(id=snapshot))
         connection, response = self._send(endpoint, route.method, path, body, {})
@@ -475,7 +304,8 @@ class AdminClient:
         finally:
             connection.close()
 
-    def _with_timeout(self, request: OperationT) -> OperationT:
+    def with_timeout(self, request: OperationT) -> OperationT:
+        """Return `request` with this client's timeout as the time that the member may take."""
         return replace(request, timeout_ms=max(1, int(self.access.timeout_s * 1000)))
 
 
@@ -493,7 +323,7 @@ def _save(
     response: http.client.HTTPResponse,
     target: Path,
     progress: Callable[[int, int], None] | None,
-) -> dict[str, Any]:
+) -> str:
     expected = response.headers.get("Snapshot-SHA256", "")
     size = int(response.headers.get("Snapshot-Bytes", "-1"))
     part = target.with_name(target.name + ".part")
@@ -519,38 +349,7 @@ def _save(
             hint="download it again",
         )
     part.replace(target)
-    return {
-        "id": response.headers.get("Snapshot-Id", ""),
-        "bytes": length,
-        "sha256": expected,
-        "file": str(target),
-    }
-
-
-def _is_leader(status: dict[str, Any]) -> bool:
-    own = status["identity"]["member_id"]
-    return bool(own) and status.get("leader_id") == own
-
-
-def _no_leader(statuses: dict[str, dict[str, Any] | AdminError]) -> AdminError:
-    reachable = {e: s for e, s in statuses.items() if isinstance(s, dict)}
-    if not reachable:
-        reasons = "; ".join(str(error) for error in statuses.values())
-        return AdminError(
-            reasons, code="UNREACHABLE", hint="pass the admin addresses with --endpoints"
-        )
-    known = {status.get("leader_id", 0) for status in reachable.values()} - {0}
-    if known:
-        return AdminError(
-            f"the leader is member {min(known)}, which is not among the endpoints that responded",
-            code="NOT_LEADER",
-            hint="pass the admin addresses of all members: --endpoints a:8081,b:8081,c:8081",
-        )
-    return AdminError(
-        "the ensemble has no leader, according to the endpoints that responded",
-        code="NO_LEADER",
-        hint="a majority of the voters must be running; see docs/runbook/quorum-lost.md",
-    )
+    return expected
 
 
 def _rejection(endpoint: str, status: int, payload: dict[str, Any]) -> AdminError:

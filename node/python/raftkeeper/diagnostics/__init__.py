@@ -1,7 +1,7 @@
 """Builds diagnostic reports by querying the admin APIs of all members and merging the results.
 
 The web console, `raftkeeper top` and the commands' `--json` output share this model. `service` is
-the entry point and `reports` defines the results. Only `fanout` performs I/O.
+the entry point and `reports` defines the results. Only `fanout` and `leader` perform I/O.
 """
 
 from raftkeeper.diagnostics.service import Diagnostics

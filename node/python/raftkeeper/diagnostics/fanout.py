@@ -7,23 +7,30 @@ until it responds again. Later reads are still sent to that member, but wait onl
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from concurrent.futures import Future, wait
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import Future, as_completed, wait
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Generic, TypeVar
 
-from raftkeeper.client.admin import Access, AdminClient, AdminError, call_in_thread
+from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.diagnostics.reports import Failure
-from raftkeeper.protocol.admin_models.route import Route
+from raftkeeper.protocol.admin_models.route import NoParameters, Route
 
 RequestT = TypeVar("RequestT")
 ResponseT = TypeVar("ResponseT")
 
 UNREACHABLE = "UNREACHABLE"
 
+ACCESS_DENIED = frozenset({"UNAUTHENTICATED", "FORBIDDEN"})
+"""The admin API error codes for rejected credentials. Retrying on another member would not help."""
+
 GRACE_S = 0.1
 """How much longer a query waits for a previously unresponsive member once the other members have responded."""
+
+PROBE_TIMEOUT_S = 10.0
+"""Timeout for asking every member before choosing one, so that a hung member does not block a long operation."""
 
 REQUESTS_MAX = 64
 """Maximum number of requests in flight to one endpoint. This limits how many threads a hung member can tie up."""
@@ -53,10 +60,13 @@ class Fanout:
         request: RequestT,
         headers: Mapping[str, str] | None = None,
         work_s: float = 0.0,
+        *,
+        until: Callable[[object], bool] = lambda _: False,
     ) -> dict[str, ResponseT | AdminError]:
         """Send a request to all `endpoints` concurrently, and return each endpoint's response or error.
 
-        `work_s` is the number of seconds to add to the deadline for a slow operation.
+        `work_s` is the number of seconds to add to the deadline for a slow operation. Once a response satisfies
+        `until`, the endpoints that have not responded are omitted, so that a hung member causes no delay.
         """
         timeout_s = self._access.timeout_s + work_s
         client = AdminClient(replace(self._access, timeout_s=timeout_s))
@@ -64,7 +74,7 @@ class Fanout:
         for endpoint in dict.fromkeys(endpoints):
             if self._admit(endpoint):
                 call = partial(client.call, endpoint, route, request, dict(headers or {}))
-                futures[endpoint] = call_in_thread(call)
+                futures[endpoint] = _call_in_thread(call)
                 futures[endpoint].add_done_callback(partial(self._finish, endpoint))
             else:
                 futures[endpoint] = Future()
@@ -74,7 +84,10 @@ class Fanout:
         # for every member, because the caller needs to know where the change took effect.
         skipped = self._hung.copy() if route.method == "GET" else set()
         awaited = [future for endpoint, future in futures.items() if endpoint not in skipped]
-        wait(awaited or futures.values(), timeout_s)
+        with suppress(TimeoutError):
+            responses = as_completed(awaited or futures.values(), timeout_s)
+            if any(until(future.result()) for future in responses):
+                return {one: future.result() for one, future in futures.items() if future.done()}
         wait(futures.values(), GRACE_S)
         return {
             endpoint: self._collect(endpoint, future, timeout_s)
@@ -180,6 +193,18 @@ class Members:
         raise no_response(errors)
 
 
+def probe(
+    access: Access, route: Route[NoParameters, ResponseT]
+) -> dict[str, ResponseT | AdminError]:
+    """Ask only the given endpoints, for at most PROBE_TIMEOUT_S. Raise AdminError if one rejects the credentials."""
+    fanout = Fanout(replace(access, timeout_s=min(access.timeout_s, PROBE_TIMEOUT_S)))
+    results = fanout.ask(access.endpoints, route, NoParameters())
+    for result in results.values():
+        if isinstance(result, AdminError) and result.code in ACCESS_DENIED:
+            raise result
+    return results
+
+
 def unknown_address(member_id: int) -> AdminError:
     """Return the error for a member that has not advertised an admin address."""
     return AdminError(f"the admin address of member {member_id} is unknown", code=UNREACHABLE)
@@ -207,3 +232,22 @@ def no_response(failures: Sequence[Failure]) -> AdminError:
         code=UNREACHABLE,
         hint="pass the admin address of a running member with --endpoints",
     )
+
+
+def _call_in_thread(request: Callable[[], ResponseT]) -> Future[ResponseT | AdminError]:
+    """Start a request, and return the future of its response or AdminError.
+
+    The thread is a daemon, so that a hung member does not delay the exit of a command.
+    """
+    future: Future[ResponseT | AdminError] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(request())
+        except AdminError as error:
+            future.set_result(error)
+        except Exception as error:  # noqa: BLE001  `future.result` raises it in the caller
+            future.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    return future

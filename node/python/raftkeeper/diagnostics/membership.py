@@ -31,11 +31,18 @@ class MemberTracker:
         uses_tls = any(endpoint.startswith("https://") for endpoint in endpoints)
         self._scheme = "https://" if uses_tls else ""
 
-    def observe(self) -> Overview:
-        """Return an overview of the ensemble. Query the known endpoints first, then any newly discovered members."""
+    def observe(self, *, until_leader: bool = False) -> Overview:
+        """Return an overview of the ensemble. Query the known endpoints first, then any newly discovered members.
+
+        With `until_leader`, members that have not responded by the time that a leader has are reported as unreachable.
+        """
+
+        def is_enough(result: object) -> bool:
+            return until_leader and isinstance(result, Summary) and result.role == "leader"
+
         collected_ms, known = now_ms(), self._known
         endpoints = (*self._configured, *(member.endpoint for member in known if member.endpoint))
-        results = self._fanout.ask(endpoints, routes.SUMMARY, NoParameters())
+        results = self._fanout.ask(endpoints, routes.SUMMARY, NoParameters(), until=is_enough)
         summaries = [result for result in results.values() if isinstance(result, Summary)]
         responded = {summary.member_id for summary in summaries}
         advertised = {
@@ -46,8 +53,9 @@ class MemberTracker:
             if peer.admin_address and peer.id not in responded
         }
         discovered = [endpoint for endpoint in advertised.values() if endpoint not in results]
-        additional = self._fanout.ask(discovered, routes.SUMMARY, NoParameters())
-        overview = build_overview(results | additional, advertised, known, collected_ms)
+        if not any(map(is_enough, summaries)):
+            results |= self._fanout.ask(discovered, routes.SUMMARY, NoParameters(), until=is_enough)
+        overview = build_overview(results, advertised, known, collected_ms)
         self._known = overview.members
         return overview
 

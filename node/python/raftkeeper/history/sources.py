@@ -3,7 +3,6 @@
 import ssl
 import time
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import cached_property, partial
 from pathlib import Path
@@ -13,11 +12,11 @@ from raftkeeper.backup.inspection import Inspection, InspectionError, Inspector
 from raftkeeper.backup.repository import Progress
 from raftkeeper.client.admin import AdminClient, AdminError, split_endpoint
 from raftkeeper.client.session import Server
+from raftkeeper.diagnostics.fanout import probe
 from raftkeeper.history.model import HistoryError, Window
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.admin_models.history import LogQuery, RetainedHistory
-from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.plans import EnsembleRef
 from raftkeeper.server.state.history_bases import (
     Base,
@@ -31,9 +30,6 @@ from raftkeeper.storage.log_page import decode_page
 
 BUSY_RETRY_S: Final = 0.2
 """Delay before retrying a member that is busy with other log downloads."""
-
-ACCESS_DENIED: Final = frozenset({"UNAUTHENTICATED", "FORBIDDEN"})
-"""The admin API error codes for rejected credentials. Retrying on another member would not help."""
 
 
 class HistoryFiles(Protocol):
@@ -155,23 +151,16 @@ class EnsembleSource:
         return Server(format_address(host, port), identities, tls, fetch_token)
 
     def _describe_all(self) -> dict[str, RetainedHistory]:
-        client = self._client.for_probes()
-        with ThreadPoolExecutor() as pool:
-            calls = {
-                endpoint: pool.submit(client.call, endpoint, routes.HISTORY, NoParameters())
-                for endpoint in client.access.endpoints
-            }
+        try:
+            results = probe(self._client.access, routes.HISTORY)
+        except AdminError as error:
+            raise HistoryError(str(error), hint=error.hint) from error
         found, problems, hint = {}, [], ""
-        for endpoint, call in calls.items():
-            try:
-                retained = call.result()
-            except AdminError as error:
-                if error.code in ACCESS_DENIED:
-                    raise HistoryError(str(error), hint=error.hint) from error
-                problems.append(str(error) if endpoint in str(error) else f"{endpoint}: {error}")
-                hint = error.hint
-                continue
-            if retained.bases:
+        for endpoint, retained in results.items():
+            if isinstance(retained, AdminError):
+                reason, hint = str(retained), retained.hint
+                problems.append(reason if endpoint in reason else f"{endpoint}: {reason}")
+            elif retained.bases:
                 found[endpoint] = retained
             else:
                 problems.append(f"{endpoint} has no committed data yet")

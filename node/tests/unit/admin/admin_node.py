@@ -1,5 +1,6 @@
 """A node whose admin API is served over real HTTP and backed by a FakeEnsemble."""
 
+from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -89,6 +90,9 @@ class AdminNode:
                 held=False,
                 znode_data=lambda _: None,
                 digest=lambda: (42, 0x2A, 0xD16E57),
+                metrics=Counter,
+                longest_child_list=lambda: None,
+                fullest_counter=lambda: None,
                 state_size=lambda: (90, 80),
                 capacities=lambda: [(1, 100, False)],
             ),

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import socket
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from typer.testing import CliRunner
 from raftkeeper.admin.snapshot_api import OpenSnapshot
 from raftkeeper.cli.app import app
 from raftkeeper.client.admin import Access, AdminClient, AdminError
+from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.raft import Remove
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
@@ -240,3 +242,12 @@ async def test_drain_and_undrain_commands_toggle_the_draining_state(node: AdminN
         assert (node.ensemble.draining, node.ensemble.leader) == (True, 1)
         await run(endpoint(client), node, "member", "undrain")
     assert not node.ensemble.draining
+
+
+async def test_hung_member_does_not_delay_finding_the_leader(node: AdminNode) -> None:
+    async with serving(node) as client:
+        with socket.create_server(("127.0.0.1", 0)) as hung:
+            endpoints = f"127.0.0.1:{hung.getsockname()[1]}", endpoint(client)
+            admin = LeaderClient(Access(endpoints, TOKEN, timeout_s=3600))
+            leader = await asyncio.wait_for(asyncio.to_thread(admin.find_leader), 60)
+    assert (leader.id, leader.endpoint) == (1, endpoints[1])

@@ -10,6 +10,8 @@ from typing import Any
 import pytest
 
 from raftkeeper.client.admin import Access, AdminClient, AdminError, read_token, split_endpoint
+from raftkeeper.diagnostics.leader import LeaderClient
+from raftkeeper.diagnostics.reports import MemberState
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import Route
@@ -61,7 +63,7 @@ def test_html_response_is_reported_as_not_coming_from_the_admin_api() -> None:
             client.ask(endpoint, "GET", "/v1/status")
 
 
-class ScriptedClient(AdminClient):
+class ScriptedClient(LeaderClient):
     """An admin client that fails with the given error codes, one per attempt, and then succeeds."""
 
     def __init__(self, *rejections: str) -> None:
@@ -70,16 +72,16 @@ class ScriptedClient(AdminClient):
         self.config_index = 7
         self.sent_indexes: list[str] = []
 
-    def find_leader(self) -> str:
-        return "here"
+    def find_leader(self) -> MemberState:
+        return MemberState(id=1, endpoint="here")
 
-    def _request(
+    def call(
         self,
         endpoint: str,
         route: Route[Any, Any],
         request: object,
         headers: dict[str, str] | None = None,
-    ) -> dict[str, Any]:
+    ) -> Any:
         if route.method == "GET":
             self.config_index += 1
             return {"config_index": self.config_index}
@@ -126,18 +128,3 @@ def test_unusable_token_is_not_quoted(tmp_path: Path, data: bytes) -> None:
 def test_password_in_an_endpoint_is_not_quoted() -> None:
     with pytest.raises(AdminError, match=r"^an endpoint cannot contain credentials$"):
         split_endpoint("https://ann:canary@zk-1:8081")
-
-
-def test_hung_member_does_not_delay_finding_the_leader() -> None:
-    resumed = threading.Event()
-    answered: list[str] = []
-
-    class Client(AdminClient):
-        def _request(self, endpoint: str, *_: Any, **__: Any) -> dict[str, Any]:
-            if endpoint == "1":
-                resumed.wait(30)
-            answered.append(endpoint)
-            return {"identity": {"member_id": int(endpoint)}, "leader_id": 2}
-
-    assert (Client(Access(("1", "2"))).find_leader(), answered) == ("2", ["2"])
-    resumed.set()
