@@ -55,7 +55,7 @@ def test_extra_settings_override_the_generated_configuration() -> None:
 
 
 def test_extra_setting_values_are_escaped_so_they_cannot_inject_toml() -> None:
-    value = 'x"\n[admin]\ntoken_file = "/etc/passwd'
+    value = 'x"\n[admin]\ntoken_file = "/etc/passwd\x7f\N{ELEPHANT}'
     settings = node_settings(make_cluster({"keeper": {"extra": {"log.level": value}}}))
     assert tomllib.loads(write_toml(settings))["log"]["level"] == value
 

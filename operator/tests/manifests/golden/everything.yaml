@@ -24,7 +24,7 @@ imagePullSecrets:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-bc5190ad60
+  name: zoo-config-55bb25ae38
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -76,7 +76,9 @@ data:
     [ensemble]
     tick_ms = 30
     election_ticks = 33
-    preferred_zones = ["b"]
+    preferred_zones = [
+        "b",
+    ]
 
     [peer]
     enabled = true
@@ -86,7 +88,11 @@ data:
     tls_certificate = "/etc/raftkeeper/peer-tls/tls.crt"
     tls_key = "/etc/raftkeeper/peer-tls/tls.key"
     tls_ca = "/etc/raftkeeper/peer-tls/ca.crt"
-    tls_names = ["*.zoo-members.default.svc", "*.zoo-members.default.svc.cluster.local", "zoo-members.default.svc"]
+    tls_names = [
+        "*.zoo-members.default.svc",
+        "*.zoo-members.default.svc.cluster.local",
+        "zoo-members.default.svc",
+    ]
 
     [admin]
     listen = "::"
@@ -115,14 +121,19 @@ data:
     kerberos_remove_realm = false
     kerberos_name_rules = "DEFAULT"
     super_user = "admin"
-    required_schemes = ["sasl"]
+    required_schemes = [
+        "sasl",
+    ]
 
     [history]
     retention_ms = 259200000
     bytes_max = 4294967296
 
     [four_letter]
-    whitelist = ["ruok", "srvr"]
+    whitelist = [
+        "ruok",
+        "srvr",
+    ]
 ---
 apiVersion: v1
 kind: Service
@@ -875,7 +886,7 @@ spec:
         team: storage
         raftkeeper.io/zone: b
       annotations:
-        raftkeeper.io/revision: f354662e4d
+        raftkeeper.io/revision: ddfb283a97
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -1065,7 +1076,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-bc5190ad60
+          name: zoo-config-55bb25ae38
           defaultMode: 292
       - name: admin
         secret:

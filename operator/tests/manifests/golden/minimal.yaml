@@ -22,7 +22,7 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-d1e34d12ee
+  name: zoo-config-261682ff10
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -77,7 +77,11 @@ data:
     tls_certificate = "/etc/raftkeeper/peer-tls/tls.crt"
     tls_key = "/etc/raftkeeper/peer-tls/tls.key"
     tls_ca = "/etc/raftkeeper/peer-tls/ca.crt"
-    tls_names = ["*.zoo-members.default.svc", "*.zoo-members.default.svc.cluster.local", "zoo-members.default.svc"]
+    tls_names = [
+        "*.zoo-members.default.svc",
+        "*.zoo-members.default.svc.cluster.local",
+        "zoo-members.default.svc",
+    ]
 
     [admin]
     listen = "::"
@@ -360,7 +364,7 @@ spec:
         raftkeeper.io/route-c: 'true'
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 66aec66718
+        raftkeeper.io/revision: f93041d98a
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -528,7 +532,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-d1e34d12ee
+          name: zoo-config-261682ff10
           defaultMode: 292
       - name: admin
         secret:

@@ -50,7 +50,7 @@ spec:
         team: storage
         raftkeeper.io/zone: observer
       annotations:
-        raftkeeper.io/revision: f354662e4d
+        raftkeeper.io/revision: ddfb283a97
         raftkeeper.io/placement: 0c712374ca
     spec:
       serviceAccountName: zoo
@@ -242,7 +242,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-bc5190ad60
+          name: zoo-config-55bb25ae38
           defaultMode: 292
       - name: admin
         secret:

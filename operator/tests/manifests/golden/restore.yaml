@@ -49,7 +49,7 @@ spec:
         raftkeeper.io/route-c: 'true'
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: 66aec66718
+        raftkeeper.io/revision: f93041d98a
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -217,7 +217,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-d1e34d12ee
+          name: zoo-config-261682ff10
           defaultMode: 292
       - name: admin
         secret:

@@ -5,11 +5,12 @@ restrict existing clients, the source's default is written as well. Comments in 
 steps and the settings that have no equivalent.
 """
 
-import json
 import re
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from fnmatch import fnmatchcase
+
+import tomli_w
 
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.config import Config, section_models
@@ -206,7 +207,7 @@ class Translation:
             if section in self.values:
                 lines += ["", f"[{section}]"]
                 lines += [
-                    f"{key} = {_toml(value)}  # {_on_one_line(self.origins[(section, key)])}"
+                    f"{tomli_w.dumps({key: value}).rstrip()}  # {_on_one_line(self.origins[(section, key)])}"
                     for key, value in self.values[section].items()
                 ]
         return "\n".join(lines) + "\n"
@@ -239,8 +240,3 @@ def _comment_list(title: str, items: list[str]) -> list[str]:
 def _on_one_line(text: str) -> str:
     """Collapse untrusted text to one printable line, so that it cannot escape a TOML comment."""
     return "".join(letter if letter.isprintable() else " " for letter in " ".join(text.split()))
-
-
-def _toml(value: object) -> str:
-    """Encode a value as TOML. JSON syntax is valid TOML here, except that DEL must be escaped."""
-    return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
