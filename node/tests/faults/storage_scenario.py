@@ -16,6 +16,7 @@ from harness.faulty_files import (
     FaultyFiles,
     InlineExecutor,
 )
+from harness.raft_checks import check_core
 from raftkeeper.raft import (
     HardState,
     Membership,
@@ -23,7 +24,6 @@ from raftkeeper.raft import (
     RaftCore,
     Ready,
     Role,
-    check_core,
 )
 from raftkeeper.raft.messages import NO_HARD_STATE
 from raftkeeper.server.state.recovered_state import initial_state_from

@@ -40,6 +40,7 @@ from copy import deepcopy
 from tests.scenarios.fake_disk import Disk
 from tests.scenarios.transcript import show_effects, show_followers, show_message, show_state
 
+from harness.raft_checks import check_core
 from raftkeeper.raft import (
     AddLearner,
     Change,
@@ -62,7 +63,6 @@ from raftkeeper.raft import (
     SnapshotMeta,
     TransferRejected,
     Update,
-    check_core,
 )
 
 SETTLE_ROUNDS_MAX = 100

@@ -22,6 +22,7 @@ from pathlib import Path
 
 from tests.scenarios.cluster_runner import ClusterScenario
 
+from harness.raft_checks import check_core
 from raftkeeper.raft import (
     Entry,
     EntryKind,
@@ -33,7 +34,6 @@ from raftkeeper.raft import (
     RaftConfig,
     RaftCore,
     Ready,
-    check_core,
 )
 
 

@@ -32,7 +32,6 @@ This package must not import clocks, randomness, asyncio, sockets, logging or th
 the simulator can run it unmodified.
 """
 
-from raftkeeper.raft.checks import check_core
 from raftkeeper.raft.core import RaftCore
 from raftkeeper.raft.election_timer import longest_timeout_ticks
 from raftkeeper.raft.errors import (
@@ -155,6 +154,5 @@ __all__ = [
     "UpdateClientAddresses",
     "VoteReply",
     "VoteRequest",
-    "check_core",
     "longest_timeout_ticks",
 ]

@@ -1,4 +1,4 @@
-"""Exceptions raised by the core, and helpers for asserting invariants. See checks.py for whole-core invariants."""
+"""Exceptions raised by the core, and helpers for asserting invariants. See also tests/harness/raft_checks.py."""
 
 from typing import NoReturn
 

@@ -3,6 +3,7 @@
 import pytest
 from tests.scenarios.scenario_runner import is_empty
 
+from harness.raft_checks import check_core
 from raftkeeper.raft import (
     Append,
     Entry,
@@ -17,7 +18,6 @@ from raftkeeper.raft import (
     Ready,
     Role,
     SnapshotMeta,
-    check_core,
 )
 
 

@@ -6,10 +6,11 @@ violations with `fail`.
 
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from harness.raft_checks import check_core
 from harness.sim.disk import DurableEntries, DurableVote
 from harness.sim.failure import Kind, SimFailure
 from harness.sim.history import ClientEvent
-from raftkeeper.raft import Entry, InvariantViolation, RaftCore, Ready, Role, check_core
+from raftkeeper.raft import Entry, InvariantViolation, RaftCore, Ready, Role
 from raftkeeper.storage import Recovered, SnapshotMeta
 
 if TYPE_CHECKING:
