@@ -9,7 +9,6 @@ import yaml
 
 from raftkeeper_operator.api.backup import RaftKeeperBackup
 from raftkeeper_operator.api.cluster import ClusterSpec, RaftKeeperCluster
-from raftkeeper_operator.api.conditions import REASONS, ConditionType, Reason
 from raftkeeper_operator.api.crd import RESOURCES, CustomResource, build_crd, crd_files
 from raftkeeper_operator.api.reference import reference_page
 
@@ -128,11 +127,6 @@ def test_backup_resource_round_trips_through_json() -> None:
     written = backup.model_dump(by_alias=True, exclude_none=True, mode="json")
     assert written["spec"]["timeout"] == "1h30m"
     assert RaftKeeperBackup.model_validate(written) == backup
-
-
-def test_every_reason_belongs_to_a_condition() -> None:
-    assert set(REASONS) == set(ConditionType)
-    assert {reason for reasons in REASONS.values() for reason in reasons} == set(Reason)
 
 
 REJECTED = ROOT / "tests" / "e2e" / "specs" / "invalid.yaml"

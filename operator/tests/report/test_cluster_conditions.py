@@ -31,7 +31,7 @@ from tests.decide.states import (
     with_logs,
 )
 
-from raftkeeper_operator.api.conditions import REASONS, ConditionType, Reason
+from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.observed_state import (
@@ -343,6 +343,82 @@ def test_conditions_use_only_their_declared_reasons() -> None:
         for kind, status, reason, _ in evaluate_cluster(state, decide(state))[1]:
             allowed = why_unknown if status == "Unknown" else set(REASONS[ConditionType(kind)])
             assert Reason(reason) in allowed, kind
+
+
+C, R = ConditionType, Reason
+
+REASONS: dict[ConditionType, tuple[Reason, ...]] = {
+    C.READY: (
+        R.QUORUM_AVAILABLE,
+        R.BOOTSTRAPPING,
+        R.IMPORTING,
+        R.IMPORT_FAILED,
+        R.NO_LEADER,
+        R.QUORUM_LOST,
+        R.MEMBERS_UNREACHABLE,
+        R.HIBERNATED,
+        R.CLUSTER_ID_MISMATCH,
+        R.ADDRESS_CHANGED,
+    ),
+    C.PROGRESSING: (R.RECONCILED, R.RECONCILING, R.BLOCKED, R.PAUSED),
+    C.FULLY_REPLICATED: (R.ALL_VOTERS_CAUGHT_UP, R.MEMBER_DOWN, R.MEMBER_LAGGING),
+    C.SIZE_ALIGNED: (R.SIZE_REACHED, R.SCALING_UP, R.SCALING_DOWN, R.LEARNER_STALLED),
+    C.OBSERVERS_READY: (R.ALL_OBSERVERS_HEALTHY, R.OBSERVER_UNAVAILABLE),
+    C.UPGRADED: (
+        R.UP_TO_DATE,
+        R.ROLLING_OUT,
+        R.UPGRADE_QUEUED,
+        R.POD_NOT_RUNNING,
+        R.VERSION_SKEW,
+        R.UPGRADE_STALLED,
+        R.ROLLED_BACK,
+    ),
+    C.DISRUPTION_ALLOWED: (
+        R.ALL_VOTERS_HEALTHY,
+        R.MEMBER_DOWN,
+        R.MEMBER_LAGGING,
+        R.CHANGE_IN_PROGRESS,
+        R.GRANT_HELD,
+        R.TOO_FEW_VOTERS,
+    ),
+    C.ZONE_FAULT_TOLERANT: (R.ZONES_BALANCED, R.TOO_FEW_ZONES, R.ZONES_UNBALANCED, R.MEMBER_DOWN),
+    C.STORAGE_HEALTHY: (
+        R.VOLUMES_HEALTHY,
+        R.VOLUME_PENDING,
+        R.VOLUME_LOST,
+        R.MEMBER_DOWN,
+        R.VOLUME_RESIZING,
+        R.VOLUME_RESIZE_FAILED,
+        R.VOLUME_NEARLY_FULL,
+        R.WRITES_REJECTED,
+        R.STATE_DIVERGED,
+    ),
+    C.MEMORY_HEALTHY: (R.MEMORY_SUFFICIENT, R.MEMORY_NEARLY_FULL, R.MEMORY_ALARM, R.OUT_OF_MEMORY),
+    C.CERTIFICATES_VALID: (
+        R.CERTIFICATES_CURRENT,
+        R.RENEWAL_DUE,
+        R.CERTIFICATE_EXPIRED,
+        R.CERTIFICATE_MISSING,
+        R.NAME_NOT_COVERED,
+    ),
+    C.SPEC_ACCEPTED: (
+        R.SPEC_VALID,
+        R.OPEN_TO_EXTERNAL_CLIENTS,
+        R.FIELDS_IGNORED,
+        R.SPEC_INVALID,
+        R.NAME_CONFLICT,
+    ),
+    C.BACKUP_HEALTHY: (R.LAST_BACKUP_SUCCEEDED, R.NO_BACKUP, R.BACKUP_FAILED),
+    C.RECOVERY_REQUIRED: (R.NO_RECOVERY_NEEDED, R.PERMANENT_QUORUM_LOSS, R.ADDRESS_CHANGED),
+    C.COMPLETE: (R.BACKUP_RUNNING, R.BACKUP_SUCCEEDED, R.BACKUP_FAILED, R.CLUSTER_NOT_FOUND),
+    C.SCHEDULED: (R.ON_SCHEDULE, R.SUSPENDED, R.SCHEDULE_INVALID, R.CLUSTER_NOT_FOUND),
+}
+"""Valid reasons for each condition type. The healthy reason, if there is one, comes first."""
+
+
+def test_every_reason_belongs_to_a_condition() -> None:
+    assert set(REASONS) == set(ConditionType)
+    assert {reason for reasons in REASONS.values() for reason in reasons} == set(Reason)
 
 
 PHASES = [

@@ -29,7 +29,6 @@ CONNECTIONS_MAX = 64
 """Maximum number of simultaneous admin API connections, across all clusters."""
 
 UNREACHABLE = "UNREACHABLE"
-OUTCOME_UNKNOWN = "OUTCOME_UNKNOWN"
 
 JsonObject = dict[str, Any]
 
