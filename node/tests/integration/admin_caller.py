@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from harness.cluster.node import TOKEN, Node
-from raftkeeper.client.admin import Access, AdminClient, AdminError
-from raftkeeper.protocol.admin_models.route import RequestT, ResponseT, Route
+from raftkeeper.client.admin import Access, AdminClient, AdminError, RequestT, ResponseT
+from raftkeeper.protocol.admin_models.route import Route
 
 READER_TOKEN = "a token that can only read"
 

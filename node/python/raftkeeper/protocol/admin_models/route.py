@@ -5,7 +5,7 @@ from enum import Enum
 from typing import Generic, Literal, TypeVar
 
 RequestT = TypeVar("RequestT")
-ResponseT = TypeVar("ResponseT")
+ResponseT_co = TypeVar("ResponseT_co", covariant=True)
 
 
 class Role(Enum):
@@ -31,14 +31,14 @@ class NoParameters:
 
 
 @dataclass(frozen=True, slots=True)
-class Route(Generic[RequestT, ResponseT]):
+class Route(Generic[RequestT, ResponseT_co]):
     """An endpoint, with its request model, response model and required role."""
 
     method: Literal["GET", "POST", "PUT", "PATCH", "DELETE"]
     path: str
     request: type[RequestT]
     """A dataclass of all parameters. A trailing underscore is not part of a parameter's name."""
-    response: type[ResponseT]
+    response: type[ResponseT_co]
     """The model of the JSON response, or `bytes` for a download."""
     role: Role
     summary: str
