@@ -33,8 +33,9 @@ from raftkeeper.backup.repository import (
 from raftkeeper.backup.selection import find_backup
 from raftkeeper.backup.subtree import extract_subtree
 from raftkeeper.client.admin import AdminClient, AdminError
-from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.targets import LEFTOVERS, check_empty
+from raftkeeper.diagnostics.fanout import probe
+from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.serving_state import Service, ServingState
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
@@ -43,6 +44,7 @@ from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import Identity, SnapshotMeta, StorageError
 from raftkeeper.storage.files import RealFiles, opened
+from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import IDENTITY
 from raftkeeper.storage.snapshot_file import read_contents
@@ -111,8 +113,8 @@ def create_backup(
                 time.sleep(RETRY_S)
             progress("Verifying", 0, 0)
             file, record = prepare_backup(file, path, name, sha256=sha256)
-            member_id = int(status["identity"]["member_id"])
-            record = replace(record, member_id=member_id, version=str(status["version"]))
+            member_id = status["identity"]["member_id"]
+            record = replace(record, member_id=member_id, version=status["version"])
             repository.store(record, file, progress)
     except OSError as error:
         raise BackupError(
@@ -198,21 +200,17 @@ def load_engine(source: Path) -> Engine:
     return engine
 
 
-def _fetch_from_any(
-    client: AdminClient, file: Path, progress: Progress
-) -> tuple[dict[str, Any], str]:
+def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> tuple[Status, str]:
     """Download a new snapshot from the best member that has one. Return that member's status and the file's SHA-256."""
     progress("Taking snapshot", 0, 0)
-    statuses = client.for_probes().statuses()
+    statuses = probe(client.access, routes.STATUS)
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
     ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["state"] in _SOURCES}
     for endpoint in sorted(ready, key=lambda e: _rank_as_source(ready[e])):
         try:
             taken = client.take_snapshot(endpoint)
-            saved = client.download(
-                endpoint, str(taken["id"]), file, partial(progress, "Downloading")
-            )
-            return ready[endpoint], saved["sha256"]
+            sha256 = client.download(endpoint, taken["id"], file, partial(progress, "Downloading"))
+            return ready[endpoint], sha256
         except AdminError as error:
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
@@ -220,7 +218,7 @@ def _fetch_from_any(
     raise AdminError("no member provided a snapshot: " + "; ".join(reasons))
 
 
-def _rank_as_source(status: dict[str, Any]) -> tuple[bool, bool, int]:
+def _rank_as_source(status: Status) -> tuple[bool, bool, int]:
     """Return a sort key that prefers serving members, which are current, then serving followers, then newer state."""
     is_leader = status["leader_id"] == status["identity"]["member_id"]
     return not status["ready"], status["ready"] and is_leader, -status["applied_index"]
@@ -237,10 +235,10 @@ class RestoreTarget:
     priority: int = 1
 
     @classmethod
-    def of(cls, settings: Config, data_dir: Path | None, address: str) -> Self:
-        """Build a restore target from `settings`. If set, `data_dir` and `address` override the settings."""
+    def of(cls, settings: Config, data_dir: Path, address: str) -> Self:
+        """Build a restore target from `settings`. If set, `address` overrides the settings."""
         return cls(
-            data_dir or settings.storage.data_dir,
+            data_dir,
             address or (settings.peer_address if settings.has_peer_port else ""),
             settings.ensemble.zone,
             settings.ensemble.priority,
@@ -294,7 +292,10 @@ def check_unused(data_dir: Path) -> None:
         raise BackupError(
             f"{data_dir} already belongs to a member; restore into an empty directory"
         )
-    _check_empty(data_dir)
+    try:
+        check_empty(data_dir, *LEFTOVERS, *(path.name for path in data_dir.glob(f"{WORK_PREFIX}*")))
+    except StorageError as error:
+        raise BackupError(str(error)) from error
 
 
 def create_member(target: RestoreTarget, snapshot: LoadedSnapshot) -> dict[str, Any]:
@@ -328,14 +329,6 @@ def _read_identity(data_dir: Path) -> Identity | None:
         raise BackupError(str(error)) from error
     except OSError as error:
         raise BackupError(f"cannot read {data_dir}: {error.strerror}") from error
-
-
-def _check_empty(data_dir: Path) -> None:
-    """Check that the directory is empty, apart from leftovers of an interrupted restore."""
-    try:
-        check_empty(data_dir, *LEFTOVERS, *(path.name for path in data_dir.glob(f"{WORK_PREFIX}*")))
-    except ConversionError as error:
-        raise BackupError(str(error)) from error
 
 
 def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
