@@ -172,8 +172,8 @@ spec:
                   message: exactly one of volume, s3, gcs and azure must be set
               timeout:
                 type: string
-                pattern: ^([0-9]+(ms|s|m|h))+$
-                maxLength: 16
+                pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                maxLength: 24
                 description: Maximum duration of the backup, after which it is marked as failed.
                 default: 1h
             x-kubernetes-validations:

@@ -195,15 +195,15 @@ spec:
                     default: 7
                   maxAge:
                     type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: Backups older than this are deleted. The newest successful backup is
                       always kept.
                 default: {}
               timeout:
                 type: string
-                pattern: ^([0-9]+(ms|s|m|h))+$
-                maxLength: 16
+                pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                maxLength: 24
                 description: Maximum duration of each backup, after which it is marked as failed.
                 default: 1h
           status:

@@ -135,7 +135,7 @@ spec:
                     properties:
                       size:
                         type: string
-                        pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
+                        pattern: ^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$
                         maxLength: 24
                         description: Size of each data volume. Can be increased later if the storage class
                           allows volume expansion.
@@ -165,7 +165,7 @@ spec:
                     properties:
                       size:
                         type: string
-                        pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
+                        pattern: ^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$
                         maxLength: 24
                         description: Size of each log volume. Should be several times `snapshots.everyLogBytes`.
                           Can be increased later.
@@ -201,8 +201,8 @@ spec:
                         default: Quarantine
                       quarantineFor:
                         type: string
-                        pattern: ^([0-9]+(ms|s|m|h))+$
-                        maxLength: 16
+                        pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                        maxLength: 24
                         description: Maximum time that the Quarantine policy keeps a volume.
                         default: 168h
                       whenDeleted:
@@ -414,25 +414,35 @@ spec:
                 properties:
                   heartbeatInterval:
                     type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: Interval between leader heartbeats.
                     default: 50ms
                   electionTimeout:
                     type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: Time without contact from the leader after which members start an election.
                       Rounded to a whole number of heartbeats. This timeout covers silent node and network
                       failures; an exit of the leader process is detected immediately.
                     default: 1s
                 x-kubernetes-validations:
-                - rule: duration(self.heartbeatInterval).getMilliseconds() >= 5 && duration(self.heartbeatInterval).getMilliseconds()
-                    <= 1000
+                - rule: '(duration(self.heartbeatInterval.replace(''d'', ''h'')).getMilliseconds() + (self.heartbeatInterval.contains(''d'')
+                    ? 23 * duration(self.heartbeatInterval.split(''d'')[0] + ''h'').getMilliseconds()
+                    : 0)) >= 5 && (duration(self.heartbeatInterval.replace(''d'', ''h'')).getMilliseconds()
+                    + (self.heartbeatInterval.contains(''d'') ? 23 * duration(self.heartbeatInterval.split(''d'')[0]
+                    + ''h'').getMilliseconds() : 0)) <= 1000'
                   message: must be between 5ms and 1s
                   fieldPath: .heartbeatInterval
-                - rule: duration(self.electionTimeout).getMilliseconds() >= 4 * duration(self.heartbeatInterval).getMilliseconds()
-                    && duration(self.electionTimeout).getMilliseconds() <= 100 * duration(self.heartbeatInterval).getMilliseconds()
+                - rule: '(duration(self.electionTimeout.replace(''d'', ''h'')).getMilliseconds() + (self.electionTimeout.contains(''d'')
+                    ? 23 * duration(self.electionTimeout.split(''d'')[0] + ''h'').getMilliseconds() :
+                    0)) >= 4 * (duration(self.heartbeatInterval.replace(''d'', ''h'')).getMilliseconds()
+                    + (self.heartbeatInterval.contains(''d'') ? 23 * duration(self.heartbeatInterval.split(''d'')[0]
+                    + ''h'').getMilliseconds() : 0)) && (duration(self.electionTimeout.replace(''d'',
+                    ''h'')).getMilliseconds() + (self.electionTimeout.contains(''d'') ? 23 * duration(self.electionTimeout.split(''d'')[0]
+                    + ''h'').getMilliseconds() : 0)) <= 100 * (duration(self.heartbeatInterval.replace(''d'',
+                    ''h'')).getMilliseconds() + (self.heartbeatInterval.contains(''d'') ? 23 * duration(self.heartbeatInterval.split(''d'')[0]
+                    + ''h'').getMilliseconds() : 0))'
                   message: must be 4 to 100 times heartbeatInterval; with a shorter timeout, a single
                     late heartbeat could trigger an election
                   fieldPath: .electionTimeout
@@ -445,7 +455,7 @@ spec:
                 properties:
                   everyLogBytes:
                     type: string
-                    pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
+                    pattern: ^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$
                     maxLength: 24
                     description: Take a snapshot after this many bytes of log. This limits the amount
                       of log that a member replays at startup.
@@ -478,19 +488,21 @@ spec:
                 properties:
                   retention:
                     type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: 'How far back a point-in-time restore should be possible, if disk space
                       allows. Default: 24h. With `0s`, a member keeps only the newest `snapshots.retain`
                       snapshots and the log after them.'
                   maxSize:
                     type: string
-                    pattern: ^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
+                    pattern: ^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$
                     maxLength: 24
                     description: 'Maximum disk space for history. Default: 1Gi. History is also deleted,
                       oldest first, while less than 20% of a volume is free.'
                 x-kubernetes-validations:
-                - rule: '!has(self.retention) || duration(self.retention) <= duration(''8784h'')'
+                - rule: '!has(self.retention) || (duration(self.retention.replace(''d'', ''h'')).getMilliseconds()
+                    + (self.retention.contains(''d'') ? 23 * duration(self.retention.split(''d'')[0] +
+                    ''h'').getMilliseconds() : 0)) <= 366 * 86400000'
                   message: must be at most 8784h (366 days)
                   fieldPath: .retention
                 - rule: '!has(self.maxSize) || quantity(self.maxSize).compareTo(quantity(''1Ti'')) <=
@@ -504,15 +516,15 @@ spec:
                 properties:
                   minSessionTimeout:
                     type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: Minimum session timeout. Shorter timeouts requested by clients are raised
                       to this value.
                     default: 4s
                   maxSessionTimeout:
                     type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: Maximum session timeout. Longer timeouts requested by clients are lowered
                       to this value.
                     default: 40s
@@ -559,10 +571,17 @@ spec:
                       maxLength: 1024
                     default: {}
                 x-kubernetes-validations:
-                - rule: duration(self.minSessionTimeout) >= duration('100ms') && duration(self.maxSessionTimeout)
-                    <= duration('24h')
+                - rule: '(duration(self.minSessionTimeout.replace(''d'', ''h'')).getMilliseconds() + (self.minSessionTimeout.contains(''d'')
+                    ? 23 * duration(self.minSessionTimeout.split(''d'')[0] + ''h'').getMilliseconds()
+                    : 0)) >= 100 && (duration(self.maxSessionTimeout.replace(''d'', ''h'')).getMilliseconds()
+                    + (self.maxSessionTimeout.contains(''d'') ? 23 * duration(self.maxSessionTimeout.split(''d'')[0]
+                    + ''h'').getMilliseconds() : 0)) <= 86400000'
                   message: session timeouts must be between 100ms and 24h
-                - rule: duration(self.minSessionTimeout) <= duration(self.maxSessionTimeout)
+                - rule: '(duration(self.minSessionTimeout.replace(''d'', ''h'')).getMilliseconds() + (self.minSessionTimeout.contains(''d'')
+                    ? 23 * duration(self.minSessionTimeout.split(''d'')[0] + ''h'').getMilliseconds()
+                    : 0)) <= (duration(self.maxSessionTimeout.replace(''d'', ''h'')).getMilliseconds()
+                    + (self.maxSessionTimeout.contains(''d'') ? 23 * duration(self.maxSessionTimeout.split(''d'')[0]
+                    + ''h'').getMilliseconds() : 0))'
                   message: must not exceed maxSessionTimeout
                   fieldPath: .minSessionTimeout
                 - rule: self.extra.all(k, !k.startsWith('admin.') && !k.startsWith('ensemble.') && !k.startsWith('http.')
@@ -1284,16 +1303,16 @@ spec:
                       it is deleted. Paused suspends the rollout.
                     default: Auto
                   minHealthySeconds:
-                    type: integer
-                    minimum: 0
-                    maximum: 3600
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: How long a restarted member must be ready and caught up before the next
                       one is restarted.
+                    x-kubernetes-int-or-string: true
                     default: 15
                   progressDeadline:
                     type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: How long to wait for a restarted member to become ready before the rollout
                       is considered stalled.
                     default: 10m
@@ -1305,7 +1324,18 @@ spec:
                     description: Action to take when the rollout stalls. Rollback reverts to the last
                       revision on which all members were healthy. Pause waits for manual intervention.
                     default: Rollback
-                default: {}
+                x-kubernetes-validations:
+                - rule: 'type(self.minHealthySeconds) == int ? self.minHealthySeconds >= 0 && self.minHealthySeconds
+                    <= 3600 : (duration(self.minHealthySeconds.replace(''d'', ''h'')).getMilliseconds()
+                    + (self.minHealthySeconds.contains(''d'') ? 23 * duration(self.minHealthySeconds.split(''d'')[0]
+                    + ''h'').getMilliseconds() : 0)) <= 3600000'
+                  message: must be between 0 and 3600 seconds (1h)
+                  fieldPath: .minHealthySeconds
+                default:
+                  strategy: Auto
+                  minHealthySeconds: 15
+                  progressDeadline: 10m
+                  onFailure: Rollback
               disruption:
                 type: object
                 description: Policy for evicting and replacing members.
@@ -1323,8 +1353,8 @@ spec:
                     default: true
                   replaceAfter:
                     type: string
-                    pattern: ^(Never|([0-9]+(ms|s|m|h))+)$
-                    maxLength: 16
+                    pattern: ^(Never|(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*)$
+                    maxLength: 24
                     description: How long to wait before replacing a member whose data is corrupt or whose
                       volume is bound to a deleted Node. As long as the Node object exists the operator
                       waits, even if the node is cordoned, full or not ready. Set to Never to disable
@@ -1352,8 +1382,8 @@ spec:
                     default: false
                   interval:
                     type: string
-                    pattern: ^([0-9]+(ms|s|m|h))+$
-                    maxLength: 16
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
                     description: Scrape interval.
                     default: 30s
                   labels:

@@ -1,18 +1,33 @@
 """Evaluates the CRDs' CEL validation rules without an API server."""
 
 import json
+import re
 from collections.abc import Iterable
+from decimal import Decimal
 from functools import cache
 from typing import Any
 
 import celpy
-from celpy.celtypes import BoolType, IntType
+from celpy.celtypes import BoolType, IntType, StringType
 
 from raftkeeper_operator.api.model import ApiModel, Rule
 from raftkeeper_operator.api.scalars import parse_quantity
 
+
+def _duration(text: str) -> IntType:
+    """Return milliseconds. Like the API server, and unlike celpy, reject days."""
+    units = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000}
+    parts = re.findall("([0-9.]+)([a-z]*)", text)
+    if any(unit not in units for _, unit in parts):
+        raise ValueError(f"invalid duration {text}")
+    return IntType(int(sum(Decimal(number) * units[unit] for number, unit in parts)))
+
+
 # Implementations of the Kubernetes-specific CEL functions used by the validation rules.
 FUNCTIONS = {
+    "duration": _duration,
+    "getMilliseconds": lambda milliseconds: milliseconds,
+    "replace": lambda text, old, new: StringType(str(text).replace(old, new)),
     "split": lambda text, separator: celpy.json_to_cel(str(text).split(separator)),
     "quantity": lambda text: IntType(parse_quantity(str(text))),
     "compareTo": lambda left, right: IntType((left > right) - (left < right)),
@@ -31,6 +46,11 @@ def violations(
         if not result:
             messages.append(rule.message)
     return messages
+
+
+def evaluate(expression: str, fields: dict[str, Any]) -> Any:
+    """Evaluate an expression on fields exactly as they are written, whereas a model would normalize them."""
+    return _compile(expression).evaluate({"self": celpy.json_to_cel(fields)})
 
 
 def _with_defaults(model: type[ApiModel], given: dict[str, Any]) -> Any:

@@ -13,6 +13,7 @@ from raftkeeper_operator.manifests.node_config import (
     build_node_config,
     node_config_name,
     node_settings,
+    overridden_settings,
     write_toml,
 )
 
@@ -30,7 +31,15 @@ except ConfigError as error:
 """
 
 
-@pytest.mark.parametrize("spec", [{}, EVERYTHING], ids=["minimal", "everything"])
+WITH_UNITS = {
+    "history": {"retention": "48h", "maxSize": "2048Mi"},
+    "keeper": {"extra": {"history.retention_ms": "2d", "history.bytes_max": "2Gi"}},
+}
+
+
+@pytest.mark.parametrize(
+    "spec", [{}, EVERYTHING, WITH_UNITS], ids=["minimal", "everything", "units"]
+)
 def test_node_accepts_the_generated_configuration(spec: dict[str, Any], tmp_path: Path) -> None:
     file = tmp_path / "raftkeeper.toml"
     file.write_text(write_toml(node_settings(make_cluster(spec))), encoding="utf-8")
@@ -43,6 +52,12 @@ def test_node_accepts_the_generated_configuration(spec: dict[str, Any], tmp_path
         check=False,
     )
     assert check.returncode == 0, check.stdout + check.stderr
+
+
+def test_extra_setting_conflicts_with_a_field_only_if_the_amounts_differ() -> None:
+    assert overridden_settings(make_cluster(WITH_UNITS)) == ()
+    other = make_cluster(WITH_UNITS | {"history": {"retention": "2h", "maxSize": "2G"}})
+    assert overridden_settings(other) == ("history.bytes_max", "history.retention_ms")
 
 
 def test_extra_settings_override_the_generated_configuration() -> None:

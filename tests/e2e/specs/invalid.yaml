@@ -196,7 +196,7 @@
   message: must be between 64Ki and 1Ti
 - case: history retention too long
   kind: RaftKeeperCluster
-  spec: {history: {retention: 9000h}}
+  spec: {history: {retention: 366d1s}}
   message: must be at most 8784h
 - case: history size too large
   kind: RaftKeeperCluster
@@ -210,6 +210,10 @@
   kind: RaftKeeperCluster
   spec: {keeper: {maxSessionTimeout: 168h}}
   message: session timeouts must be between 100ms and 24h
+- case: minimum healthy time too long
+  kind: RaftKeeperCluster
+  spec: {upgrade: {minHealthySeconds: 1d}}
+  message: must be between 0 and 3600 seconds
 - case: duration without a unit
   kind: RaftKeeperCluster
   spec: {upgrade: {progressDeadline: "600"}}

@@ -22,6 +22,7 @@ from raftkeeper.backup.repository import (
 )
 from raftkeeper.backup.selection import SHORT_ID, delete_unchanged, plan_prune
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
+from raftkeeper.cli.durations import duration_option
 from raftkeeper.cli.ensemble import Admin, admin_options
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption, check_address
 from raftkeeper.cli.output import format_fields, format_table, print_result, progress_bar
@@ -154,9 +155,15 @@ def prune(
     location: RepositoryArgument,
     *,
     keep: Annotated[int, typer.Option(help="Keep this many of the most recent backups.", min=1)],
-    keep_days: Annotated[
+    keep_s: Annotated[
         float,
-        typer.Option(help="Also keep all backups newer than this many days.", min=0, max=1_000_000),
+        duration_option(
+            "--keep-days",
+            min_s=0,
+            max_s=1_000_000 * 86_400,
+            unit="d",
+            help="Also keep all backups newer than this many days, or than a duration such as 12h.",
+        ),
     ] = 0.0,
     cluster_id: ClusterIdOption = "",
     dry_run: DryRunOption = False,
@@ -183,7 +190,7 @@ def prune(
     repository, name = open_repository(location)
     if name:
         raise BackupError(f"expected a location, got the backup {location}; see `backup delete`")
-    keep_for, now = timedelta(days=keep_days), datetime.now(UTC)
+    keep_for, now = timedelta(seconds=keep_s), datetime.now(UTC)
     plan, total = plan_prune(
         repository, cluster_id, ask_ensemble, keep=keep, keep_for=keep_for, now=now
     )

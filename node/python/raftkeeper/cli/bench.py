@@ -28,7 +28,7 @@ from raftkeeper.cli.connection import (
     parse_servers,
     with_node_defaults,
 )
-from raftkeeper.cli.durations import duration_option
+from raftkeeper.cli.durations import duration_option, size_option
 from raftkeeper.cli.local_node import load_node_config
 from raftkeeper.cli.output import fail, format_table, print_result, print_text, progress_bar
 from raftkeeper.cli.znodes.paths import resolve_path
@@ -147,7 +147,7 @@ def bench(
         int, typer.Option(min=1, metavar="N", help="Number of znodes that gets and sets use.")
     ] = 1000,
     value_bytes: Annotated[
-        int, typer.Option(min=0, max=VALUE_BYTES_MAX, metavar="N", help="Size of each value.")
+        int, size_option(bytes_max=VALUE_BYTES_MAX, help="Size of each value.")
     ] = 100,
     root: Annotated[
         str, typer.Option(metavar="PATH", help="Parent of the benchmark's temporary subtree.")

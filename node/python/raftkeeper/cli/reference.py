@@ -17,7 +17,8 @@ INTRODUCTION = """\
 - If `RAFTKEEPER_NODE_CONFIG` names a node's configuration file, commands without `--server` connect to that node.
   If it requires TLS, they trust its certificate and present it on demand. If it requires authentication and there
   is no `--auth`, they use its superuser token, which bypasses ACLs.
-- A duration is a value such as `250ms`, `90s`, `1h30m` or `1d`. A number without a unit is in seconds.
+- [Sizes and durations](configuration.md#sizes-and-durations) are values such as `2Gi`, `90s` or `1d`. A number without
+  a unit is in bytes or seconds, unless the option says otherwise.
 - `--json` prints the result as JSON. Commands that stream records print one object per line.
 - Results go to standard output. Errors and progress bars go to standard error, and progress bars appear only on a
   terminal.

@@ -40,6 +40,16 @@ Settings are read from these sources, in increasing order of precedence: the def
 given to `raftkeeper server --config FILE`, environment variables, and flags. Write lists as
 `["a", "b"]` in the file and as `a,b` elsewhere. `raftkeeper config check FILE` validates a file. It
 reports unknown keys with the closest valid name, and invalid values with the allowed range.
+
+## Sizes and durations
+
+Settings, command-line options and Kubernetes resources accept the same values. Quote them in TOML.
+
+- A size is a value such as `500M` or `1.5Gi`. `Ki`, `Mi`, `Gi`, `Ti` and `Pi` are powers of 1,024, and
+  `k`, `M`, `G`, `T` and `P` are powers of 1,000.
+- A duration is a value such as `250ms`, `1.5s`, `1h30m` or `1d12h`. Days come first, and units other than
+  `ms` take up to three decimals.
+- A number without a unit has the unit in the setting's name.
 """
 
 

@@ -55,7 +55,7 @@ class Point:
     def parse_time(cls, text: str, now_ms: int) -> Self:
         """Parse an ISO 8601 time with a UTC offset, or an age such as `15m`. Raise ValueError if it is invalid."""
         # Require a unit, because a plain number could be a zxid, a date or a Unix time.
-        if text[-1:].isalpha() and (age_ms := parse_duration(text)) is not None:
+        if (age_ms := parse_duration(text)) is not None:
             return cls(time_ms=max(0, now_ms - age_ms))
         try:
             moment = datetime.fromisoformat(text)

@@ -97,13 +97,19 @@ def test_out_of_range_error_includes_the_line_number_and_the_allowed_range(tmp_p
         ("auth", "super_subject = 1979-05-27", "= 1979-05-27: must be a quoted string"),
         (
             "session",
-            'min_timeout_ms = "4s"',
-            '= "4s": must be a whole number of milliseconds, without a unit (allowed: 100 to 86400000)',
+            'min_timeout_ms = "4sec"',
+            (
+                '= "4sec": must be a whole number of milliseconds, or a duration such as 250ms, 90s, 1h30m or 1d '
+                "(allowed: 100 to 86400000)"
+            ),
         ),
         (
             "storage",
             'segment_bytes = "32MiB"',
-            '= "32MiB": must be a whole number of bytes, without a unit (allowed: 1048576 to 4294967296)',
+            (
+                '= "32MiB": must be a whole number of bytes, or a size such as 64Ki, 500M or 2Gi '
+                "(allowed: 1048576 to 4294967296)"
+            ),
         ),
         (
             "storage",

@@ -9,7 +9,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field
 
 from raftkeeper_operator.api.model import ApiModel, Rule
-from raftkeeper_operator.api.scalars import DurationMs, Quantity
+from raftkeeper_operator.api.scalars import DurationMs, Quantity, cel_ms
 
 OWNED_SECTIONS = ("admin", "ensemble", "http", "peer")
 """Node configuration sections that are managed entirely by the operator."""
@@ -36,16 +36,13 @@ class RaftSpec(ApiModel):
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
-            "duration(self.heartbeatInterval).getMilliseconds() >= 5 && "
-            "duration(self.heartbeatInterval).getMilliseconds() <= 1000",
+            f"{cel_ms('heartbeatInterval')} >= 5 && {cel_ms('heartbeatInterval')} <= 1000",
             "must be between 5ms and 1s",
             ".heartbeatInterval",
         ),
         Rule(
-            "duration(self.electionTimeout).getMilliseconds() >= "
-            "4 * duration(self.heartbeatInterval).getMilliseconds() && "
-            "duration(self.electionTimeout).getMilliseconds() <= "
-            "100 * duration(self.heartbeatInterval).getMilliseconds()",
+            f"{cel_ms('electionTimeout')} >= 4 * {cel_ms('heartbeatInterval')} && "
+            f"{cel_ms('electionTimeout')} <= 100 * {cel_ms('heartbeatInterval')}",
             "must be 4 to 100 times heartbeatInterval; with a shorter timeout, a single late "
             "heartbeat could trigger an election",
             ".electionTimeout",
@@ -87,7 +84,7 @@ class HistorySpec(ApiModel):
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
-            "!has(self.retention) || duration(self.retention) <= duration('8784h')",
+            f"!has(self.retention) || {cel_ms('retention')} <= 366 * 86400000",
             "must be at most 8784h (366 days)",
             ".retention",
         ),
@@ -118,12 +115,11 @@ class KeeperSpec(ApiModel):
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
-            "duration(self.minSessionTimeout) >= duration('100ms') && "
-            "duration(self.maxSessionTimeout) <= duration('24h')",
+            f"{cel_ms('minSessionTimeout')} >= 100 && {cel_ms('maxSessionTimeout')} <= 86400000",
             "session timeouts must be between 100ms and 24h",
         ),
         Rule(
-            "duration(self.minSessionTimeout) <= duration(self.maxSessionTimeout)",
+            f"{cel_ms('minSessionTimeout')} <= {cel_ms('maxSessionTimeout')}",
             "must not exceed maxSessionTimeout",
             ".minSessionTimeout",
         ),

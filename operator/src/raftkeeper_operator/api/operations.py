@@ -7,7 +7,13 @@ from pydantic import Field
 from raftkeeper_operator.api.backup import BackupSource
 from raftkeeper_operator.api.imports import ImportSpec
 from raftkeeper_operator.api.model import ApiModel, Rule
-from raftkeeper_operator.api.scalars import DurationMs, DurationMsOrNever, ObjectName
+from raftkeeper_operator.api.scalars import (
+    DurationMs,
+    DurationMsOrNever,
+    ObjectName,
+    SecondsOrDuration,
+    cel_ms,
+)
 
 MINUTE_MS = 60_000
 
@@ -15,13 +21,23 @@ MINUTE_MS = 60_000
 class UpgradeSpec(ApiModel):
     """Rollout policy for version, image and configuration changes."""
 
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "type(self.minHealthySeconds) == int ? "
+            "self.minHealthySeconds >= 0 && self.minHealthySeconds <= 3600 : "
+            f"{cel_ms('minHealthySeconds')} <= 3600000",
+            "must be between 0 and 3600 seconds (1h)",
+            ".minHealthySeconds",
+        ),
+    )
+
     strategy: Literal["Auto", "OnDelete", "Paused"] = "Auto"
     """Update strategy.
 
     Auto restarts one pod at a time, followers first, and transfers leadership before restarting the
     leader. OnDelete updates a pod only when it is deleted. Paused suspends the rollout.
     """
-    min_healthy_seconds: Annotated[int, Field(ge=0, le=3_600)] = 15
+    min_healthy_seconds: SecondsOrDuration = 15
     """How long a restarted member must be ready and caught up before the next one is restarted."""
     progress_deadline_ms: Annotated[DurationMs, Field(alias="progressDeadline")] = 10 * MINUTE_MS
     """How long to wait for a restarted member to become ready before the rollout is considered stalled."""

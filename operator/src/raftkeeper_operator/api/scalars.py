@@ -1,43 +1,60 @@
 """Scalar API types: durations, quantities and names.
 
 Each type includes a JSON schema, so that the API server rejects values that the operator could not
-parse.
+parse. The node has the same grammar, and both parsers are tested against `tests/harness/units.py`.
 """
 
+import math
 import re
+from decimal import Decimal
 from typing import Annotated, Any, Final
 
 from pydantic import BeforeValidator, Field, PlainSerializer, StringConstraints, WithJsonSchema
 
-DURATION_PATTERN: Final = r"^([0-9]+(ms|s|m|h))+$"
-DURATION_OR_NEVER_PATTERN: Final = r"^(Never|([0-9]+(ms|s|m|h))+)$"
-_DURATION_PARTS = re.compile(r"([0-9]+)(ms|s|m|h)")
-_UNIT_MS: Final = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000}
-DURATION_CHARACTERS_MAX: Final = 16
-"""Maximum length of a duration string. The API server needs a limit to estimate the cost of CEL validation rules."""
+# With at most three decimals, every duration is a whole number of milliseconds. Days must come first, for `cel_ms`.
+_NUMBER: Final = r"([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})"
+_DURATION: Final = f"({_NUMBER}[dhms]|[0-9]{{1,15}}ms)({_NUMBER}[hms]|[0-9]{{1,15}}ms)*"
+DURATION_PATTERN: Final = f"^{_DURATION}$"
+DURATION_OR_NEVER_PATTERN: Final = f"^(Never|{_DURATION})$"
+_UNIT_MS: Final = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+CHARACTERS_MAX: Final = 24
+"""Maximum length of a duration or a size. The API server needs a limit to estimate the cost of CEL validation rules."""
 
 NEVER: Final = "Never"
 
-QUANTITY_PATTERN: Final = r"^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$"
-_QUANTITY = re.compile(r"^([0-9]+)(?:\.([0-9]+))?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$")
-_SUFFIX_BYTES: Final[dict[str | None, int]] = {
-    None: 1,
-    **{f"{letter}i": 1024**power for power, letter in enumerate("KMGTP", start=1)},
-    **{letter: 1000**power for power, letter in enumerate("kMGTP", start=1)},
-}
+QUANTITY_PATTERN: Final = r"^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$"
 
 
-def parse_duration_ms(text: object) -> int:
-    """Parse a duration such as `1h30m` or `250ms` into milliseconds."""
-    if isinstance(text, int):
-        return text
-    if not isinstance(text, str) or not re.fullmatch(DURATION_PATTERN, text):
-        raise ValueError(f"invalid duration {text!r}: expected a value such as 30s, 10m or 1h30m")
-    return sum(int(count) * _UNIT_MS[unit] for count, unit in _DURATION_PARTS.findall(text))
+def parse_duration_ms(value: object) -> int:
+    """Parse a duration such as `250ms`, `1h30m` or `1d` into milliseconds."""
+    if isinstance(value, int):
+        return value
+    text = str(value)
+    if len(text) > CHARACTERS_MAX or not re.fullmatch(_DURATION, text):
+        raise ValueError(f"invalid duration {text!r}: expected a value such as 30s, 1h30m or 1d")
+    parts = re.findall("([0-9.]+)([a-z]+)", text)
+    return sum(int(Decimal(number) * _UNIT_MS[unit]) for number, unit in parts)
+
+
+def parse_seconds_ms(value: int | str) -> int:
+    """Parse a duration, or a number of seconds, into milliseconds."""
+    return parse_duration_ms(f"{value}s" if re.fullmatch("[0-9.]+", str(value)) else value)
+
+
+def cel_ms(field: str) -> str:
+    """Return a CEL expression for the milliseconds in a duration field of `self`.
+
+    CEL's `duration` does not know days, so they are read as hours, and then added 23 more times.
+    """
+    days = f"duration(self.{field}.split('d')[0] + 'h').getMilliseconds()"
+    return (
+        f"(duration(self.{field}.replace('d', 'h')).getMilliseconds() + "
+        f"(self.{field}.contains('d') ? 23 * {days} : 0))"
+    )
 
 
 def format_duration(milliseconds: int) -> str:
-    """Format milliseconds in the shortest form, for example 5400000 as `1h30m`."""
+    """Format milliseconds in hours and smaller units, for example 5400000 as `1h30m`."""
     if milliseconds == 0:
         return "0s"
     text = ""
@@ -53,14 +70,14 @@ def _parse_duration_or_never(text: object) -> int | None:
 
 def parse_quantity(text: str) -> int:
     """Parse a quantity such as `10Gi` into bytes, rounding up."""
-    match = _QUANTITY.fullmatch(text)
-    if match is None:
+    match = re.fullmatch(QUANTITY_PATTERN, text)
+    if match is None or len(text) > CHARACTERS_MAX:
         raise ValueError(f"invalid size {text!r}: expected a value such as 10Gi or 500Mi")
-    whole, fraction, suffix = match.groups()
-    digits = fraction or ""
-    scaled = int(whole + digits) * _SUFFIX_BYTES[suffix]
-    parts: int = 10 ** len(digits)
-    return -(-scaled // parts)
+    _, number, unit = match.groups()
+    if not unit:
+        return int(text)
+    base = Decimal(1024 if unit.endswith("i") else 1000)
+    return math.ceil(Decimal(number) * base ** ("KMGTP".index(unit[0].upper()) + 1))
 
 
 def _check_quantity(text: str) -> str:
@@ -72,9 +89,7 @@ DurationMs = Annotated[
     int,
     BeforeValidator(parse_duration_ms),
     PlainSerializer(format_duration, return_type=str),
-    WithJsonSchema(
-        {"type": "string", "pattern": DURATION_PATTERN, "maxLength": DURATION_CHARACTERS_MAX}
-    ),
+    WithJsonSchema({"type": "string", "pattern": DURATION_PATTERN, "maxLength": CHARACTERS_MAX}),
 ]
 """A duration: a string such as `10m` in the API, and milliseconds in Python."""
 
@@ -83,20 +98,28 @@ DurationMsOrNever = Annotated[
     BeforeValidator(_parse_duration_or_never),
     PlainSerializer(lambda ms: NEVER if ms is None else format_duration(ms), return_type=str),
     WithJsonSchema(
-        {
-            "type": "string",
-            "pattern": DURATION_OR_NEVER_PATTERN,
-            "maxLength": DURATION_CHARACTERS_MAX,
-        }
+        {"type": "string", "pattern": DURATION_OR_NEVER_PATTERN, "maxLength": CHARACTERS_MAX}
     ),
 ]
 """A duration or `Never`, which is None in Python."""
+
+SecondsOrDuration = Annotated[
+    Annotated[int, Field(ge=0)] | Annotated[str, Field(pattern=DURATION_PATTERN)],
+    WithJsonSchema(
+        {
+            "x-kubernetes-int-or-string": True,
+            "pattern": DURATION_PATTERN,
+            "maxLength": CHARACTERS_MAX,
+        }
+    ),
+]
+"""The type of a field whose name ends in `Seconds`. Use `parse_seconds_ms` to convert it."""
 
 Quantity = Annotated[
     str,
     BeforeValidator(str),
     BeforeValidator(_check_quantity),
-    WithJsonSchema({"type": "string", "pattern": QUANTITY_PATTERN, "maxLength": 24}),
+    WithJsonSchema({"type": "string", "pattern": QUANTITY_PATTERN, "maxLength": CHARACTERS_MAX}),
 ]
 """A size in Kubernetes quantity notation. Use `parse_quantity` to convert it to bytes."""
 
@@ -108,7 +131,7 @@ Amount = Annotated[
             "anyOf": [{"type": "integer"}, {"type": "string"}],
             "x-kubernetes-int-or-string": True,
             "pattern": r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$",
-            "maxLength": 24,
+            "maxLength": CHARACTERS_MAX,
         }
     ),
 ]

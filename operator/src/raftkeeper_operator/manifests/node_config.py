@@ -6,6 +6,7 @@ configuration across a rollback. Settings that change during bootstrap are in `b
 
 import hashlib
 import json
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
@@ -17,7 +18,7 @@ from raftkeeper_operator.api.names import (
     HTTP_PORT,
     PEER_PORT,
 )
-from raftkeeper_operator.api.scalars import parse_quantity
+from raftkeeper_operator.api.scalars import parse_duration_ms, parse_quantity
 from raftkeeper_operator.manifests.authentication import admin_files, auth_settings
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 from raftkeeper_operator.manifests.data_volumes import DATA_DIR
@@ -68,6 +69,9 @@ def overridden_settings(cluster: ClusterContext) -> tuple[str, ...]:
     for key, value in sorted(cluster.spec.keeper.extra.items()):
         section, _, name = key.partition(".")
         spec_value = from_spec.get(section, {}).get(name)
+        with suppress(ValueError):
+            if spec_value == (parse_duration_ms if name.endswith("_ms") else parse_quantity)(value):
+                continue
         overridden = spec_value is not None and _toml(spec_value).strip('"') != value
         if overridden and spec_value != defaults.get(section, {}).get(name):
             found.append(key)

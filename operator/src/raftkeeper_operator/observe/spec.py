@@ -7,7 +7,7 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
 from raftkeeper_operator.api.imports import ImportSpec
 from raftkeeper_operator.api.names import LOG_CLAIM, PEER_PORT, Names
-from raftkeeper_operator.api.scalars import parse_quantity
+from raftkeeper_operator.api.scalars import parse_quantity, parse_seconds_ms
 from raftkeeper_operator.api.storage import LogVolume
 from raftkeeper_operator.observe.desired_state import (
     DesiredState,
@@ -65,7 +65,7 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
         delete_volumes=storage.retention.when_deleted == "Delete",
         strategy=Strategy(upgrade.strategy),
         on_failure=OnFailure(upgrade.on_failure),
-        min_healthy_ms=upgrade.min_healthy_seconds * 1000,
+        min_healthy_ms=parse_seconds_ms(upgrade.min_healthy_seconds),
         progress_deadline_ms=upgrade.progress_deadline_ms,
         pod_disruption_budget=disruption.pod_disruption_budget,
         allow_single_node_drain=disruption.allow_single_node_drain,

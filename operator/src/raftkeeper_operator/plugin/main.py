@@ -9,6 +9,7 @@ from typing import IO
 
 from rich.console import Console
 
+from raftkeeper_operator.api.scalars import parse_seconds_ms
 from raftkeeper_operator.plugin import commands
 from raftkeeper_operator.plugin.commands import CommandContext, TimedOut
 from raftkeeper_operator.plugin.kubectl import Kubectl
@@ -114,12 +115,18 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def _add_timeout(parser: argparse.ArgumentParser, default_s: float) -> None:
+    def parse(text: str) -> float:
+        try:
+            return parse_seconds_ms(text) / 1000
+        except ValueError as error:
+            raise argparse.ArgumentTypeError(str(error)) from None
+
     parser.add_argument(
         "--timeout",
-        type=float,
+        type=parse,
         default=default_s,
-        metavar="SECONDS",
-        help="maximum time to wait, in seconds (default: %(default)g)",
+        metavar="DURATION",
+        help="maximum time to wait, such as 90s or 5m (default: %(default)gs)",
     )
 
 

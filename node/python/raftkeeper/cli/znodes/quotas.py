@@ -5,6 +5,7 @@ from typing import Annotated, Final
 import typer
 
 from raftkeeper.cli.commands import JsonOption
+from raftkeeper.cli.durations import size_option
 from raftkeeper.cli.output import format_fields, print_json, print_result
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.table import PathArgument, ZnodeCommands
@@ -53,7 +54,7 @@ def set_quota(
     ] = None,
     soft_bytes: Annotated[
         int | None,
-        typer.Option(
+        size_option(
             "--soft-bytes",
             "-b",
             help="Log a warning if the subtree exceeds this many bytes of data.",
@@ -69,7 +70,7 @@ def set_quota(
     ] = None,
     hard_bytes: Annotated[
         int | None,
-        typer.Option(
+        size_option(
             "--hard-bytes",
             "-B",
             help="Reject writes that would take the subtree over this many bytes of data.",

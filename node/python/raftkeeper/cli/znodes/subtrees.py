@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import JsonOption
+from raftkeeper.cli.durations import size_option
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.table import OptionalPath, ZnodeCommands
 from raftkeeper.client.errors import ClientError
@@ -73,8 +74,7 @@ def find(
         bool, typer.Option("--ephemeral", "-e", help="Match only ephemeral znodes.")
     ] = False,
     min_bytes: Annotated[
-        int,
-        typer.Option(metavar="NUMBER", help="Match znodes with at least this many bytes of data."),
+        int, size_option(help="Match znodes with at least this many bytes of data.")
     ] = 0,
     min_children: Annotated[
         int, typer.Option(metavar="NUMBER", help="Match znodes with at least this many children.")

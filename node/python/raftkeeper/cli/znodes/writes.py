@@ -8,6 +8,7 @@ from typing import Annotated, Final
 import typer
 
 from raftkeeper.cli.commands import JsonOption
+from raftkeeper.cli.durations import parse_duration_ms
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, ask, format_plan
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.formats import parse_acl
@@ -68,9 +69,10 @@ def create(
         typer.Option(
             "--ttl",
             "-t",
-            metavar="MILLISECONDS",
+            metavar="DURATION",
+            parser=lambda text: parse_duration_ms(text, unit="ms"),
             help="Time to live: the server deletes the znode once it has no children and has not been modified"
-            " for this long.",
+            " for this long. A number without a unit is in milliseconds.",
         ),
     ] = None,
     as_json: JsonOption = False,

@@ -5,12 +5,14 @@ any specific section or source; `sources` adds the location of the value.
 """
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import date, datetime, time
 from typing import Annotated, Any, get_origin
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator
 from pydantic_core import PydanticCustomError
+
+from raftkeeper.wording import DURATION_FORMAT, SIZE_FORMAT, parse_duration, parse_size
 
 KIB = 1024
 MIB = 1024 * KIB
@@ -40,17 +42,26 @@ class Section(BaseModel):
             return tuple(item.strip() for item in value.split(",") if item.strip())
         return value
 
+    @field_validator("*", mode="before")
+    @classmethod
+    def convert_unit(cls, value: object, info: ValidationInfo) -> object:
+        """Convert a size or a duration to the unit that the setting's name ends with."""
+        for suffix, (parse, _) in _UNITS.items():
+            if isinstance(value, str) and str(info.field_name).endswith(suffix):
+                return value if (number := parse(value)) is None else number
+        return value
+
 
 SHOWN_CHARACTERS_MAX = 80
 """Maximum length of an invalid value quoted in an error message."""
 
-_UNITS = {
-    "_ms": "milliseconds",
-    "_bytes": "bytes",
-    "_bytes_max": "bytes",
-    "_bytes_per_s": "bytes per second",
+_UNITS: dict[str, tuple[Callable[[str], int | None], str]] = {
+    "_ms": (parse_duration, f"milliseconds, or {DURATION_FORMAT}"),
+    "_bytes": (parse_size, f"bytes, or {SIZE_FORMAT}"),
+    "bytes_max": (parse_size, f"bytes, or {SIZE_FORMAT}"),
+    "_bytes_per_s": (parse_size, f"bytes per second, or {SIZE_FORMAT}"),
 }
-"""Units by setting name suffix. Error messages use them when a value wrongly includes a unit, as in `4s`."""
+"""The parser of a setting and the description of its values, by the suffix of its name."""
 
 _INTEGER_ERRORS = {
     "int_type",
@@ -96,8 +107,8 @@ def allowed_range(model: type[Section], key: str) -> str:
 def _describe_problem(model: type[Section], key: str, item: Mapping[str, Any]) -> str:
     kind, bounds = str(item["type"]), item.get("ctx", {})
     if kind in _INTEGER_ERRORS:
-        unit = max((end for end in _UNITS if key.endswith(end)), key=len, default="")
-        return "must be a whole number" + (f" of {_UNITS[unit]}, without a unit" if unit else "")
+        unit = "".join(f" of {text}" for end, (_, text) in _UNITS.items() if key.endswith(end))
+        return f"must be a whole number{unit}"
     if kind in _LIST_ERRORS:
         return 'must be a list such as ["a", "b"]'
     if kind in {"bool_type", "bool_parsing"}:

@@ -21,6 +21,7 @@ ENVIRONMENT_PREFIX = "RAFTKEEPER__"
 
 _HEADER = re.compile(r"^\s*\[\s*([^\]]+?)\s*\]")
 _KEY = re.compile(r"^\s*([A-Za-z0-9_\-.\" ]+?)\s*=")
+_UNQUOTED_UNIT = re.compile(r"[^=]*=\s*([0-9.]+[A-Za-z][\w.]*)")
 
 _AT_LINE = re.compile(r"\(at line (\d+), column \d+\)$")
 
@@ -136,7 +137,9 @@ def _from_file(file: Path, problems: list[str]) -> list[Setting]:
             raise ConfigError([f"{file}: {reason}"]) from error
         line = _AT_LINE.search(str(error))
         origin = f"{file}:{line.group(1)}" if line else str(file)
-        raise ConfigError([f"{origin}: invalid TOML: {error}"]) from error
+        unquoted = line and _UNQUOTED_UNIT.match(text.split("\n")[int(line[1]) - 1])
+        hint = f'; quote a value that has a unit: "{unquoted[1]}"' if unquoted else ""
+        raise ConfigError([f"{origin}: invalid TOML: {error}{hint}"]) from error
     lines = _line_numbers(text)
     models = section_models()
     settings: list[Setting] = []
