@@ -95,7 +95,7 @@ commands = Commands()
 def server() -> None:
     """Run a node.
 
-    Every setting is also a flag; `raftkeeper server --help` lists them.
+    Every setting is also a flag; `raftkeeper config reference` lists them.
     """
     # `main` handles the `server` command before Typer is loaded. The command is registered here
     # only for shell completion and the generated CLI reference.

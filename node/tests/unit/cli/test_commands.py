@@ -1,5 +1,6 @@
 """Tests for the `server`, `config`, `secret` and `version` commands, and for startup behavior."""
 
+import re
 import subprocess
 import sys
 from importlib import metadata
@@ -9,9 +10,8 @@ import pytest
 
 from raftkeeper.cli.main import main
 from raftkeeper.cli.server import parse_flags
-from raftkeeper.cli.settings_help import build_help, build_reference
+from raftkeeper.cli.settings_help import build_help, build_reference, describe_settings
 from raftkeeper.server.peers.authentication import parse_secrets
-from raftkeeper.server.settings.config import section_models
 from raftkeeper.server.settings.sources import ConfigError, settings_by_flag
 
 
@@ -25,24 +25,30 @@ def test_flag_without_value_is_rejected() -> None:
         parse_flags(["--client-port"])
 
 
-def test_server_help_shows_environment_variable_default_and_allowed_range() -> None:
+def test_server_help_fits_on_two_screens_and_points_to_the_reference() -> None:
     text = build_help()
-    assert "--client-port VALUE   (RAFTKEEPER__CLIENT__PORT)" in text
-    assert "Default: 2181. Allowed: 1 to 65535." in text
+    assert len(text.splitlines()) <= 48
+    assert max(map(len, text.splitlines())) <= 80
+    assert "Default: 2181." in text
+    assert "raftkeeper config reference" in text
 
 
-def test_server_help_is_grouped_by_section() -> None:
-    lines = build_help().splitlines()
-    headings = [line for line in lines if line and not line.startswith((" ", "Usage", "Examples"))]
-    assert [heading.partition(":")[0] for heading in headings] == ["General", *section_models()]
-    assert "session: Limits on the session timeout that clients can negotiate." in headings
-    for heading in headings:
-        assert lines[lines.index(heading) - 1] == "", heading
-    assert max(map(len, lines)) <= 100
-    client, session = lines.index(headings[1]), lines.index(headings[2])
-    flags = [line.split()[0] for line in lines[client:session] if line.startswith("  --")]
-    assert flags[0] == "--client-listen"
-    assert all(flag.startswith("--client-") for flag in flags)
+def test_server_help_names_only_flags_that_exist() -> None:
+    others = set(re.findall("--[a-z-]+", build_help())) - settings_by_flag().keys()
+    assert others == {
+        "--config",
+        "--dev",
+        "--console",
+        "--console-listen",
+        "--console-port",
+        "--help",
+    }
+
+
+def test_reference_lists_every_setting_but_the_hidden_ones() -> None:
+    hidden = {"--client-connection-outstanding-max", "--client-unsent-stall-ms"}
+    for text in (build_reference(), str(describe_settings())):
+        assert {flag for flag in settings_by_flag() if flag not in text} == hidden
 
 
 def test_config_check_rejects_invalid_file(

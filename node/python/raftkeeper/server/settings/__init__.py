@@ -21,3 +21,6 @@ RELOADABLE = (
 
 PERMISSIVE_BY_DEFAULT = ("admin.tls_admin_names", "four_letter.whitelist")
 """Settings that a reload must not reset by omission, because their defaults can allow more access."""
+
+HIDDEN = ("client.connection_outstanding_max", "client.unsent_stall_ms")
+"""Internal limits that the reference omits. They are not a public interface."""

@@ -1,6 +1,6 @@
 """Configuration schema, shared by the TOML file, environment variables and flags.
 
-The reference page and `raftkeeper server --help` are generated from these models. `sources` loads
+The reference page and the flags are generated from these models. `sources` loads
 the values.
 """
 
