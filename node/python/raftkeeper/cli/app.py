@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from importlib import import_module
+from itertools import permutations
 from typing import Annotated, Any, Literal, NamedTuple
 
 import typer
@@ -87,6 +88,11 @@ HIDDEN = {"import": Entry("Import data directories into a running ensemble.", "i
 ENTRIES = {
     name: entry for section in (*SECTIONS.values(), HIDDEN) for name, entry in section.items()
 }
+PORT_OPTIONS = {
+    "client": ("--server", "--auth", "--ca", "--certificate", "--key"),
+    "admin": ("--endpoints", "--token-file", "--admin-ca", "--admin-certificate", "--admin-key"),
+}
+"""The corresponding options of the two ports."""
 
 commands = Commands()
 
@@ -149,7 +155,10 @@ def load_command(name: str) -> Any:
         group.callback(help=ENTRIES[name].summary, epilog=_epilog(examples))(lambda: None)
     for full_name, command in found.items():
         group.command(
-            full_name.split()[-1], epilog=_epilog(command.examples), hidden=not command.examples
+            full_name.split()[-1],
+            cls=_Command,
+            epilog=_epilog(command.examples),
+            hidden=not command.examples,
         )(command.callback)
     loaded = get_command(group)
     loaded.name = name
@@ -170,6 +179,25 @@ def _new_app(cls: type[TyperGroup] | None = None) -> typer.Typer:
 def _epilog(examples: Sequence[str]) -> str:
     # "\b" stops Click from rewrapping the paragraph.
     return "\b\nExamples:\n" + "\n".join(f"  {example}" for example in examples)
+
+
+class _Command(TyperCommand):
+    """A command that answers an option of the wrong port with the option to use instead."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, args)
+        except Exception as error:  # Typer does not export NoSuchOption
+            given = getattr(error, "option_name", "")
+            own = {name for parameter in self.params for name in parameter.opts}
+            for other, port in permutations(PORT_OPTIONS):
+                meant = dict(zip(PORT_OPTIONS[other], PORT_OPTIONS[port], strict=True)).get(given)
+                if given not in own and meant in own:
+                    ctx.fail(
+                        f"No such option: {given}. This command uses the {port} port, "
+                        f"not the {other} port: pass {meant}."
+                    )
+            raise
 
 
 class _LazyGroup(TyperGroup):

@@ -199,7 +199,13 @@ def _learner(
 
 
 @commands.add(
-    "migrate", "zk-1,zk-2,zk-3 rk-1 --client-protocol --dry-run", "zk-1:2181 rk-1:2181 --path /app"
+    "migrate",
+    "zk-1,zk-2,zk-3 rk-1,rk-2,rk-3 --dry-run \\\n"
+    "    --target-auth digest:super:secret --source-config zoo.cfg \\\n"
+    "    --stop-command 'ssh {host} sudo systemctl disable --now zookeeper' \\\n"
+    "    --start-command 'ssh {host} sudo systemctl enable --now zookeeper'",
+    "zk-1,zk-2,zk-3 rk-1 --client-protocol",
+    "zk-1:2181 rk-1:2181 --path /app",
 )
 def migrate(
     source: Annotated[

@@ -60,8 +60,9 @@ def test_every_command_has_valid_examples_in_its_help(name: str) -> None:
     examples = COMMANDS[name].examples
     assert examples or name == "backup restore", "only the operator's commands are hidden"
     for example in examples:
-        assert example in help_text(name)
-        arguments = shlex.split(re.split(" [<>] ", example)[0])[1 + len(name.split()) :]
+        assert all(line in help_text(name) for line in example.splitlines())
+        line = example.replace("\\\n", "")
+        arguments = shlex.split(re.split(" [<>] ", line)[0])[1 + len(name.split()) :]
         click_command(name).make_context(name, arguments)
 
 
@@ -100,6 +101,34 @@ def test_connection_flags_mean_the_same_in_every_command() -> None:
     flags = [flag for flag, _ in pairs if flag in CONNECTION_FLAGS]
     variables = [variable for _, variable in pairs if variable]
     assert (sorted(flags), len(variables)) == (sorted(CONNECTION_FLAGS), len(set(variables)))
+
+
+@pytest.mark.parametrize("name", TYPER_COMMANDS)
+def test_option_of_the_other_port_is_answered_with_its_counterpart(name: str) -> None:
+    command = click_command(name)
+    own = {flag for item in command.params for flag in item.opts}
+    pairs = [("--server", "--endpoints"), ("--auth", "--token-file")]
+    pairs += [(f"--{file}", f"--admin-{file}") for file in ("ca", "certificate", "key")]
+    for client, admin in pairs:
+        for given, meant, port in ((client, admin, "admin"), (admin, client, "client")):
+            if meant in own and given not in own:
+                for arguments in ([given, "x"], [f"{given}=x"]):
+                    with pytest.raises(Exception, match=f"uses the {port} port.*pass {meant}"):
+                        command.make_context(name, arguments)
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("member list --server a", "pass --endpoints"),
+        ("status --endpoints a", "pass --server"),
+        ("console --server", "requires an argument"),
+    ],
+)
+def test_misused_connection_option_is_a_usage_error(line: str, message: str) -> None:
+    result = CliRunner().invoke(app, line.split())
+    assert result.exit_code == 2
+    assert message in result.output
 
 
 def test_server_ignores_cli_environment_variables() -> None:
