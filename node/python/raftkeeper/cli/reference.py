@@ -1,6 +1,8 @@
 """Generates the command reference: `python -m raftkeeper.cli.reference > docs/reference/cli.md`."""
 
 import inspect
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from raftkeeper.cli.app import SECTIONS, find_commands, load_command
@@ -26,23 +28,47 @@ INTRODUCTION = """\
 - The flags of `raftkeeper server` are listed in the [configuration reference](configuration.md).
 """
 
+SHARED_COMMANDS_MIN = 5
+"""An option that is the same in this many commands is described once."""
+
 
 def build_reference() -> str:
     """Render every command as Markdown."""
-    parts = [INTRODUCTION]
-    for title, section in SECTIONS.items():
+    sections = {title: list(_commands(section)) for title, section in SECTIONS.items()}
+    counts = Counter(
+        item for commands in sections.values() for _, rows in commands for item in rows.items()
+    )
+    shared = {
+        flag: row
+        for (flag, row), uses in reversed(counts.most_common())  # the most common variant wins
+        if flag.startswith("-") and uses >= SHARED_COMMANDS_MIN
+    }
+    parts = [INTRODUCTION, "## Shared options\n", _table(sorted(shared.values()))]
+    for title, commands in sections.items():
         parts.append(f"## {title}\n")
-        for top_level in section:
-            loaded = load_command(top_level)
-            for name, command in find_commands(top_level).items():
-                leaf = loaded if name == top_level else loaded.commands[name.split()[-1]]
-                if leaf.hidden:
-                    continue
-                parts.append(f"### {name}\n\n{inspect.cleandoc(leaf.help)}\n")
-                parts.append("```sh\n" + "\n".join(command.examples) + "\n```\n")
-                if rows := "".join(_row(item) for item in leaf.params if not item.hidden):
-                    parts.append(f"| Argument | Description |\n|---|---|\n{rows}")
+        for text, rows in commands:
+            parts.append(text)
+            if own := [row for flag, row in rows.items() if shared.get(flag) != row]:
+                parts.append(_table(own))
+            if flags := [f"`{flag}`" for flag, row in rows.items() if row not in own]:
+                parts.append(f"[Shared options](#shared-options): {', '.join(flags)}.\n")
     return "\n".join(parts)
+
+
+def _commands(section: Iterable[str]) -> Iterator[tuple[str, dict[str, str]]]:
+    """Yield the description of each visible command, and its table rows by argument."""
+    for top_level in section:
+        loaded = load_command(top_level)
+        for name, command in find_commands(top_level).items():
+            leaf = loaded if name == top_level else loaded.commands[name.split()[-1]]
+            if not leaf.hidden:
+                examples = "\n".join(command.examples)
+                text = f"### {name}\n\n{inspect.cleandoc(leaf.help)}\n\n```sh\n{examples}\n```\n"
+                yield text, {item.opts[0]: _row(item) for item in leaf.params if not item.hidden}
+
+
+def _table(rows: Iterable[str]) -> str:
+    return "| Argument | Description |\n|---|---|\n" + "".join(rows)
 
 
 def _row(parameter: Any) -> str:

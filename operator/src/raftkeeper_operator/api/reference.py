@@ -35,10 +35,11 @@ Schema = dict[str, Any]
 
 def reference_page() -> str:
     """Render the reference page as Markdown."""
-    return HEAD + "".join(_resource(resource) for resource in RESOURCES)
+    seen: dict[str, str] = {}
+    return HEAD + "".join(_resource(resource, seen) for resource in RESOURCES)
 
 
-def _resource(resource: CustomResource) -> str:
+def _resource(resource: CustomResource, seen: dict[str, str]) -> str:
     version = build_crd(resource)["spec"]["versions"][0]
     schema: Schema = version["schema"]["openAPIV3Schema"]
     text = (
@@ -48,24 +49,34 @@ def _resource(resource: CustomResource) -> str:
     for part in ("spec", "status"):
         text += f"\n### {part} of {resource.kind}\n\n"
         text += "| Field | Type | Default | Description |\n|---|---|---|---|\n"
-        for path, field in _fields(schema["properties"][part]):
+        anchor = f"#{part}-of-{resource.kind.lower()}"
+        fields = list(_fields(schema["properties"][part], seen, anchor))
+        for path, field in fields:
             text += (
                 f"| `{path}` | {_type(field)} | {_default(field)} | {_table_description(field)} |\n"
             )
         text += _rules(schema["properties"][part])
-        for path, field in _fields(schema["properties"][part]):
+        for path, field in fields:
             text += _rules(field, path)
     return text
 
 
-def _fields(schema: Schema, path: str = "") -> Iterator[tuple[str, Schema]]:
+def _fields(
+    schema: Schema, seen: dict[str, str], anchor: str, path: str = ""
+) -> Iterator[tuple[str, Schema]]:
+    """Yield the nested fields, and expand each type only once. `seen` has a link to each expanded type."""
     for name, field in schema.get("properties", {}).items():
         if path.endswith("podTemplate.spec"):
             continue
         here = f"{path}.{name}" if path else name
-        yield here, field
-        yield from _fields(field, here)
-        yield from _fields(field.get("items", {}), f"{here}[]")
+        inner, link = field.get("items", field), f"[`{here}`]({anchor})"
+        shape = json.dumps(inner.get("properties"))
+        if "properties" in inner and seen.setdefault(shape, link) != link:
+            text = f"{_description(field)} Same fields as {seen[shape]}."
+            yield here, field | {"description": text}
+        else:
+            yield here, field
+            yield from _fields(inner, seen, anchor, here if inner is field else f"{here}[]")
 
 
 def _type(field: Schema) -> str:
