@@ -164,7 +164,7 @@ class Incidents:
                 stack.enter_context(self.client(number, user))
                 for number, user in enumerate(users, 1)
             )
-            holder.Lock(path).acquire(timeout=TIMEOUT_S)
+            holder.Lock(path, "billing-7d9f6c5b8-x2k4q").acquire(timeout=TIMEOUT_S)
             for waiter in waiters:
                 stack.enter_context(self._waiting_for(waiter, path))
             yield ContendedLock(

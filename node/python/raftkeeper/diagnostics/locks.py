@@ -197,6 +197,7 @@ def _contender(path: str | None, stat: Stat | None) -> Contender:
         path=path,
         mode="exclusive",
         since_ms=stat.ctime if stat else None,
+        data_length=stat.data_length if stat else 0,
         session_id=stat.ephemeral_owner if stat else None,
         session=None,
         watching=(),

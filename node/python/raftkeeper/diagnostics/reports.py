@@ -143,6 +143,8 @@ class Contender:
     mode: Literal["exclusive", "shared"]
     since_ms: int | None
     """The Unix time at which the znode was created. A holder may have acquired the lock later."""
+    data_length: int
+    """The size of the znode's data, or 0 if there is no znode or it is unreadable."""
     session_id: str | None
     """The session that owns the znode, or None if the znode is persistent or unreadable."""
     session: Session | None

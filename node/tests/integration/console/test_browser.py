@@ -49,7 +49,7 @@ def test_lock_page_shows_the_holder_and_waiters(tab: Tab, staged: Incidents) -> 
             tab.click(name)
         rows = tab.rows("Lock queue")
         expect(rows).to_contain_text([lock.holder, *lock.waiters])
-        for text in ("Holder", "127.0.0.1", f"digest:{lock.user}"):
+        for text in ("Holder", "billing-7d9f6c5b8-x2k4q", "127.0.0.1", f"digest:{lock.user}"):
             expect(rows.first).to_contain_text(text)
         tab.review("lock")
 

@@ -247,3 +247,21 @@ def test_znode_8000_levels_deep_can_be_viewed_and_deleted(
     assert "Delete 8,000 znodes" in page
     visitor.post("delete", "/d", plan=field(page, "plan"), confirm="8000")
     assert not client.exists("/d")
+
+
+@pytest.mark.parametrize("page", ["lock", "tree"])
+def test_lock_queue_shows_the_data_that_the_user_may_read(
+    visitor: Visitor, client: KazooClient, page: str
+) -> None:
+    path, private = f"/queue-{page}", [make_digest_acl("someone", "else", all=True)]
+    for data, acl in (
+        (b"<b>worker-1", None),
+        (b"classified", private),
+        (b"\xff\x1b", None),
+        (b"x" * 5000, None),
+    ):
+        client.create(f"{path}/n-", data, acl, ephemeral=True, sequence=True, makepath=True)
+    text = visitor.get(page, path=path)
+    for shown in ("&lt;b&gt;worker-1", r"\xff\u001b", "5,000 bytes", "Waiter 3"):
+        assert shown in text
+    assert "classified" not in text

@@ -3,6 +3,7 @@
 import asyncio
 import re
 import time
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
@@ -15,12 +16,16 @@ from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.console.search import search_subtree
 from raftkeeper.console.values import ShownValue, show_value
 from raftkeeper.diagnostics import Diagnostics
-from raftkeeper.diagnostics.reports import ChildrenReport
+from raftkeeper.diagnostics.reports import ChildrenReport, LockReport
 
 PAGE_SIZE: Final = 100
 FILTER_DURATION_S_MAX: Final = 1.0
 """Maximum time that one page request spends scanning a znode's children for names that match the filter."""
 READ_BYTES_MAX: Final = 16 << 20
+CONTENDER_BYTES_MAX: Final = 4096
+"""A lock's queue shows only the size of a larger value."""
+CONTENDER_TIMEOUT_S: Final = 3.0
+"""How long a lock's queue waits for its values. The rest of it needs no quorum, and is shown without them."""
 USAGE_ROWS: Final = 12
 USAGE_AGE_S_MAX: Final = 30.0
 """How long the result of a subtree size scan is cached. Scans are expensive because they visit every znode."""
@@ -63,6 +68,7 @@ async def show_znode(request: web.Request) -> web.Response:
         child.kind == "ephemeral" and _SEQUENTIAL_NAME.search(child.name)
         for child in children.children
     )
+    lock = await asyncio.to_thread(diagnostics.lock, path, limit=5) if is_lock else None
     value = await _read_value(request, path, report.znode.stat.data_length)
     return render(
         request,
@@ -70,7 +76,8 @@ async def show_znode(request: web.Request) -> web.Response:
         path=path,
         report=report,
         children=children,
-        lock=await asyncio.to_thread(diagnostics.lock, path, limit=5) if is_lock else None,
+        lock=lock,
+        lock_data=await _read_contenders(request, lock) if lock else {},
         value=value if isinstance(value, ShownValue) else None,
         value_error=value if isinstance(value, PageError) else None,
     )
@@ -100,7 +107,8 @@ async def show_matches(request: web.Request) -> web.Response:
 async def show_lock(request: web.Request) -> web.Response:
     path = read_path(request)
     lock = await asyncio.to_thread(diagnostics_of(request).lock, path)
-    return render(request, "lock.html", path=path, lock=lock)
+    lock_data = await _read_contenders(request, lock)
+    return render(request, "lock.html", path=path, lock=lock, lock_data=lock_data)
 
 
 @routes.get("/usage")
@@ -132,6 +140,17 @@ def _list_children(
     if not cursor and not page.cursor:
         found = tuple(sorted(found, key=lambda child: child.name))
     return replace(page, children=found)
+
+
+async def _read_contenders(request: web.Request, lock: LockReport) -> dict[str, str]:
+    """Return the data that the user may read of a lock's znodes, where recipes store the client's name."""
+    queue = lock.holders + lock.waiters
+    paths = [one.path for one in queue if one.path and 0 < one.data_length <= CONTENDER_BYTES_MAX]
+    with suppress(ZnodeError, TimeoutError):
+        async with asyncio.timeout(CONTENDER_TIMEOUT_S):
+            values = zip(paths, await znodes_of(request).read_many(paths), strict=True)
+        return {path: data.decode(errors="backslashreplace") for path, data in values if data}
+    return {}
 
 
 async def _read_value(request: web.Request, path: str, length: int) -> ShownValue | PageError:
