@@ -7,9 +7,7 @@ import os
 import time
 from pathlib import Path
 
-MAIN = "main"
 IDLE_CPUS = 0.3
-_TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 _LIBC = ctypes.CDLL(None)
 
 
@@ -35,23 +33,6 @@ def _cpu_clock(pid: int) -> int:
     if error := _LIBC.clock_getcpuclockid(pid, ctypes.byref(clock)):
         raise OSError(error, f"cannot read the CPU time of process {pid}: {os.strerror(error)}")
     return clock.value
-
-
-def thread_seconds(pid: int) -> dict[str, float]:
-    """Return the CPU time of each thread by name. The main thread is named `MAIN`."""
-    threads = Path(f"/proc/{pid}/task").iterdir()
-    return {_name(thread, pid): _cpu_seconds(thread) for thread in threads}
-
-
-def _name(thread: Path, pid: int) -> str:
-    return MAIN if thread.name == str(pid) else (thread / "comm").read_text().strip()
-
-
-def _cpu_seconds(directory: Path) -> float:
-    # The second field of the stat file is the command name in parentheses, which may contain spaces. Split only the
-    # text after the last closing parenthesis.
-    fields = (directory / "stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / _TICKS_PER_SECOND
 
 
 def resident_bytes(pid: int) -> int:
