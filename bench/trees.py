@@ -1,6 +1,6 @@
-"""Measure memory, snapshots and restarts with large trees (`make bench-trees`).
+"""Measure memory, snapshots and restarts with large trees (`make bench NAME=trees`).
 
-Writes docs/internals/large-trees.md.
+Writes a section of docs/internals/measurements.md.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ import load
 import machine
 import processes
 import servers
-from pages import table
+from pages import MEASUREMENTS, table, write_section
 from restart import Restart, start_until_read
 
 from harness.polling import wait_until
 from raftkeeper.server.memory.system import find_cgroup_limit_files, read_limit
 
-PAGE = servers.REPOSITORY / "docs" / "internals" / "large-trees.md"
+PAGE = servers.REPOSITORY / "docs" / "internals" / MEASUREMENTS
 MIB = 1 << 20
 GIB = 1 << 30
 
@@ -204,18 +204,18 @@ def render(results: Sequence[TreeResult], notes: Sequence[str], described: dict[
         [table(("Item", "Value"), described.items()), *(f"{note}\n" for note in notes)]
     )
     return f"""\
-# Large trees
+## Large trees
 
-`make bench-trees` generates this page. It measures one server whose znodes hold {VALUE_BYTES} bytes each,
+`make bench NAME=trees` generates this section. It measures one server whose znodes hold {VALUE_BYTES} bytes each,
 in directories of 1,000.
 
-## Memory and snapshots
+### Memory and snapshots
 
 {memory}
 Bytes per znode is the growth of resident memory since the server was empty. ZooKeeper's resident memory includes
 garbage, so its live heap after a full collection is listed too. Snapshots are taken on an idle server.
 
-## Restart until the first read
+### Restart until the first read
 
 {restarts}
 The last column divides RaftKeeper's wall time by that of the row's server, over both restarts. Each restart is
@@ -228,7 +228,7 @@ SIGTERM takes no snapshot unless `snapshot.on_exit` is
 set, so both restarts do the same work. The node also verifies its older log while it loads the snapshot. Both servers
 have their default settings. Files are read from the page cache as far as they fit.
 
-## Environment
+### Environment
 
 {environment}"""
 
@@ -289,7 +289,7 @@ def main() -> None:
         print(f"[{time.monotonic() - started:6.1f} s] {result}", flush=True)
         results.append(result)
         # Rewrite the report after each result, so that the results so far are saved if the run is interrupted.
-        arguments.output.write_text(render(results, notes, described))
+        write_section(arguments.output, render(results, notes, described))
 
     sizes = list(feasible("raftkeeper", arguments.millions))
     for znodes in list(feasible("zookeeper", arguments.zookeeper_millions)):
@@ -336,7 +336,7 @@ def _arguments() -> argparse.Namespace:
         default=servers.REPOSITORY / "build" / "bench",
         help="data directory for the servers, on the disk to be measured",
     )
-    parser.add_argument("--output", type=Path, default=PAGE, help="the page to write")
+    parser.add_argument("--output", type=Path, default=PAGE, help="the page to update")
     return parser.parse_args()
 
 

@@ -1,5 +1,5 @@
 """Benchmarks of how long clients are interrupted when a member of a three-node ensemble fails.
 
-`make failover` compares the loss of a leader in RaftKeeper and ZooKeeper, and writes docs/internals/failover.md.
-`make bench-availability` runs the `availability` package, and writes docs/internals/availability-budget.md.
+`make bench NAME=failover` compares the loss of a leader in RaftKeeper and ZooKeeper.
+`make bench NAME=availability` runs the `availability` package. Both update docs/internals/measurements.md.
 """

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import machine
+from pages import MEASUREMENTS, write_section
 
 from harness.cluster import SERVERS, Ensemble
 
@@ -71,9 +72,9 @@ def main() -> int:
     parser.add_argument("--transfers", type=int, default=30)
     parser.add_argument("--partitions", type=int, default=10)
     parser.add_argument("--only", choices=SERVERS)
-    parser.add_argument("--docs", type=Path, help="write failover.md to this directory")
+    parser.add_argument("--docs", type=Path, help=f"update {MEASUREMENTS} in this directory")
     arguments = parser.parse_args()
-    provenance = machine.provenance("make failover")
+    provenance = machine.provenance("make bench NAME=failover")
     systems = [system for system in SYSTEMS if arguments.only in {None, system.kind}]
     results, failed = asyncio.run(measure(systems, arguments)), False
     for system in (system for system in systems if system.kind == "raftkeeper"):
@@ -85,7 +86,7 @@ def main() -> int:
     page = render(results, provenance)
     print(page)
     if arguments.docs:
-        (arguments.docs / "failover.md").write_text(page)
+        write_section(arguments.docs / MEASUREMENTS, page)
     return 1 if failed else 0
 
 

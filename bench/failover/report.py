@@ -1,4 +1,4 @@
-"""Render the measurements as docs/internals/failover.md."""
+"""Render the measurements as a section of docs/internals/measurements.md."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def render(results: Mapping[System, Results], provenance: str) -> str:
     """Return the page as Markdown."""
     ensemble = Config().ensemble
     return f"""\
-# Failover time
+## Failover time
 
 {provenance}
 Three RaftKeeper nodes and three ZooKeeper {machine.ZOOKEEPER_VERSION} servers took turns on one machine, with fsync.
@@ -30,12 +30,12 @@ RaftKeeper's election timeout is {ensemble.election_ticks * ensemble.tick_ms:,} 
 {SPEC.raft.election_timeout_ms:,} ms. ZooKeeper has the timeouts of its sample configuration (`tickTime=2000`,
 `syncLimit=5`), and notices a silent leader sooner if you lower them.
 
-## Loss of the leader
+### Loss of the leader
 
 A gap lasts from the fault until a surviving member acknowledges a write that was sent after the fault. *Raw* is a
 client that writes continuously and reconnects within 5 ms. *kazoo* uses that library's default backoff. Both are
 connected to a surviving member. The leader's own clients wait longer: see the
-[availability budget](availability-budget.md).
+[availability budget](#availability-budget).
 
 {table(HEADER, _fault_rows(results))}
 The followers notice a killed leader at once, because the kernel resets its connections. They notice a frozen or
@@ -46,7 +46,7 @@ Partitions drop all packets between the leader and its followers. They need the 
 [fault tests](faults.md), which does not support ZooKeeper. Their gap is the longest interval between
 acknowledgements around the fault.
 
-## Leadership transfers
+### Leadership transfers
 
 Three clients write at each member. The gap is the longest interval between acknowledgements at any of them. A write
 also counts as failed if it lost its connection.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from pages import MEASUREMENTS, write_section
 
 from .clients import Write, Writes
 from .measure import OPERATED, STANDALONE, Gaps, Results, Transfers
@@ -45,3 +46,14 @@ def test_partition_benchmark_is_skipped_when_tools_are_missing(
     stderr = capfd.readouterr().err
     assert stderr.startswith("skipping partitions, which this machine does not support:")
     assert stderr.count("\n") == 1
+
+
+def test_report_replaces_only_its_own_section(tmp_path: Path) -> None:
+    recorded = (Path(__file__).parents[2] / "docs/internals" / MEASUREMENTS).read_text()
+    start, end = (recorded.index(f"## {title}") for title in ("Failover time", "Availability"))
+    page, report = tmp_path / MEASUREMENTS, render({}, "Measured today.")
+    write_section(page, report)
+    assert page.read_text() == report
+    page.write_text(recorded)
+    write_section(page, report)
+    assert page.read_text() == f"{recorded[:start]}{report}\n{recorded[end:]}"

@@ -1,4 +1,4 @@
-"""Compare throughput, latency and CPU time with ZooKeeper (`make bench`).
+"""Compare throughput, latency and CPU time with ZooKeeper (`make bench NAME=latency`).
 
 The benchmark has several parts. Each part updates its section of docs/internals/latency.md when it finishes.
 """

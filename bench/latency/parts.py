@@ -137,7 +137,7 @@ PARTS = (
         "Large tree with snapshots",
         "The tree has a million znodes, and the samples are long enough for both systems "
         "to take snapshots with their default settings. RaftKeeper takes them much less often, and so replays "
-        "more of its log when it [restarts](large-trees.md).",
+        "more of its log when it [restarts](measurements.md#large-trees).",
         _LOCAL,
         (Case(_SET),),
         Timing(samples=18, measured_s=10.0),

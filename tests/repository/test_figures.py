@@ -6,6 +6,7 @@ from tree import ROOT
 
 README = (ROOT / "README.md").read_text()
 RESULTS = ROOT / "docs/internals"
+MEASUREMENTS = (RESULTS / "measurements.md").read_text()
 
 THROUGHPUT, MEDIAN, P99 = "completed/s", "p50 ms", "p99 ms"
 OPEN, CLOSED = "Latency against offered load", "Closed loop"
@@ -43,8 +44,8 @@ SOURCES = {
 """For each row of the README's table: the section, workload and column of latency.md."""
 
 
-def section(page: str, title: str) -> str:
-    return page.split(f"\n## {title}\n")[1].split("\n## ", maxsplit=1)[0]
+def section(page: str, title: str, level: str = "##") -> str:
+    return page.split(f"\n{level} {title}\n")[1].split(f"\n{level} ", maxsplit=1)[0]
 
 
 def table(text: str) -> list[dict[str, str]]:
@@ -66,7 +67,7 @@ def recorded(title: str, workload: str, column: str) -> list[str]:
 
 def recorded_gaps() -> dict[tuple[str, str], str]:
     """Return the raw client's gaps, such as "14 / 26 ms", keyed by fault ("killed") and system."""
-    rows = table(section((RESULTS / "failover.md").read_text(), "Loss of the leader"))
+    rows = table(section(MEASUREMENTS, "Loss of the leader", "###"))
     return {
         (row["leader fault"].split()[0], row["system"]): row["raw, median / worst"] for row in rows
     }
@@ -108,7 +109,7 @@ def test_failover_summary_has_the_medians_of_the_failover_page() -> None:
 
 
 def test_downtime_is_the_worst_total_of_the_availability_budget() -> None:
-    budget = (RESULTS / "availability-budget.md").read_text()
+    budget = section(MEASUREMENTS, "Availability budget")
     (totals,) = re.findall(r"^\| \*\*Total\*\*.*", budget, re.MULTILINE)
     worst_s = max(map(int, re.findall(r"(\d+) s", totals)))
     assert_stated(f"at most {worst_s} of the 315 seconds")
@@ -125,14 +126,14 @@ def test_throughput_range_covers_the_closed_loop_rows_on_a_local_disk() -> None:
 
 
 def test_memory_matches_the_large_trees_page() -> None:
-    rows = table(section((RESULTS / "large-trees.md").read_text(), "Memory and snapshots"))
+    rows = table(section(MEASUREMENTS, "Memory and snapshots", "###"))
     million = {row["Server"]: row for row in rows if row["Znodes"] == "1,000,000"}
     ours, theirs = million["RaftKeeper"]["Resident memory"], million["ZooKeeper"]["Live heap"]
     assert_stated(f"a million znodes in {ours}", f"{theirs.partition(' (')[0]} of live heap")
 
 
 def test_failover_with_many_clients_matches_its_page() -> None:
-    rows = table((RESULTS / "many-clients.md").read_text())
+    rows = table(section(MEASUREMENTS, "Failover with many clients"))
     results = {row["measurement"]: row["result"] for row in rows}
     assert results["sessions lost"] == "0"
     assert_stated(

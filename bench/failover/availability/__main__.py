@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 import machine
+from pages import MEASUREMENTS, write_section
 
 from harness.faults.ensemble.testbed import EXIT_UNSUPPORTED, UnsupportedError
 
@@ -18,8 +19,6 @@ from .events import EVENTS
 from .measure import measure_events
 from .report import render
 
-PAGE = "availability-budget.md"
-
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
@@ -27,11 +26,11 @@ def main() -> int:
     parser.add_argument(
         "--only", nargs="+", choices=EVENTS, help="run only these events, and do not write the page"
     )
-    parser.add_argument("--docs", type=Path, help=f"write {PAGE} to this directory")
+    parser.add_argument("--docs", type=Path, help=f"update {MEASUREMENTS} in this directory")
     arguments = parser.parse_args()
     if arguments.repetitions < 1:
         parser.error(f"--repetitions must be at least 1, got {arguments.repetitions}")
-    provenance = machine.provenance("make bench-availability")
+    provenance = machine.provenance("make bench NAME=availability")
     try:
         results = measure_events(arguments.only or list(EVENTS), arguments.repetitions)
     except UnsupportedError as error:
@@ -43,7 +42,7 @@ def main() -> int:
     page = render(results, provenance)
     print(page)
     if arguments.docs and not arguments.only:
-        (arguments.docs / PAGE).write_text(page)
+        write_section(arguments.docs / MEASUREMENTS, page)
     return 0
 
 

@@ -1,4 +1,4 @@
-"""Render the measurements as docs/internals/availability-budget.md."""
+"""Render the measurements as a section of docs/internals/measurements.md."""
 
 from __future__ import annotations
 
