@@ -1,5 +1,7 @@
 """Tests for the delays and backoff applied to actions that fail or are reverted."""
 
+from tests.clock import Clock
+
 from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app import failure_tracker as module
 from raftkeeper_operator.app.failure_tracker import FailureTracker
@@ -18,13 +20,6 @@ BUDGET = Plan(SetDisruptionBudget("x-2", "7"), "UpdatingDisruptionBudget", "…"
 OTHER = Plan(DeletePod("zoo-0", "uid"), "ReplacingBrokenPod", "…", target="zoo-0")
 DONE = Report(Result.DONE)
 FOREIGN = Report(Result.REJECTED, "it is theirs", foreign=True)
-
-
-class Clock:
-    now = 1_000.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 def started(clock: Clock) -> FailureTracker:

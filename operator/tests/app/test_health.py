@@ -7,6 +7,7 @@ import urllib.request
 from typing import Any
 
 import pytest
+from tests.clock import Clock
 
 from raftkeeper_operator.app import health
 from raftkeeper_operator.app.health import (
@@ -20,16 +21,6 @@ from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.settings import read_settings
 
 KEY = ("ns", "c")
-
-
-class Clock:
-    """A manually advanced clock."""
-
-    def __init__(self) -> None:
-        self.now = 1000.0
-
-    def __call__(self) -> float:
-        return self.now
 
 
 @pytest.fixture

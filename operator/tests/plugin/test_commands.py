@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from rich.console import Console
 from rich.table import Table
+from tests.clock import Clock
 
 from raftkeeper_operator.plugin import commands
 from raftkeeper_operator.plugin.commands import CommandContext, TimedOut
@@ -109,22 +110,10 @@ class Resources:
         return body
 
 
-class Clock:
-    """A clock that advances only on `sleep`."""
-
-    def __init__(self) -> None:
-        self.seconds = 0.0
-
-    def sleep(self, seconds: float) -> None:
-        self.seconds += seconds
-
-
 def context_of(api: Resources, width: int = 160) -> tuple[CommandContext, Console]:
     console = Console(record=True, width=width, force_terminal=False, highlight=False)
     clock = Clock()
-    context = CommandContext(
-        api, console, lambda: clock.seconds, clock.sleep, lambda: NOW, lambda: "t1"
-    )
+    context = CommandContext(api, console, clock, clock.sleep, lambda: NOW, lambda: "t1")
     return context, console
 
 
@@ -377,3 +366,12 @@ def test_cutover_can_be_canceled_only_before_it_completes() -> None:
     assert api.changed == {"bootstrap": {"import": {"cutOver": False}}}
     with pytest.raises(RequestFailed, match="already completed"):
         output_of(importing("CuttingOver", "Completed"), "cutover", "zoo", "--cancel")
+
+
+def test_timeout_is_a_duration_or_a_number_of_seconds(capsys: pytest.CaptureFixture[str]) -> None:
+    parse = build_parser().parse_args
+    for text, seconds in {"90": 90, "0.5": 0.5, "1d": 86_400}.items():
+        assert parse(["plan", "zoo", "--timeout", text]).timeout == seconds
+    with pytest.raises(SystemExit):
+        parse(["plan", "zoo", "--timeout", "1w"])
+    assert "invalid duration '1w'" in capsys.readouterr().err
