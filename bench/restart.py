@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 import time
 from dataclasses import dataclass
 
@@ -10,10 +9,10 @@ import processes
 import servers
 
 from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
 
 DEADLINE_S = 900.0
-SESSION_TIMEOUT_MS = 10_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,15 +28,8 @@ def start_until_read(peer: servers.Server, path: str) -> Restart:
     started = time.monotonic()
     peer.launch()
     wait_until(peer.check_ready, f"{peer.kind} is ready", timeout_s=DEADLINE_S)
-    with socket.create_connection((peer.host, peer.port), DEADLINE_S) as connection:
-        _exchange(connection, wire.connect_frame(SESSION_TIMEOUT_MS))
-        reply = _exchange(connection, wire.read_request_frame(1, wire.GET_DATA, path))
-    if error := wire.parse_response(reply).error:
+    with RawClient(peer.port, DEADLINE_S, peer.host) as client:
+        error = client.handshake().get(path).error
+    if error:
         raise LookupError(f"cannot read {path} after the restart: {wire.describe_error(error)}")
     return Restart(time.monotonic() - started, processes.cpu_seconds(peer.pid))
-
-
-def _exchange(connection: socket.socket, frame: bytes) -> bytes:
-    connection.sendall(frame)
-    with connection.makefile("rb") as stream:
-        return stream.read(int.from_bytes(stream.read(4)))

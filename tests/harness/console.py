@@ -27,3 +27,10 @@ def run_console(node: Node, *flags: str) -> Iterator[Callable[[], str]]:
             assert process.wait(60) == 0
         finally:
             process.kill()
+
+
+class NodeWithConsole(Node):
+    """A node that starts its own console."""
+
+    def command(self) -> list[str]:
+        return [*super().command(), "--console"]

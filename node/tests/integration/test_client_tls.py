@@ -14,6 +14,7 @@ from kazoo.security import ACL, Id, Permissions
 
 from harness.cluster import Node
 from harness.cluster.certificates import CertificateAuthority, subject
+from harness.kazoo_client import kazoo_client
 from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.protocol.wire import (
     CREATE,
@@ -69,11 +70,8 @@ def test_large_and_pipelined_requests_work_over_tls(tmp_path: Path, connect: Con
         assert [response.get(timeout=20) for response in pending] == [
             f"/n-{n:03d}" for n in range(300)
         ]
-        plain = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
-        plain.start(TIMEOUT_S)
-        assert plain.get("/large-1000000")[0] == b"x" * 1_000_000
-        plain.stop()
-        plain.close()
+        with kazoo_client(f"127.0.0.1:{node.port}", timeout=10) as plain:
+            assert plain.get("/large-1000000")[0] == b"x" * 1_000_000
 
 
 def test_each_frame_is_sent_in_its_own_tls_record(tmp_path: Path) -> None:

@@ -7,16 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import Node
 from harness.cluster.ports import free_port
+from harness.console import NodeWithConsole
 from harness.console_client import ConsoleClient
 from harness.polling import wait_until
 from raftkeeper.cli.server import run_server
-
-
-class NodeWithConsole(Node):
-    def command(self) -> list[str]:
-        return [*super().command(), "--console"]
 
 
 def is_listening(port: int) -> bool:

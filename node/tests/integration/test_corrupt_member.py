@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
-from harness.polling import TIMEOUT_S, wait_until
+from harness.kazoo_client import kazoo_client
+from harness.polling import wait_until
 from raftkeeper._engine import encode_mark, scan_block
 from raftkeeper.storage.data_faults import DataFault, write_fault
 from raftkeeper.storage.files import RealFiles
@@ -25,12 +25,9 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
     with AdminEnsemble(tmp_path) as running:
-        client = KazooClient(running.hosts(), timeout=10)
-        client.start(TIMEOUT_S)
-        for number in range(50):
-            client.create(f"/n-{number}", b"x" * 1000)
-        client.stop()
-        client.close()
+        with kazoo_client(running.hosts(), timeout=10) as client:
+            for number in range(50):
+                client.create(f"/n-{number}", b"x" * 1000)
         yield running
 
 
@@ -102,11 +99,10 @@ def test_corrupt_member_is_live_but_not_ready(ensemble: AdminEnsemble, corrupt: 
     assert '"live": true' in node.http_get("/health/live")
     code, body = node.readiness()
     assert (code, body["reason"]) == (503, status["corruption"])
-    client = KazooClient(ensemble.hosts(*(n for n in ensemble.nodes if n != number)), timeout=10)
-    client.start(TIMEOUT_S)
-    client.create("/after")
-    client.stop()
-    client.close()
+    with kazoo_client(
+        ensemble.hosts(*(n for n in ensemble.nodes if n != number)), timeout=10
+    ) as client:
+        client.create("/after")
     assert node.terminate() == 1
     assert not node.events("node.failed")
 
@@ -133,11 +129,8 @@ def test_member_with_a_truncated_log_recovers_from_its_peers(
     wait_until(lambda: node.readiness()[0] == 200, "the member is ready again")
     (event,) = node.events("log.tail_lost")
     assert "was durable up to byte" in event["reason"]
-    client = KazooClient(ensemble.hosts(number), timeout=10)
-    client.start(TIMEOUT_S)
-    assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
-    client.stop()
-    client.close()
+    with kazoo_client(ensemble.hosts(number), timeout=10) as client:
+        assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
 
 
 def test_loss_of_acknowledged_entries_is_reported_as_corruption(
@@ -191,21 +184,14 @@ def test_ensemble_recovers_after_corruption_markers_are_removed(
         node.launch()
     for node in ensemble.nodes.values():
         wait_until(node.check_ready, "the member is ready again")
-    client = KazooClient(ensemble.hosts(), timeout=10)
-    client.start(TIMEOUT_S)
-    assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
-    client.stop()
-    client.close()
+    with kazoo_client(ensemble.hosts(), timeout=10) as client:
+        assert len([name for name in client.get_children("/") if name.startswith("n-")]) == 50
 
 
 def test_standalone_node_with_a_corrupt_log_exits(tmp_path: Path) -> None:
-    with Node(tmp_path) as node:
-        client = KazooClient(f"127.0.0.1:{node.port}", timeout=10)
-        client.start(TIMEOUT_S)
+    with Node(tmp_path) as node, kazoo_client(f"127.0.0.1:{node.port}", timeout=10) as client:
         for number in range(50):
             client.create(f"/n-{number}", b"x" * 1000)
-        client.stop()
-        client.close()
     corrupt_log(tmp_path / "data")
     node.launch()
     assert node.wait() == 1

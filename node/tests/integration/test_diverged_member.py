@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Ensemble
+from harness.engines import engine_with
+from harness.faulty_files import CountingWakeup
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
-from raftkeeper._engine import Engine
 from raftkeeper.raft import EntryKind, Membership
 from raftkeeper.storage import DataDirectory, DataFault, SnapshotMeta, StorageOptions
 
@@ -28,21 +28,8 @@ def snapshot_without_last_write(data_path: Path) -> None:
     data = DataDirectory.open(data_path, StorageOptions(record_bytes_max=4 << 20))
     recovered = data.recover()
     assert data.identity is not None
-    engine = Engine(
-        origin=1,
-        min_session_timeout_ms=4000,
-        max_session_timeout_ms=40000,
-        frame_bytes_max=1 << 20,
-        batch_bytes_max=1 << 20,
-        connection_outstanding_max=10,
-        outstanding_max=10,
-    )
-
-    class Notify:
-        def notify(self) -> None: ...
-        def drain(self) -> None: ...
-
-    writer = data.start_writer(wakeup=Notify(), disk=NoDisk())
+    engine = engine_with()
+    writer = data.start_writer(wakeup=CountingWakeup(), disk=NoDisk())
     records = list(writer.read(1, recovered.last_index))
     batches = [index for index, _, kind, _ in records if kind == EntryKind.BATCH]
     for index, _, kind, payload in records:
@@ -86,24 +73,22 @@ class NoDisk:
 def test_diverged_member_repairs_itself(ensemble: Ensemble) -> None:
     leader = ensemble.leader()
     diverged = next(number for number in ensemble.nodes if number != leader)
-    writer = KazooClient(ensemble.hosts(leader), timeout=10)
-    writer.start()
-    writer.create("/a", b"right")
-    writer.create("/forgotten", b"right")
-    node = ensemble.nodes[diverged]
-    wait_until(
-        lambda: ensemble_has(ensemble, diverged, "/forgotten"), "the member has applied the write"
-    )
-    node.kill()
-    snapshot_without_last_write(node.directory / "data")
-    node.launch()
-    wait_until(lambda: bool(node.events("digest.diverged")), "the divergence is detected")
-    wait_until(lambda: bool(node.events("digest.repaired")), "the state is repaired")
-    wait_until(lambda: node.readiness()[0] == 200, "the member is ready again")
-    assert ensemble_has(ensemble, diverged, "/forgotten")
-    assert not (node.directory / "data" / "diverged").exists()
-    writer.stop()
-    writer.close()
+    with kazoo_client(ensemble.hosts(leader), timeout=10) as writer:
+        writer.create("/a", b"right")
+        writer.create("/forgotten", b"right")
+        node = ensemble.nodes[diverged]
+        wait_until(
+            lambda: ensemble_has(ensemble, diverged, "/forgotten"),
+            "the member has applied the write",
+        )
+        node.kill()
+        snapshot_without_last_write(node.directory / "data")
+        node.launch()
+        wait_until(lambda: bool(node.events("digest.diverged")), "the divergence is detected")
+        wait_until(lambda: bool(node.events("digest.repaired")), "the state is repaired")
+        wait_until(lambda: node.readiness()[0] == 200, "the member is ready again")
+        assert ensemble_has(ensemble, diverged, "/forgotten")
+        assert not (node.directory / "data" / "diverged").exists()
 
 
 def test_member_marked_as_diverged_repairs_itself_after_a_restart(

@@ -13,7 +13,8 @@ from kazoo.client import KazooClient
 from kazoo.retry import KazooRetry
 
 from harness.cluster.admin import AdminEnsemble
-from harness.polling import TIMEOUT_S, wait_until
+from harness.kazoo_client import kazoo_client
+from harness.polling import wait_until
 from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
@@ -35,16 +36,13 @@ def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
 @pytest.fixture
 def client(ensemble: AdminEnsemble) -> Iterator[KazooClient]:
     retry_forever = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
-    client = KazooClient(
+    with kazoo_client(
         ensemble.hosts(),
         timeout=10,
         connection_retry=retry_forever,
         command_retry=retry_forever.copy(),
-    )
-    client.start(TIMEOUT_S)
-    yield client
-    client.stop()
-    client.close()
+    ) as client:
+        yield client
 
 
 def wipe(ensemble: AdminEnsemble, number: int) -> str:

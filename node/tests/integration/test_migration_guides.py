@@ -12,16 +12,16 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
-from kazoo.client import KazooClient
 from tests.unit.migration.offline.test_keeper_source import write_clickhouse, write_raftkeeper
 from tests.unit.migration.offline.zookeeper_files import Server, log
 
 from harness.cluster import Node, RaftKeeper
 from harness.cluster.ports import free_port
+from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.cli.main import main
 
@@ -189,11 +189,8 @@ def test_migration_guide_produces_a_working_ensemble(tmp_path: Path, source: str
                         lambda n=number: "node.serving" in machines.log(n), timeout_s=DEADLINE_S
                     )
         for number in MACHINES:
-            client = KazooClient(f"127.0.0.1:{machines.clients[number]}", timeout=30)
-            with closing(client):
-                client.start(timeout=DEADLINE_S)
+            with kazoo_client(f"127.0.0.1:{machines.clients[number]}") as client:
                 assert client.get("/queue")[0] == b"data"
-                client.stop()
         voters = client_config(machines)
         assert voters.count(":participant") == len(MACHINES)
 
@@ -206,8 +203,7 @@ def test_converted_snapshot_is_restored_into_a_running_node(tmp_path: Path) -> N
     (snapshot,) = new.glob("snapshots/*.snap")
     with Node(tmp_path, auth_skip_acl="true") as node:
         address = f"127.0.0.1:{node.port}"
-        with closing(KazooClient(address, timeout=30)) as client:
-            client.start(timeout=DEADLINE_S)
+        with kazoo_client(address) as client:
             client.create("/own")
             assert (
                 main(
@@ -226,15 +222,11 @@ def test_converted_snapshot_is_restored_into_a_running_node(tmp_path: Path) -> N
             assert client.exists("/own")
             assert client.get("/queue/item-0000000042")[0] == b"new"
             assert client.create("/queue/item-", sequence=True) == "/queue/item-0000000043"
-            client.stop()
 
 
 def client_config(machines: Machines) -> str:
-    client = KazooClient(f"127.0.0.1:{machines.clients[1]}", timeout=30)
-    with closing(client):
-        client.start(timeout=DEADLINE_S)
+    with kazoo_client(f"127.0.0.1:{machines.clients[1]}") as client:
         text = client.get("/zookeeper/config")[0].decode()
-        client.stop()
     return str(text)
 
 

@@ -18,6 +18,7 @@ import pytest
 
 from harness.cluster import Ensemble
 from harness.polling import TIMEOUT_S, wait_until
+from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
 
 pytestmark = pytest.mark.slow
@@ -95,14 +96,13 @@ class Session:
         """Read responses until at most `outstanding_max` are pending."""
         while len(self._pending) > outstanding_max:
             try:
-                self._check(wire.parse_response(self._next_frame()))
-            except ConnectionError:
+                self._check(self._client.read_response())
+            except (ConnectionError, EOFError):
                 self._move()
                 outstanding_max = 0
 
     def close(self) -> None:
-        self._input.close()
-        self._socket.close()
+        self._client.close()
 
     def _check(self, response: wire.Response) -> None:
         if response.xid == wire.XID_EVENT:
@@ -129,17 +129,15 @@ class Session:
         self._send(wire.GET_DATA, wire.read_body(self._own), found)
 
     def _connect(self) -> bool:
-        self._socket = socket.socket()
-        self._socket.settimeout(TIMEOUT_S)
-        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._input = self._socket.makefile("rb")
         try:
-            self._socket.connect(("127.0.0.1", next(self._ports)))
-            self._socket.sendall(wire.connect_frame(*self._connected, self._zxid))
-            self._connected = wire.parse_connect_response(self._next_frame())
-        except ConnectionError:
-            self.close()
+            with ExitStack() as on_failure:
+                client = on_failure.enter_context(RawClient(next(self._ports), TIMEOUT_S))
+                client.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                self._client = client.handshake(*self._connected, self._zxid)
+                on_failure.pop_all()
+        except (ConnectionError, EOFError):
             return False
+        self._connected = wire.ConnectResponse(client.timeout_ms, client.session, client.password)
         assert self._connected.session, "the session must survive its node"
         return True
 
@@ -147,14 +145,7 @@ class Session:
         self._xid += 1
         self._pending.append((self._xid, check))
         with suppress(ConnectionError):  # The next read will detect a broken connection.
-            self._socket.sendall(wire.request_frame(self._xid, op, body))
-
-    def _next_frame(self) -> bytes:
-        length = int.from_bytes(self._input.read(4))
-        body = self._input.read(length)
-        if not length or len(body) < length:
-            raise ConnectionError
-        return body
+            self._client.sock.sendall(wire.request_frame(self._xid, op, body))
 
 
 def work(sessions: list[Session], fault: Callable[[], object]) -> None:

@@ -14,7 +14,8 @@ from kazoo.exceptions import (
 )
 
 from harness.cluster.admin import AdminEnsemble
-from harness.polling import TIMEOUT_S, wait_until
+from harness.kazoo_client import kazoo_client
+from harness.polling import wait_until
 from raftkeeper.server.ensemble.zookeeper_config import ELECTION_PORT_STEP
 
 pytestmark = pytest.mark.slow
@@ -36,12 +37,9 @@ def client(ensemble: AdminEnsemble, request: pytest.FixtureRequest) -> Iterator[
     """Yield a superuser session on the leader, or on a follower that forwards to it."""
     leader = ensemble.leader()
     at = leader if request.param == "leader" else next(n for n in (1, 2, 3) if n != leader)
-    client = KazooClient(ensemble.hosts(at), timeout=10)
-    client.start(TIMEOUT_S)
-    client.add_auth("digest", ADMIN)
-    yield client
-    client.stop()
-    client.close()
+    with kazoo_client(ensemble.hosts(at), timeout=10) as client:
+        client.add_auth("digest", ADMIN)
+        yield client
 
 
 def lines(data: bytes) -> dict[str, str]:
@@ -51,11 +49,8 @@ def lines(data: bytes) -> dict[str, str]:
 def test_config_znode_is_the_same_on_every_member(ensemble: AdminEnsemble) -> None:
     texts = set()
     for number in (1, 2, 3):
-        client = KazooClient(ensemble.hosts(number), timeout=10)
-        client.start(TIMEOUT_S)
-        texts.add(client.get(CONFIG)[0])
-        client.stop()
-        client.close()
+        with kazoo_client(ensemble.hosts(number), timeout=10) as client:
+            texts.add(client.get(CONFIG)[0])
     assert len(texts) == 1
     config = lines(texts.pop())
     port, clients = ensemble.peer_ports[2], ensemble.nodes[2].port
@@ -127,11 +122,8 @@ def test_non_incremental_reconfig_replaces_the_membership(
     assert client.get(CONFIG)[0] == data
     rows = ensemble.client(staying, 4, 5).members()["members"]
     assert {row["id"] for row in rows if row["role"] != "learner"} == {staying, 4, 5}
-    joined = KazooClient(ensemble.hosts(4), timeout=10)
-    joined.start(TIMEOUT_S)
-    assert joined.get("/kept")[0] == b"x"
-    joined.stop()
-    joined.close()
+    with kazoo_client(ensemble.hosts(4), timeout=10) as joined:
+        assert joined.get("/kept")[0] == b"x"
 
 
 def test_reconfig_rejects_a_wrong_version_and_invalid_arguments(
@@ -151,9 +143,8 @@ def test_reconfig_rejects_a_wrong_version_and_invalid_arguments(
 
 
 def test_reconfig_requires_write_access_to_the_config(ensemble: AdminEnsemble) -> None:
-    client = KazooClient(ensemble.hosts(ensemble.leader()), timeout=10)
-    client.start(TIMEOUT_S)
-    with pytest.raises(NoAuthError):
+    with (
+        kazoo_client(ensemble.hosts(ensemble.leader()), timeout=10) as client,
+        pytest.raises(NoAuthError),
+    ):
         client.reconfig(None, "3", None)
-    client.stop()
-    client.close()

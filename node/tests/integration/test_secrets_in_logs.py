@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import Node
 from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
+from harness.console import NodeWithConsole
 from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
@@ -19,11 +19,6 @@ pytestmark = pytest.mark.slow
 
 CANARY = b"c4n4rys3cr3t"
 PASSWORD = base64.b64encode(b"ann:" + CANARY)
-
-
-class NodeWithConsole(Node):
-    def command(self) -> Sequence[str]:
-        return [*super().command(), "--console"]
 
 
 def http_requests(port: int) -> list[bytes]:

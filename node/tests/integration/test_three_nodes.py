@@ -4,6 +4,7 @@ import shutil
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,8 @@ from kazoo.client import KazooClient
 from kazoo.retry import KazooRetry
 
 from harness.cluster import Ensemble, Node
-from harness.polling import TIMEOUT_S, wait_until
+from harness.kazoo_client import kazoo_client
+from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol.wire import GET_DATA, read_request_frame
 from raftkeeper.server import limits
@@ -29,19 +31,11 @@ def ensemble(tmp_path: Path) -> Iterator[Ensemble]:
 
 @pytest.fixture
 def connect() -> Iterator[Connect]:
-    clients: list[KazooClient] = []
-
-    def make(hosts: str) -> KazooClient:
-        retry_forever = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
-        client = KazooClient(hosts, timeout=10, connection_retry=retry_forever.copy())
-        client.start(TIMEOUT_S)
-        clients.append(client)
-        return client
-
-    yield make
-    for client in clients:
-        client.stop()
-        client.close()
+    retry_forever = KazooRetry(max_tries=-1, delay=0.02, backoff=1, max_delay=0.1)
+    with ExitStack() as stack:
+        yield lambda hosts: stack.enter_context(
+            kazoo_client(hosts, timeout=10, connection_retry=retry_forever.copy())
+        )
 
 
 def test_writes_on_any_member_are_visible_after_sync(ensemble: Ensemble, connect: Connect) -> None:

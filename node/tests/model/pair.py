@@ -23,6 +23,7 @@ from tests.compat.transcript.operations import (
     encode_request,
 )
 
+from harness.engines import engine_with
 from raftkeeper._engine import Engine
 
 from .clients import Client, Clients, Frame, Request
@@ -43,15 +44,7 @@ UNKNOWN_OP = 99
 
 
 def new_engine() -> Engine:
-    return Engine(
-        origin=77,
-        min_session_timeout_ms=2000,
-        max_session_timeout_ms=60_000,
-        frame_bytes_max=0xFFFFF,
-        batch_bytes_max=2000,
-        connection_outstanding_max=1000,
-        outstanding_max=10_000,
-    )
+    return engine_with(batch_bytes_max=2000)
 
 
 def framed(body: bytes) -> bytes:

@@ -6,7 +6,8 @@ from importlib.resources import files
 
 import pytest
 
-from raftkeeper._engine import Engine, EngineError, Inspector
+from harness.engines import engine_with
+from raftkeeper._engine import EngineError, Inspector
 from raftkeeper.protocol.wire import (
     CLOSE_SESSION,
     CREATE,
@@ -38,15 +39,7 @@ class Node:
     """An engine without Raft, whose log entries are committed and applied by calling `commit`."""
 
     def __init__(self, **changes: int) -> None:
-        limits = {
-            "min_session_timeout_ms": 2000,
-            "max_session_timeout_ms": 60_000,
-            "frame_bytes_max": 0xFFFFF,
-            "batch_bytes_max": 1 << 20,
-            "connection_outstanding_max": 1000,
-            "outstanding_max": 10_000,
-        }
-        self.engine = Engine(origin=77, **(limits | changes))
+        self.engine = engine_with(**changes)
         self.index = 0
         self.entries: list[bytes] = []
         self.apply(

@@ -4,7 +4,8 @@ import struct
 
 import pytest
 
-from raftkeeper._engine import Engine, EngineError
+from harness.engines import engine_with
+from raftkeeper._engine import EngineError
 from raftkeeper.protocol.wire import (
     CREATE,
     GET_DATA,
@@ -44,17 +45,8 @@ class Member:
     def __init__(
         self, member: int, *, leads: bool, linearizable: bool = False, read_only: bool = False
     ) -> None:
-        self.engine = Engine(
-            origin=member,
-            min_session_timeout_ms=2000,
-            max_session_timeout_ms=60_000,
-            frame_bytes_max=0xFFFFF,
-            batch_bytes_max=1 << 20,
-            connection_outstanding_max=1000,
-            outstanding_max=10_000,
-            member=member,
-            linearizable_reads=linearizable,
-            read_only_mode=read_only,
+        self.engine = engine_with(
+            origin=member, member=member, linearizable_reads=linearizable, read_only_mode=read_only
         )
         self.now_us = 0
         self.engine.set_leader(leads, 0)

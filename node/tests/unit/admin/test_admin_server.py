@@ -3,7 +3,6 @@
 import asyncio
 import socket
 import ssl
-import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -12,49 +11,27 @@ import pytest
 from tests.unit.admin.admin_node import TOKEN, AdminNode
 from tests.unit.admin.fake_ensemble import FakeEnsemble
 
+from harness.cluster.certificates import CertificateAuthority
 from raftkeeper.admin.admin_server import AdminServer
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
 
-class Authority:
-    """A test CA that issues certificates with the openssl command."""
-
-    def __init__(self, directory: Path, name: str = "ca") -> None:
-        self.directory = directory
-        self.name = name
-        self._openssl(
-            "req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=test-ca "
-            f"-keyout {name}.key -out {name}.pem"
-        )
-
-    def sign(self, name: str) -> None:
-        """Write <name>.pem and <name>.key for 127.0.0.1."""
-        self._openssl(
-            f"req -newkey rsa:2048 -nodes -subj /CN={name} -keyout {name}.key -out {name}.csr "
-            "-addext subjectAltName=IP:127.0.0.1"
-        )
-        self._openssl(
-            f"x509 -req -days 1 -in {name}.csr -CA {self.name}.pem -CAkey {self.name}.key "
-            f"-CAcreateserial -copy_extensions copy -out {name}.pem"
-        )
-
-    def path(self, name: str) -> Path:
-        return self.directory / name
-
-    def _openssl(self, arguments: str) -> None:
-        subprocess.run(
-            ["openssl", *arguments.split()], cwd=self.directory, check=True, capture_output=True
-        )
+def sign(authority: CertificateAuthority, name: str) -> None:
+    """Write <name>.pem with only the certificate, and <name>.key."""
+    file = authority.issue(name, authority.directory / f"{name}.pem")
+    certificate, footer, key = file.read_text().partition(ssl.PEM_FOOTER)
+    file.write_text(certificate + footer)
+    file.with_suffix(".key").write_text(key)
 
 
 @pytest.fixture
-def authority(tmp_path: Path) -> Authority:
+def authority(tmp_path: Path) -> CertificateAuthority:
     """Return a CA that has issued certificates for the node and an administrator."""
-    authority = Authority(tmp_path)
-    authority.sign("node")
-    authority.sign("operator")
+    authority = CertificateAuthority(tmp_path)
+    sign(authority, "node")
+    sign(authority, "operator")
     return authority
 
 
@@ -83,11 +60,11 @@ async def ask(address: str, tls: ssl.SSLContext | None, token: str = "") -> obje
 
 
 async def test_only_certificates_from_the_client_ca_authenticate(
-    authority: Authority, tmp_path: Path
+    authority: CertificateAuthority, tmp_path: Path
 ) -> None:
-    other = Authority(tmp_path, "other")
-    other.sign("untrusted")
-    ca, path = authority.path("ca.pem"), authority.path
+    other = CertificateAuthority(tmp_path / "other")
+    sign(other, "untrusted")
+    ca, path = authority.file, tmp_path.joinpath
     async with serving(
         tmp_path,
         tls_certificate=str(path("node.pem")),
@@ -99,18 +76,18 @@ async def test_only_certificates_from_the_client_ca_authenticate(
         with pytest.raises(AdminError) as caught:
             await ask(address, build_tls(ca, None, None))
         assert caught.value.code == "UNAUTHENTICATED"
-        for tls in (build_tls(ca, path("untrusted.pem"), path("untrusted.key")), None):
+        for tls in (build_tls(ca, path("other/untrusted.pem"), path("other/untrusted.key")), None):
             with pytest.raises(AdminError) as caught:
                 await ask(address, tls)
             assert caught.value.code == "UNREACHABLE"
 
 
 async def test_renewed_certificate_is_reloaded_and_an_invalid_one_is_ignored(
-    authority: Authority, tmp_path: Path
+    authority: CertificateAuthority, tmp_path: Path
 ) -> None:
     token_file = tmp_path / "tokens"
     token_file.write_text(TOKEN)
-    path = authority.path
+    path = tmp_path.joinpath
     async with serving(
         tmp_path,
         tls_certificate=str(path("node.pem")),
@@ -120,7 +97,7 @@ async def test_renewed_certificate_is_reloaded_and_an_invalid_one_is_ignored(
         tls = build_tls(path("ca.pem"), None, None)
         assert await ask(address, tls, TOKEN)
         before = await asyncio.to_thread(certificate_of, address)
-        authority.sign("node")
+        sign(authority, "node")
         assert await asyncio.to_thread(certificate_of, address) != before
         assert await ask(address, tls, TOKEN)
         path("node.pem").write_text("half a certificate")
@@ -173,10 +150,10 @@ def test_admin_port_is_disabled_unless_authentication_is_configured() -> None:
 
 
 async def test_client_certificate_is_read_only_unless_listed_in_admin_names(
-    authority: Authority, tmp_path: Path
+    authority: CertificateAuthority, tmp_path: Path
 ) -> None:
-    authority.sign("dashboard")
-    path = authority.path
+    sign(authority, "dashboard")
+    path = tmp_path.joinpath
     async with serving(
         tmp_path,
         tls_certificate=str(path("node.pem")),

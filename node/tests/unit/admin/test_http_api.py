@@ -13,7 +13,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from tests.unit.admin.fake_node import build_view
 
-from raftkeeper._engine import Engine
+from harness.engines import engine_with
 from raftkeeper.admin.http_api import HttpApi
 from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.prometheus import COUNTERS, FAMILIES_PER_STEP, exported_name, render_metrics
@@ -226,15 +226,7 @@ async def test_metrics_are_valid_prometheus_text_and_use_zookeeper_names() -> No
 async def test_monotonic_metrics_are_declared_as_counters() -> None:
     view = build_view()
     assert view.parts is not None
-    engine = Engine(
-        origin=1,
-        min_session_timeout_ms=1,
-        max_session_timeout_ms=1,
-        frame_bytes_max=1,
-        batch_bytes_max=1,
-        connection_outstanding_max=1,
-        outstanding_max=1,
-    )
+    engine = engine_with()
     view.parts = replace(view.parts, engine=engine)
     lines = (await render_metrics(view)).decode().splitlines()
     kinds = dict(line.split()[2:] for line in lines if line.startswith("# TYPE"))

@@ -9,8 +9,8 @@ from functools import partial
 import pytest
 
 from harness.cluster.ports import free_port
+from harness.engines import engine_with
 from harness.memory_nodes import FakeClock
-from raftkeeper._engine import Engine
 from raftkeeper.server import limits
 from raftkeeper.server.clients import Clients
 from raftkeeper.server.connection_limit import ConnectionLimit
@@ -120,15 +120,7 @@ async def test_four_letter_command_burst_is_scheduled_fairly() -> None:
     recorder, port = Recorder(), free_port()
     scheduler = recorder.scheduler
     clients = Clients(Config.model_validate({"client": {"port": port}}), recorder.clock, scheduler)
-    engine = Engine(
-        origin=1,
-        min_session_timeout_ms=1,
-        max_session_timeout_ms=1,
-        frame_bytes_max=1,
-        batch_bytes_max=1,
-        connection_outstanding_max=1,
-        outstanding_max=1,
-    )
+    engine = engine_with()
     commands = [(b"mntr", "127.0.0.1")] * 50 + [(b"srvr", "127.0.0.2"), (b"ruok", "127.0.0.1")]
     with ExitStack() as stack:
         work_fd = os.eventfd(0, os.EFD_NONBLOCK)

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.engines import engine_with
 from harness.faulty_files import (
     CountingWakeup,
     FaultyDisk,
@@ -35,16 +36,7 @@ SURVIVOR = Survivor(1, "new:2888")
 
 
 def make_engine() -> Engine:
-    return Engine(
-        origin=int.from_bytes(os.urandom(8)),
-        min_session_timeout_ms=1_000,
-        max_session_timeout_ms=10_000,
-        frame_bytes_max=4096,
-        batch_bytes_max=4096,
-        connection_outstanding_max=10,
-        outstanding_max=10,
-        member=2,
-    )
+    return engine_with(origin=int.from_bytes(os.urandom(8)), member=2)
 
 
 def entries() -> list[tuple[int, int, int, bytes]]:
