@@ -45,12 +45,6 @@ def test_server_help_names_only_flags_that_exist() -> None:
     }
 
 
-def test_reference_lists_every_setting_but_the_hidden_ones() -> None:
-    hidden = {"--client-connection-outstanding-max", "--client-unsent-stall-ms"}
-    for text in (build_reference(), str(describe_settings())):
-        assert {flag for flag in settings_by_flag() if flag not in text} == hidden
-
-
 def test_config_check_rejects_invalid_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -169,6 +163,8 @@ def test_configuration_reference_is_up_to_date() -> None:
     assert PAGE.read_text() == build_reference()
 
 
-def test_configuration_reference_lists_every_setting() -> None:
+def test_configuration_reference_lists_every_setting_but_the_hidden_ones() -> None:
     page = build_reference()
-    assert [flag for flag in settings_by_flag() if f"`{flag}`" not in page] == []
+    hidden = {"--client-connection-outstanding-max", "--client-unsent-stall-ms"}
+    assert {flag for flag in settings_by_flag() if f"`{flag}`" not in page} == hidden
+    assert settings_by_flag().keys() - {one["flag"] for one in describe_settings()} == hidden
