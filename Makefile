@@ -320,7 +320,7 @@ BENCH_latency      := -m latency
 BENCH_failover     := -m failover --docs ../docs/internals
 BENCH_availability := -m failover.availability --docs ../docs/internals
 BENCH_trees        := trees.py
-BENCH_clients      := many_clients.py --page ../docs/internals/many-clients.md
+BENCH_clients      := many_clients.py --page ../docs/internals/measurements.md
 BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected latency, failover, availability, trees or clients))
 .PHONY: bench need-benchmark
 need-benchmark:

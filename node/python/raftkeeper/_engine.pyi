@@ -1731,5 +1731,3 @@ class LoadRun:
 
         Histograms map nanoseconds to counts, and `lost_connections` lists (connection number, reason) pairs.
         """
-
-@final
