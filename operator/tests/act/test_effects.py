@@ -243,7 +243,9 @@ async def test_manual_change_to_a_managed_object_is_reverted(env: Harness) -> No
     assert env.get("services", "zoo")["spec"]["selector"][labels.CLUSTER] == "zoo"
 
 
-async def test_server_normalized_value_is_not_treated_as_drift(env: Harness) -> None:
+async def test_server_normalized_value_is_not_treated_as_drift(empty: Harness) -> None:
+    env = empty
+    await env.settle()  # only the operator that applied an object remembers its version
     service = env.get("services", "zoo")
     assert env.api.objects.applied
     service["spec"]["ports"] = [{**p, "port": str(p["port"])} for p in service["spec"]["ports"]]
