@@ -1,4 +1,4 @@
-"""Generates the Grafana dashboard of the operator's chart (`make dashboard`).
+"""Generates the Grafana dashboard of the operator's chart (`make generate`).
 
 The panel definitions below are easier to review than Grafana's JSON. A test checks that the
 committed JSON is current and that every metric in it exists.

@@ -1,4 +1,4 @@
-"""Generates install.yaml from the Helm charts (`make install-yaml`).
+"""Generates install.yaml from the Helm charts (`make generate`).
 
 A test checks that the committed file is current, if Helm is installed.
 """
@@ -12,7 +12,7 @@ ROOT = Path(__file__).parent.parent
 TARGET = ROOT / "install.yaml"
 NAMESPACE = "raftkeeper-system"
 HEADER = f"""\
-# Generated from charts/ by `make install-yaml`. Do not edit. To install the RaftKeeper operator:
+# Generated from charts/ by `make generate`. Do not edit. To install the RaftKeeper operator:
 #   kubectl apply --server-side -f install.yaml
 apiVersion: v1
 kind: Namespace

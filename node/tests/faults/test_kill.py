@@ -1,4 +1,4 @@
-"""A short version of the fault test that kills a node repeatedly. `make kill` runs more rounds."""
+"""A short version of the fault test that kills a node repeatedly. `make faults NAME=kill` runs more rounds."""
 
 from __future__ import annotations
 

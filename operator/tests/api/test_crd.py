@@ -33,7 +33,7 @@ def nodes(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, dict[st
 
 def test_committed_crds_are_up_to_date() -> None:
     committed = {path.name: path.read_text(encoding="utf-8") for path in (ROOT / "crds").iterdir()}
-    assert committed == crd_files(), "run make crds"
+    assert committed == crd_files(), "run make generate"
 
 
 def test_crds_chart_links_to_the_crds_directory() -> None:
@@ -42,7 +42,7 @@ def test_crds_chart_links_to_the_crds_directory() -> None:
 
 def test_reference_page_is_up_to_date() -> None:
     page = ROOT / "docs" / "reference" / "resources.md"
-    assert page.read_text(encoding="utf-8") == reference_page(), "run make crds"
+    assert page.read_text(encoding="utf-8") == reference_page(), "run make generate"
 
 
 @pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.kind)

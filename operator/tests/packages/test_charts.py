@@ -127,7 +127,7 @@ def test_roles_grant_no_wildcard_or_escalating_permissions() -> None:
 def test_committed_dashboard_is_up_to_date() -> None:
     rendered = tool("make_dashboard").written()
     committed = OPERATOR_CHART / "files" / "dashboard.json"
-    assert committed.read_text(encoding="utf-8") == rendered, "run make dashboard"
+    assert committed.read_text(encoding="utf-8") == rendered, "run make generate"
 
 
 def alerts() -> list[dict[str, Any]]:
@@ -369,4 +369,4 @@ def test_cluster_chart_output_matches_the_crd_schema() -> None:
 @needs_helm
 def test_committed_install_yaml_is_up_to_date() -> None:
     rendered = tool("make_install").render(str(HELM))
-    assert (ROOT / "install.yaml").read_text(encoding="utf-8") == rendered, "run make install-yaml"
+    assert (ROOT / "install.yaml").read_text(encoding="utf-8") == rendered, "run make generate"

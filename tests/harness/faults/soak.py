@@ -1,7 +1,7 @@
 """Soak test: check that memory and file descriptors stay flat under session churn, TLS and monitoring.
 
 Three members run with default settings and a memory limit. The workload keeps the amount of data constant, so any
-lasting growth after the warm-up is a leak. Run it with `make soak`.
+lasting growth after the warm-up is a leak. Run it with `make faults NAME=soak`.
 """
 
 import argparse

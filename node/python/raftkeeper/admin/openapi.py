@@ -1,4 +1,4 @@
-"""Generates the OpenAPI document from the route table. `make openapi` writes it to openapi.json."""
+"""Generates the OpenAPI document from the route table. `make generate` writes it to openapi.json."""
 
 import json
 import sys

@@ -145,11 +145,9 @@ def load_command(name: str) -> Any:
         examples = [command.examples[0] for command in found.values()]
         group.callback(help=ENTRIES[name].summary, epilog=_epilog(examples))(lambda: None)
     for full_name, command in found.items():
-        group.command(
-            full_name.split()[-1],
-            cls=_Command,
-            epilog=_epilog(command.examples)
-        )(command.callback)
+        group.command(full_name.split()[-1], cls=_Command, epilog=_epilog(command.examples))(
+            command.callback
+        )
     loaded = get_command(group)
     loaded.name = name
     return loaded

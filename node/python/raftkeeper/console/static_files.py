@@ -25,7 +25,7 @@ class StaticFiles:
         if missing := [name for name in LIBRARIES if name not in self._contents]:
             raise ConsoleError(
                 f"this build of RaftKeeper does not include {', '.join(missing)}",
-                hint="in a source checkout, run `make console-assets`",
+                hint="in a source checkout, run `make engine`",
             )
         self.version = hashlib.sha256(b"".join(self._contents.values())).hexdigest()[:12]
         """A hash of the files' contents. It is added to their URLs, so that browsers can cache them indefinitely."""

@@ -1,7 +1,7 @@
 """The route table of the admin API.
 
 The node serves these routes and enforces their roles, `AdminClient.call` sends requests to them, and
-the OpenAPI document is generated from them. After a change, run `make openapi`.
+the OpenAPI document is generated from them. After a change, run `make generate`.
 """
 
 from typing import Any

@@ -11,7 +11,7 @@ PAGE = Path(__file__).parents[4] / "docs/reference/admin-api.md"
 
 
 def test_committed_openapi_document_is_current() -> None:
-    assert OPENAPI_FILE.read_text() == render_document(), "run `make openapi`"
+    assert OPENAPI_FILE.read_text() == render_document(), "run `make generate`"
 
 
 def test_every_route_is_documented_in_the_admin_api_reference() -> None:

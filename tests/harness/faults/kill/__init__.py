@@ -1,4 +1,4 @@
-"""The kill test (`make kill`): kill a server under write load, and check that acknowledged writes survive.
+"""The kill test (`make faults NAME=kill`): kill a server under write load, and check that acknowledged writes survive.
 
 It uses only the client protocol, so it also runs against ZooKeeper.
 """
