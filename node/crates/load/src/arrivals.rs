@@ -35,7 +35,7 @@ impl Arrivals {
         let scheduled = self.next;
         (scheduled <= limit).then(|| {
             self.advance();
-            (scheduled, (self.random.next() % self.connections as u64) as usize)
+            (scheduled, (self.random.next_u64() % self.connections as u64) as usize)
         })
     }
 

@@ -60,7 +60,7 @@ impl Client {
     pub fn new(index: usize, context: &mut Context) -> Self {
         let mut servers: Vec<_> = (0..context.plan.servers.len()).collect();
         servers.sort_by_cached_key(|&server| {
-            (server != context.plan.first_server, context.random.next())
+            (server != context.plan.first_server, context.random.next_u64())
         });
         let now = Instant::now();
         context.timers.insert((now, index));
@@ -252,7 +252,8 @@ impl Client {
         self.servers.rotate_left(1);
         self.attempts += 1;
         let has_tried_all = self.attempts.is_multiple_of(self.servers.len());
-        let wait_ms = context.random.next() % BACKOFF_MS + u64::from(has_tried_all) * BACKOFF_MS;
+        let wait_ms =
+            context.random.next_u64() % BACKOFF_MS + u64::from(has_tried_all) * BACKOFF_MS;
         self.set_timer(Duration::from_millis(wait_ms), context);
     }
 

@@ -42,7 +42,7 @@ impl Basic {
     }
 
     fn choose_step(&mut self) -> Step {
-        match (self.kind, self.random.next() % 100) {
+        match (self.kind, self.random.next_u64() % 100) {
             // Creates and deletes together make up 2% of the mixed workload. They alternate, so that there is
             // always a znode to delete.
             (Kind::Mixed, 0..2) if !self.created.is_empty() => Step::Delete,
@@ -67,7 +67,7 @@ impl Basic {
                 Op::Delete(&self.path)
             }
             _ => {
-                let offset = self.random.next() % (self.znodes.end - self.znodes.start);
+                let offset = self.random.next_u64() % (self.znodes.end - self.znodes.start);
                 layout::znode_path(&mut self.path, &self.dataset, self.znodes.start + offset);
                 if step == Step::Set {
                     Op::Set(&self.path, &self.value)

@@ -45,7 +45,7 @@ impl Inserts {
     }
 
     pub fn start(&mut self, paths: &Paths, outbox: &mut Outbox, scheduled: Instant) {
-        let block = format!("all_{}_{}", self.random.next(), self.random.next());
+        let block = format!("all_{}_{}", self.random.next_u64(), self.random.next_u64());
         let path = block_path(paths, &block);
         let lock = format!("{}/block_numbers/all/block-", paths.table);
         outbox.multi(Step::AllocateBlock, Some(scheduled), |multi| {
