@@ -5,11 +5,14 @@ Each PID is recorded with the process's start time, so a reused PID is never sig
 
 import json
 import os
-import select
 import signal
 import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from glob import glob
 from pathlib import Path
+
+from harness.polling import WaitTimeoutError, wait_until
 
 # Grace period between SIGTERM and SIGKILL.
 STOP_TIMEOUT_S = 10.0
@@ -84,21 +87,19 @@ class Processes:
 
 def end(pid: int, *, force: bool = False) -> None:
     """Terminate a process and wait for it to exit."""
-    try:
-        handle = os.pidfd_open(pid)
-    except ProcessLookupError:
-        return
-    try:
-        signals = [signal.SIGKILL] if force else [signal.SIGTERM, signal.SIGKILL]
-        for number in signals:
-            try:
-                signal.pidfd_send_signal(handle, number)
-            except ProcessLookupError:
-                break
-            if select.select([handle], [], [], STOP_TIMEOUT_S)[0]:
-                break
-    finally:
-        os.close(handle)
+    # This polls, because Python builds for an old glibc, such as conda-forge's, have no os.pidfd_open.
+    started = _start_time(pid)
+
+    def has_exited() -> bool:
+        # The main thread can be a zombie while the other threads still hold the process's files.
+        threads = [int(Path(path).name) for path in glob(f"/proc/{pid}/task/*")]  # noqa: PTH207  # it ignores errors
+        return _start_time(pid) not in {started, None} or not any(map(_start_time, threads))
+
+    for number in [signal.SIGKILL] if force else [signal.SIGTERM, signal.SIGKILL]:
+        with suppress(ProcessLookupError, WaitTimeoutError):
+            os.kill(pid, number)
+            wait_until(has_exited, timeout_s=STOP_TIMEOUT_S, interval_s=0.005)
+            return
 
 
 def kill_cgroup(cgroup: Path) -> None:
