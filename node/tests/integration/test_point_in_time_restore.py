@@ -4,7 +4,6 @@ import json
 import os
 import pty
 import shlex
-import subprocess
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
@@ -55,7 +54,7 @@ def ensemble(tmp_path_factory: pytest.TempPathFactory) -> Iterator[AdminEnsemble
         yield started
 
 
-def run(*arguments: object, code: int = 0, stdin: int = subprocess.DEVNULL) -> str:
+def run(*arguments: object, code: int = 0, stdin: bytes | int = b"") -> str:
     """Run a `raftkeeper` command. Return its output, or its error output if it is expected to fail."""
     done = run_command(*arguments, code=code, stdin=stdin)
     return done.stderr if code else done.stdout

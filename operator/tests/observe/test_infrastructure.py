@@ -99,7 +99,8 @@ async def test_kubernetes_node_cache_uses_little_memory() -> None:
             return []
 
     kube: Any = Pages()
-    read_node(node(0))
+    # Intern the labels first. Otherwise the interpreter's own table of strings may grow by megabytes meanwhile.
+    expected = tuple(read_node(node(number)) for number in range(1000))
     tracemalloc.start()
     try:
         infrastructure = Infrastructure(kube)
@@ -107,7 +108,7 @@ async def test_kubernetes_node_cache_uses_little_memory() -> None:
         kept, peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert len(kube_nodes.nodes) == 1000
+    assert kube_nodes.nodes == expected
     assert kept < 4 << 20, kept
     assert peak < kept + page * (80 << 10), peak
 

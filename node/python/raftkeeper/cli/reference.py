@@ -61,10 +61,9 @@ def _commands(section: Iterable[str]) -> Iterator[tuple[str, dict[str, str]]]:
         loaded = load_command(top_level)
         for name, command in find_commands(top_level).items():
             leaf = loaded if name == top_level else loaded.commands[name.split()[-1]]
-            if not leaf.hidden:
-                examples = "\n".join(command.examples)
-                text = f"### {name}\n\n{inspect.cleandoc(leaf.help)}\n\n```sh\n{examples}\n```\n"
-                yield text, {item.opts[0]: _row(item) for item in leaf.params if not item.hidden}
+            examples = "\n".join(command.examples)
+            text = f"### {name}\n\n{inspect.cleandoc(leaf.help)}\n\n```sh\n{examples}\n```\n"
+            yield text, {item.opts[0]: _row(item) for item in leaf.params if not item.hidden}
 
 
 def _table(rows: Iterable[str]) -> str:
