@@ -16,10 +16,10 @@ repos:
         types_or: [python, pyi]
       - id: rustfmt
         name: rustfmt
-        entry: rustfmt --edition 2024
+        entry: make --silent rustfmt # make also finds the Rust in .toolchain
         language: system
         types: [rust]
-        require_serial: true
+        pass_filenames: false
       - id: trailing-whitespace
         name: trailing-whitespace
         entry: .venv/bin/trailing-whitespace-fixer

@@ -30,7 +30,7 @@ REGISTRY ?= raftkeeper
 WHEELS_PYTHON ?= 3.11
 ARCHES ?= amd64 arm64
 # `dev` and `release` are the profiles in node/Cargo.toml. `wheel` installs the built wheel instead of the sources.
-PROFILE ?= $(if $(filter bench,$(MAKECMDGOALS)),release,dev)
+PROFILE := $(if $(filter bench,$(MAKECMDGOALS)),release,dev)
 
 SHELL       := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -243,10 +243,11 @@ verify: $(TOOLS_READY) need-pinned-rust ## Run the formatters, linters, type che
 	@$(MAKE) --no-print-directory --silent engine
 	MYPYPATH=node/python $(BIN)/stubtest raftkeeper._engine --allowlist tools/stubtest-allowlist.txt
 
-.PHONY: fix
-fix: $(TOOLS_READY) need-pinned-rust ## Format the code and apply safe lint fixes
+.PHONY: fix rustfmt
+fix: $(TOOLS_READY) rustfmt ## Format the code and apply safe lint fixes
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
+rustfmt: need-pinned-rust
 	cargo fmt --manifest-path node/Cargo.toml --all
 
 .PHONY: hooks
@@ -256,6 +257,7 @@ hooks: $(TOOLS_READY) ## Install the pre-commit hooks
 # The Rust report combines the Rust tests with the Python tests, which run an instrumented engine.
 .PHONY: coverage
 coverage: need-cargo-llvm-cov engine ## Write Python and Rust coverage reports to build/coverage
+	@! command -v rustup >/dev/null || rustup component add llvm-tools
 	PYTHON='$(abspath $(BIN))/python' tools/coverage.sh
 
 .PHONY: audit
@@ -280,7 +282,8 @@ sim: engine ## Run the deterministic simulator
 
 .PHONY: faults
 faults: engine ## Inject faults into real nodes, and check what clients saw
-#: NAME=ensemble (requires root), kill or soak; MINUTES=
+#: NAME=ensemble (requires root) or soak, with MINUTES=;
+#: or NAME=kill, with ARGS=--rounds=100
 	$(BIN)/python -P -m harness.faults $(or $(NAME),ensemble) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 # An explicit --target keeps the instrumentation out of build scripts and macros.

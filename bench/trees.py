@@ -308,7 +308,9 @@ def _arguments() -> argparse.Namespace:
 
     def checkout(text: str) -> Path:
         if not Path(text, ".venv", "bin", "python").exists():
-            raise argparse.ArgumentTypeError(f"{text} has no .venv; run `make engine` in it")
+            raise argparse.ArgumentTypeError(
+                f"{text} has no .venv; run `make engine PROFILE=release` in it"
+            )
         machine.require_release_build(Path(text, ".venv", "bin", "python"))
         return Path(text).resolve()
 

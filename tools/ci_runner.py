@@ -120,7 +120,10 @@ def run_commands(root: Path, stage: Stage, result: Result) -> None:
 def run_command(root: Path, command: str, log: Path, timeout_s: float) -> int | None:
     """Run a command, copying its output to `log`. Return its exit status, or None if it timed out."""
     environment = {name: value for name, value in os.environ.items() if name not in NARROWING}
-    environment |= {"REPORTS": str(log.parent), "PATH": f"{CACHE / 'bin'}:{os.environ['PATH']}"}
+    environment |= {
+        "REPORTS": str(log.parent),
+        "PATH": f"{CACHE / 'bin'}:{os.environ['PATH']}:/usr/sbin:/sbin",
+    }
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
     deadline = time.monotonic() + timeout_s
     # The output is a file and not a pipe, which a leaked server would keep open.

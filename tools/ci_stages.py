@@ -155,13 +155,17 @@ OTHERS = (
     Stage(
         "images",
         "The tests of the images, and a build from source",
-        (f"{WHEEL} test T=tests/images", "docker build ."),
+        (
+            f"{WHEEL} test T=tests/images",
+            "sh -c 'docker info >/dev/null || exit 3'",
+            "docker build .",
+        ),
         FOR_IMAGES,
     ),
     Stage(
         "coverage",
         "Coverage reports",
-        (f"{SOURCES} engine", "rustup component add llvm-tools", f"{SOURCES} coverage"),
+        (f"{SOURCES} coverage",),
         f"{FOR_TESTS} cargo-llvm-cov",
     ),
     Stage("audit", "Vulnerabilities and licenses", (f"{SOURCES} audit",), f"{BASIC} cargo-deny"),
@@ -199,7 +203,7 @@ def _is_installed(name: str) -> bool:
     # An interpreter in PATH may be a broken shim or an old patch release, so CI uses only its own.
     if name in PYTHONS or name.startswith("/"):
         return (CACHE / "bin" / name).exists()
-    return shutil.which(name, path=f"{os.environ['PATH']}:/usr/sbin:/sbin") is not None
+    return shutil.which(name) is not None
 
 
 def _run(command: str) -> None:

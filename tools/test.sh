@@ -45,9 +45,16 @@ run_tests() {
 }
 
 trap 'exit 130' INT
-failed=()
+# pytest exits with 5 if the flags select no test, which is an error only if that is so in every path.
+failed=() selected=
 for path in "${paths[@]}"; do
   echo "== $path"
-  run_tests "${path#./}" "$@" || failed+=("$path")
+  run_tests "${path#./}" "$@"
+  case $? in
+    0) selected=yes ;;
+    5) [ $# -gt 0 ] || failed+=("$path") ;;
+    *) failed+=("$path") ;;
+  esac
 done
 [ "${#failed[@]}" -eq 0 ] || { echo "make: tests failed in ${failed[*]}" >&2; exit 1; }
+[ -n "$selected" ] || { echo "make: no test matches $*" >&2; exit 1; }

@@ -87,7 +87,7 @@ def _built_checkout(text: str) -> Path:
     checkout = REPOSITORY / text
     if not _interpreter(checkout).exists():
         raise argparse.ArgumentTypeError(
-            f"{_interpreter(checkout)} does not exist. Run `make engine` in {checkout}."
+            f"{_interpreter(checkout)} does not exist. Run `make engine PROFILE=release` in {checkout}."
         )
     return checkout
 
