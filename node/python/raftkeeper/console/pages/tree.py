@@ -146,10 +146,15 @@ async def _read_contenders(request: web.Request, lock: LockReport) -> dict[str, 
     """Return the data that the user may read of a lock's znodes, where recipes store the client's name."""
     queue = lock.holders + lock.waiters
     paths = [one.path for one in queue if one.path and 0 < one.data_length <= CONTENDER_BYTES_MAX]
-    with suppress(ZnodeError, TimeoutError):
-        async with asyncio.timeout(CONTENDER_TIMEOUT_S):
-            values = zip(paths, await znodes_of(request).read_many(paths), strict=True)
-        return {path: data.decode(errors="backslashreplace") for path, data in values if data}
+    # Canceling the read would abort the session, which other users' writes share.
+    reading = asyncio.gather(znodes_of(request).read_many(paths), return_exceptions=True)
+    with suppress(TimeoutError):
+        (result,) = await asyncio.wait_for(asyncio.shield(reading), CONTENDER_TIMEOUT_S)
+        if not isinstance(result, BaseException):
+            values = zip(paths, result, strict=True)
+            return {path: data.decode(errors="backslashreplace") for path, data in values if data}
+        if not isinstance(result, ZnodeError):
+            raise result
     return {}
 
 
