@@ -104,3 +104,11 @@ def test_bare_number_has_the_unit_of_its_option(
         assert command.make_context(top, [*arguments, text]).params[name] == value
     with pytest.raises(typer.BadParameter, match=r"expected a \w+ such as .*, got '2x'"):
         command.make_context(top, [*arguments, "2x"])
+
+
+def test_hint_about_units_does_not_repeat_a_secret(tmp_path: Path) -> None:
+    file = tmp_path / "node.toml"
+    file.write_text("[auth]\nsuper_digest = 9secret\n")
+    with pytest.raises(ConfigError, match="invalid TOML") as caught:
+        load_config(file, {}, {})
+    assert "9secret" not in str(caught.value)

@@ -21,7 +21,7 @@ ENVIRONMENT_PREFIX = "RAFTKEEPER__"
 
 _HEADER = re.compile(r"^\s*\[\s*([^\]]+?)\s*\]")
 _KEY = re.compile(r"^\s*([A-Za-z0-9_\-.\" ]+?)\s*=")
-_UNQUOTED_UNIT = re.compile(r"[^=]*=\s*([0-9.]+[A-Za-z][\w.]*)")
+_UNQUOTED_UNIT = re.compile(r"[^=]*(?:_ms|bytes\w*)\s*=\s*([0-9.]+[A-Za-z][\w.]*)")
 
 _AT_LINE = re.compile(r"\(at line (\d+), column \d+\)$")
 
