@@ -116,7 +116,7 @@ def parse_flags(arguments: Sequence[str]) -> tuple[Path | None, dict[str, str]]:
         name, equals, value = rest.pop(0).partition("=")
         if not name.startswith("--"):
             raise ConfigError(
-                [f"{name!r} is not a flag{_suggestion(name)}; see raftkeeper server --help"]
+                [f"{name!r} is not a flag{_suggestion(name)}; see raftkeeper config reference"]
             )
         if not equals:
             if not rest:

@@ -12,7 +12,7 @@ from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import Route
 
 LEADER_POLL_S = 0.1
-"""Interval between polls for a leader. An election takes about 200 ms."""
+"""Interval between polls for a leader."""
 
 
 class LeaderClient(AdminClient):
@@ -98,7 +98,8 @@ def _leader_in(overview: Overview) -> MemberState | None:
 
 def _no_leader(overview: Overview) -> AdminError:
     error = no_response(overview.failures)
-    if overview.summary is None or error.code != UNREACHABLE:
+    has_response = overview.summary or any(one.code == "NOT_SERVING" for one in overview.failures)
+    if not has_response or error.code != UNREACHABLE:
         return error
     if overview.leader_id:
         return AdminError(
