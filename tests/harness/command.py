@@ -28,7 +28,7 @@ def run_command(
     environment = {**inherited, "RAFTKEEPER_ADMIN_TOKEN": TOKEN, **(variables or {})}
     command = [*RAFTKEEPER, *map(str, arguments)]
     with ExitStack() as stack:
-        source, out, errors = (stack.enter_context(TemporaryFile()) for _ in range(3))
+        source, out, errors = (stack.enter_context(TemporaryFile(buffering=0)) for _ in range(3))
         if isinstance(stdin, bytes):
             os.pwrite(source.fileno(), stdin, 0)
         else:
