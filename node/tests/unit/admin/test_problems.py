@@ -26,7 +26,7 @@ def found(view: NodeView) -> list[str]:
 
 def test_every_problem_links_to_a_page_that_the_console_has() -> None:
     for page in Runbook:
-        assert PAGES[page].samefile(ROOT / f"docs/runbook/{page}.md")
+        assert PAGES[page].read_bytes() == (ROOT / f"docs/runbook/{page}.md").read_bytes()
 
 
 def test_thresholds_are_those_of_the_alerts() -> None:
