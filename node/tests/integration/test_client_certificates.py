@@ -135,11 +135,8 @@ class Chain:
             name in {"critical policy", "AS numbers", "permits a directory"}
             or (is_constrained and name.startswith(("common name", "mail name", "subject mail")))
             or (position == 0 and name.startswith("path length") and self.trusted != (0,))
-            or (
-                position == 1
-                and self.trusted == (0, 1)
-                and name in {"proxy", "malformed key usage"}
-            )
+            or (position == 1 and self.trusted == (0, 1) and name == "proxy")
+            or (position in self.trusted and name == "malformed key usage")
             for position, name in self.variations
         )
 
