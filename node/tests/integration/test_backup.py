@@ -5,6 +5,7 @@ import os
 import shutil
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -151,6 +152,7 @@ def test_sessions_from_before_a_restore_are_expired(
     before = [_hold_a_lock(node)]
     node.kill()
     for name in ("first", "second"):
+        time.sleep(1)  # a restore takes its epoch from the clock, in whole seconds
         (tmp_path / name).mkdir()
         run(
             "restore",
@@ -254,15 +256,8 @@ def test_s3_backups_can_be_created_listed_restored_pruned_and_deleted(
         assert [backup["name"] for backup in listed] == names
         result = tmp_path / "result"
         restored, _ = run(
-            *(
-                "backup",
-                "restore",
-                location,
-                "--data-dir",
-                tmp_path / "new",
-                "--result-file",
-                result,
-            ),
+            *("restore", "/", "--from-backup", location),
+            *("--to-data-dir", tmp_path / "new", "--result-file", result),
             **store.environment,
         )
         assert json.loads(result.read_text()) == restored
