@@ -213,9 +213,9 @@ app = _new_app(_LazyGroup)
 
 def _version_flag(given: bool) -> None:  # noqa: FBT001  Typer passes the value positionally
     if given:
-        from importlib import metadata
+        from raftkeeper._engine import __version__
 
-        print(metadata.version("raftkeeper"))
+        print(__version__)
         raise typer.Exit
 
 

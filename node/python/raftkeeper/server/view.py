@@ -5,12 +5,11 @@ import socket
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import cache
-from importlib import metadata
 from pathlib import Path
 from time import gmtime, strftime
 
 from raftkeeper import _engine
-from raftkeeper._engine import Engine
+from raftkeeper._engine import Engine, __version__
 from raftkeeper.raft import RaftCore
 from raftkeeper.server.audit_log import AuditLog
 from raftkeeper.server.clients import Clients
@@ -28,11 +27,6 @@ from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.superuser_token import SuperuserToken
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.storage import DataDirectory, Identity, Writer
-
-
-def node_version() -> str:
-    """Return the installed version of this package."""
-    return metadata.version("raftkeeper")
 
 
 @cache
@@ -91,7 +85,7 @@ class NodeView:
     """Functions to call after the configuration has been reloaded."""
     config_reload_failed: Callable[[], bool] = bool
     """Returns whether the last attempt to reload the configuration failed."""
-    version: str = field(default_factory=node_version)
+    version: str = __version__
     host_name: str = field(default_factory=socket.gethostname)
     pid: int = field(default_factory=os.getpid)
     memory: MemoryMonitor = field(init=False)

@@ -105,6 +105,6 @@ def list_ephemerals(
 @commands.define("version")
 def version(context: Context) -> None:
     """Print the version of this program."""
-    from importlib import metadata
+    from raftkeeper._engine import __version__
 
-    context.print_line(f"ZooKeeper CLI version: RaftKeeper {metadata.version('raftkeeper')}")
+    context.print_line(f"ZooKeeper CLI version: RaftKeeper {__version__}")

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from raftkeeper._engine import crc32c
+from raftkeeper._engine import __version__, crc32c
 from raftkeeper.protocol.sasl import AuthenticationFailed
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.ensemble.settings import EnsembleSettings
@@ -14,7 +14,6 @@ from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import Peer
 from raftkeeper.server.tls import PeerTlsSettings
-from raftkeeper.server.view import node_version
 
 
 def build_transport(config: Config, clock: SystemClock, scheduler: Scheduler) -> PeerTransport:
@@ -46,7 +45,7 @@ def build_transport(config: Config, clock: SystemClock, scheduler: Scheduler) ->
         admin_address=config.admin_address,
         zone=config.ensemble.zone,
         priority=config.ensemble.priority,
-        software=f"raftkeeper {node_version()}",
+        software=f"raftkeeper {__version__}",
         feature_level=config.ensemble.feature_level_max,
         zones_checksum=crc32c("\n".join(sorted(config.ensemble.preferred_zones)).encode()),
         capacity_bytes=read_budget(config).state_bytes,
