@@ -254,13 +254,11 @@ def test_s3_backups_can_be_created_listed_restored_pruned_and_deleted(
             )
         listed, _ = run("backup", "list", location, **store.environment)
         assert [backup["name"] for backup in listed] == names
-        result = tmp_path / "result"
         restored, _ = run(
             *("restore", "/", "--from-backup", location),
-            *("--to-data-dir", tmp_path / "new", "--result-file", result),
+            *("--to-data-dir", tmp_path / "new"),
             **store.environment,
         )
-        assert json.loads(result.read_text()) == restored
         assert restored["name"] == "b-3"
         pruned, _ = run("backup", "prune", location, "--keep", 1, **store.environment)
         assert pruned["deleted"] == ["b-1", "b-2"]

@@ -27,7 +27,7 @@ def test_ensemble_works_without_linux_specific_system_calls(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "sitecustomize.py").write_text(WITHOUT_LINUX)
-    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
     with Ensemble(tmp_path / "ensemble", size=2) as ensemble:
         with kazoo_client(ensemble.address) as client:
             for number in range(20):
