@@ -96,18 +96,22 @@ async def _run_for_each(template: str, members: Sequence[Member]) -> None:
 async def _run_shell(line: str) -> None:
     # A server that the command starts would keep a pipe open. The new session keeps Ctrl-C away from that server.
     with tempfile.TemporaryFile() as output:
-        try:
-            process = await asyncio.create_subprocess_shell(
+        starting = asyncio.create_task(
+            asyncio.create_subprocess_shell(
                 line, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
             )
+        )
+        try:
+            # If the start itself were canceled, asyncio would kill only the shell and not its children.
+            process = await asyncio.shield(starting)
+            code = await process.wait()
         except OSError as error:
             raise ClientError(f"cannot run `{line}`: {error.strerror}") from error
-        try:
-            code = await process.wait()
         except asyncio.CancelledError:
-            with suppress(ProcessLookupError, PermissionError):
-                os.killpg(process.pid, signal.SIGKILL)
-            with suppress(TimeoutError):
+            with suppress(OSError, TimeoutError):
+                process = await starting
+                with suppress(ProcessLookupError, PermissionError):
+                    os.killpg(process.pid, signal.SIGKILL)
                 await asyncio.wait_for(process.wait(), KILL_S)
             raise
         if code:

@@ -56,3 +56,24 @@ async def test_canceled_command_is_killed_with_its_children(tmp_path: Path) -> N
         stop.cancel()
         await asyncio.wait([stop])
         assert await asyncio.to_thread(reader.read) == ""
+
+
+async def test_command_that_is_canceled_while_it_starts_is_killed_with_its_children(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    os.mkfifo(pipe := tmp_path / "pipe")
+    create, canceled = asyncio.create_subprocess_shell, asyncio.Event()
+
+    async def create_slowly(line: str, **options: object) -> object:
+        process = await create(line, **options)
+        await canceled.wait()
+        return process
+
+    monkeypatch.setattr(asyncio, "create_subprocess_shell", create_slowly)
+    line = f"{{ sleep 60; echo survived; }} > {pipe} & wait"
+    stop = asyncio.create_task(ShellControl(line, "").stop(MEMBERS[:1]))
+    with await asyncio.to_thread(pipe.open) as reader:
+        stop.cancel()
+        canceled.set()
+        await asyncio.wait([stop])
+        assert await asyncio.to_thread(reader.read) == ""
