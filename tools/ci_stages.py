@@ -24,6 +24,7 @@ PYTHONS = {f"python{version}": f"python={version}.* python-gil" for version in (
 CONDA = PYTHONS | {"helm": "kubernetes-helm"}
 CONDA |= {name: name for name in ("actionlint", "cargo-deny", "cargo-llvm-cov", "rclone", "syft")}
 DEBIAN = {
+    "/usr/include/fuse3": "libfuse3-dev",
     "/usr/include/krb5.h": "libkrb5-dev",
     "/usr/lib/cni/ptp": "containernetworking-plugins",
     "cc": "gcc libc6-dev",
@@ -32,6 +33,7 @@ DEBIAN = {
     "javac": "default-jdk-headless",
     "krb5kdc": "krb5-kdc krb5-admin-server krb5-user",
     "mkfs.ext4": "e2fsprogs",
+    "mkfs.xfs": "xfsprogs",
     "mvn": "maven",
     "qemu-aarch64-static": "qemu-user-static binfmt-support",
 }
@@ -58,12 +60,12 @@ class Stage:
 SOURCES = f"make PYTHON=python{NEWEST}"
 WHEEL = f"make PYTHON=python{OLDEST} VENV=.venv-wheel PROFILE=wheel"
 # These two run without make, which would hide the exit status with which they report an unsuitable machine.
-FAULTS = ".venv-wheel/bin/python -P -m harness.faults ensemble --minutes"
+FAULTS = ".venv-wheel/bin/python -P -m harness.faults"
 CAN_RUN_KUBERNETES = ".venv-wheel/bin/python -P -m e2e check"
 
 BASIC = f"make cc {' '.join(PYTHONS)}"
 FOR_TESTS = f"{BASIC} chromium curl helm promtool rclone"
-FOR_FAULTS = f"{BASIC} ip iptables mkfs.ext4"
+FOR_FAULTS = f"{BASIC} ip iptables mkfs.ext4 mkfs.xfs /usr/include/fuse3"
 FOR_IMAGES = f"{BASIC} debootstrap dockerd ip iptables"
 FOR_KUBERNETES = (
     f"{FOR_IMAGES} conntrack containerd ethtool helm openssl runc socat /usr/lib/cni/ptp"
@@ -96,7 +98,12 @@ EVERY_CHANGE = (
         (f"{WHEEL} test MARK=slow",),
         f"{FOR_TESTS} {FOR_FAULTS}",
     ),
-    Stage("faults", "3 minutes of fault injection", (f"{WHEEL} engine", f"{FAULTS} 3"), FOR_FAULTS),
+    Stage(
+        "faults",
+        "3 minutes of fault injection",
+        (f"{WHEEL} engine", f"{FAULTS} ensemble --minutes 3"),
+        FOR_FAULTS,
+    ),
     Stage(
         "e2e",
         "The main end-to-end tests on Kubernetes",
@@ -113,8 +120,11 @@ LONG = (
     ),
     Stage(
         "faults-full",
-        "20 minutes of fault injection",
-        (f"{WHEEL} engine", f"{FAULTS} 20"),
+        "20 minutes of faults, power failures and small volumes",
+        (
+            f"{WHEEL} engine",
+            *(f"{FAULTS} {one}" for one in ("ensemble --minutes 20", "power", "volume")),
+        ),
         FOR_FAULTS,
     ),
     Stage("soak", "30 minutes of load, to find leaks", (f"{WHEEL} faults NAME=soak",), BASIC),
