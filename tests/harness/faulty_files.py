@@ -49,16 +49,18 @@ class _Inode:
     unsynced: list[tuple[int, bytes]] = field(default_factory=list)
 
     def settle(self) -> None:
-        self.durable = bytearray(self.seen)
+        """Make the unsynced writes durable. Those that a failed fsync has dropped remain only visible."""
+        for offset, data in self.unsynced:
+            _put(self.durable, offset, data)
         self.unsynced.clear()
 
-    def tear(self, rng: random.Random) -> None:
+    def tear(self, rng: random.Random, sector_bytes: int) -> None:
         """Make a random subset of the unsynced sectors durable."""
         for offset, data in self.unsynced:
             at = 0
             while at < len(data):
                 end = min(
-                    len(data), (offset + at) // SECTOR_BYTES * SECTOR_BYTES + SECTOR_BYTES - offset
+                    len(data), (offset + at) // sector_bytes * sector_bytes + sector_bytes - offset
                 )
                 if rng.random() < 0.5:
                     _put(self.durable, offset + at, data[at:end])
@@ -110,7 +112,13 @@ def _put(target: bytearray, offset: int, data: bytes) -> None:
 class FaultyFiles:
     """An in-memory implementation of `raftkeeper.storage.files.Files` that can inject crashes and I/O errors."""
 
-    def __init__(self, *, capacity_bytes: int = UNBOUNDED_BYTES) -> None:
+    def __init__(
+        self, *, capacity_bytes: int = UNBOUNDED_BYTES, sector_bytes: int = SECTOR_BYTES
+    ) -> None:
+        self.sector_bytes = sector_bytes
+        """The alignment that direct I/O requires, or 0 if direct I/O is unavailable."""
+        self.drops_cache = False
+        """Whether `drop_cache`, which is only advice, has an effect."""
         self.capacity_bytes = capacity_bytes
         self.steps = 0
         """The number of mutating file operations and fsyncs so far.
@@ -124,13 +132,12 @@ class FaultyFiles:
         self.crashed = False
         self._directories: dict[Path, _Directory] = {}
         self._open: dict[int, _Inode] = {}
+        self._direct: set[int] = set()
         self._locked: dict[int, Path] = {}
         self._moves: list[tuple[Path, Path, _Inode]] = []
         self._next_fd = 1000
         self._unreported: dict[int, OSError] = {}
         """The writeback error that each descriptor has yet to report."""
-        self._dropped: list[tuple[_Inode, int, bytes]] = []
-        """The (file, offset, data) of each write that a failed fsync has dropped."""
 
     # Implementation of the `Files` protocol
 
@@ -163,7 +170,28 @@ class FaultyFiles:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), str(path))
         return self._descriptor(inode)
 
+    def open_direct(self, path: Path) -> int:
+        """Open a file for aligned writes. They remain as unsafe as buffered ones, because a drive has a cache too."""
+        if not self.sector_bytes:
+            raise OSError(errno.EINVAL, os.strerror(errno.EINVAL), str(path))
+        self._direct.add(fd := self.open(path))
+        return fd
+
+    def direct_sector_bytes(self, path: Path) -> int:
+        return self.sector_bytes
+
+    def drop_cache(self, fd: int) -> None:
+        if self.drops_cache:
+            inode = self._open[fd]
+            inode.seen = inode.durable.ljust(len(inode.seen), b"\0")
+            for offset, data in inode.unsynced:
+                _put(inode.seen, offset, data)
+
+    def free_bytes(self, directory: Path) -> int:
+        return self.capacity_bytes - self.used_bytes
+
     def close(self, fd: int) -> None:
+        self._direct.discard(fd)
         del self._open[fd]
         self._locked.pop(fd, None)
 
@@ -175,6 +203,8 @@ class FaultyFiles:
 
     def write(self, fd: int, data: bytes, offset: int) -> None:
         self._step("write")
+        if fd in self._direct and (offset % self.sector_bytes or len(data) % self.sector_bytes):
+            raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
         inode = self._open[fd]
         self._claim(offset + len(data) - len(inode.seen))
         _put(inode.seen, offset, data)
@@ -197,18 +227,12 @@ class FaultyFiles:
         except OSError as error:
             # As on Linux, a failed fsync marks the pages clean: they stay readable but never reach
             # the disk. Every other open file description reports the error once.
-            self._dropped += [(inode, offset, data) for offset, data in inode.unsynced]
             inode.unsynced.clear()
             for other, opened in self._open.items():
                 if opened is inode and other != fd:
                     self._unreported[other] = error
             raise
-        on_disk = inode.durable
         inode.settle()
-        for dropped_from, offset, data in self._dropped:
-            end = offset + len(data)
-            if dropped_from is inode and inode.seen[offset:end] == data:
-                _put(inode.durable, offset, bytes(on_disk[offset:end]).ljust(len(data), b"\0"))
         if fd in self._unreported:
             raise self._unreported.pop(fd)
 
@@ -256,7 +280,7 @@ class FaultyFiles:
 
         Do not use this instance afterwards.
         """
-        after = FaultyFiles(capacity_bytes=self.capacity_bytes)
+        after = FaultyFiles(capacity_bytes=self.capacity_bytes, sector_bytes=self.sector_bytes)
         if survival is Survival.KILLED:
             after._directories, after._moves = self._directories, self._moves
             return after
@@ -277,16 +301,16 @@ class FaultyFiles:
                     names.setdefault(old.name, inode)
         for inode in {id(inode): inode for _, inode in after._inodes()}.values():
             if survival is Survival.KEPT:
-                inode.durable = bytearray(inode.seen)
+                inode.settle()
             elif survival is Survival.TORN:
-                inode.tear(rng)
+                inode.tear(rng, self.sector_bytes or SECTOR_BYTES)
             inode.seen = bytearray(inode.durable)
             inode.unsynced.clear()
         return after
 
     def copy(self) -> "FaultyFiles":
         """Return an independent copy in which all visible data is durable."""
-        after = FaultyFiles(capacity_bytes=self.capacity_bytes)
+        after = FaultyFiles(capacity_bytes=self.capacity_bytes, sector_bytes=self.sector_bytes)
         for path, directory in self._directories.items():
             names = {
                 name: _Inode(bytearray(inode.seen), bytearray(inode.seen))

@@ -1290,10 +1290,10 @@ def decode_mark(data: bytes) -> _Mark | None: ...
 class _Segment(Protocol):
     """The fields of `storage.segments.Segment` that the writer reads."""
 
-    fd: int
-    overlap_fds: list[int]
+    write_fds: list[int]
     sequence: int
     salt: int
+    sector_bytes: int
     size: int
     end: int
 
@@ -1322,6 +1322,8 @@ class LogWriter:
 
     After such an error, writes continue until the current segment is full.
     """
+    expects_space: bool
+    """Whether space is being freed. If so, the log has no `available_bytes` where it would otherwise be `full`."""
     needed_segment_bytes: Final[int]
     """The size of the log segment to allocate next, or 0 if an empty one with room for the next block exists."""
     durable_segment: Final[int]
@@ -1394,6 +1396,9 @@ class LogWriter:
     def add_segment(self, segment: _Segment) -> None:
         """Add an empty segment for the writer to use once the earlier segments are full."""
 
+    def remove_spare(self) -> None:
+        """Forget the last segment, unless it is the active one."""
+
     def sync_mark(self, closed: bool = False) -> None:
         """Fsync the log's durable position (the mark), if it has changed since the last sync.
 
@@ -1440,6 +1445,9 @@ def scan_run(
         The new end of the log: (offset in `data`, last checksum, last index).
     """
 
+def direct_alignment(fd: int) -> int | None:
+    """Return a file's alignment for direct I/O in bytes: 0 if it is unsupported, and None if `statx` cannot tell."""
+
 @final
 class DiskThread:
     """The threads that write and fsync the log, without the GIL.
@@ -1474,7 +1482,7 @@ class DiskThread:
         """Return (number of the job up to which all have succeeded, error message or "", errno)."""
 
     def fsync_us(self) -> list[tuple[int, bool]]:
-        """Return a bounded sample of the fsyncs since the last call: (duration, whether it overlapped another)."""
+        """Return a bounded sample of the jobs since the last call: (duration, whether it overlapped another)."""
 
     def close(self) -> None:
         """Finish the queued jobs and join the threads."""

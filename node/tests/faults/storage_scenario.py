@@ -17,6 +17,7 @@ from harness.faulty_files import (
     InlineExecutor,
 )
 from harness.raft_checks import check_core
+from harness.retention import release_old_files
 from raftkeeper.raft import (
     HardState,
     Membership,
@@ -35,13 +36,12 @@ from raftkeeper.storage import (
     StorageOptions,
     Writer,
 )
+from raftkeeper.storage.files import translate_os_errors
 from raftkeeper.storage.wal import read_entries
 
 ROOT = Path("/data")
 IDENTITY = Identity(b"cluster-of-tests", 1, b"first-life-of-it")
-OPTIONS = StorageOptions(
-    segment_bytes=8192, record_bytes_max=1500, snapshots_kept=2, tail_entries=2
-)
+OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500, tail_entries=2)
 
 
 @dataclass(slots=True)
@@ -146,9 +146,9 @@ class MemberRun:
         for piece in pieces_of(self.state):
             job.add(piece)
         job.finish()
-        first = self.writer.purge(self.data.snapshots.purge_index(self.writer.before_tail))
+        with translate_os_errors(ROOT, "removing old snapshots"):
+            release_old_files(self.core, self.writer, self.data.snapshots, index)
         self.writer.tick()
-        self.core.compact(first - 1)
 
     def run(self, proposals: int) -> None:
         """Propose entries, taking a snapshot after every seventh proposal, and then shut down."""

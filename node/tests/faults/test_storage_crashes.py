@@ -18,7 +18,14 @@ from tests.faults.storage_scenario import (
     open_directory,
 )
 
-from harness.faulty_files import Crashed, FaultyFiles, Survival
+from harness.faulty_files import (
+    CountingWakeup,
+    Crashed,
+    FaultyDisk,
+    FaultyFiles,
+    InlineExecutor,
+    Survival,
+)
 from raftkeeper.storage import StorageError, StorageFailed, StorageFull
 
 PROPOSALS = 30
@@ -148,6 +155,24 @@ def test_durable_data_survives_an_error_in_any_io_operation() -> None:
         MemberRun(files, ledger).run(3)
     assert len(stopped) > 100
     assert not any(isinstance(error, StorageFull) for error in stopped)
+
+
+def test_restart_in_place_after_any_io_errors_relies_only_on_durable_data() -> None:
+    for step in range(1, count_io_steps() + 1):
+        files, ledger, rng = FaultyFiles(), Ledger(), random.Random(step)
+        for failing in (step, rng.randrange(1, 20)):
+            files.fail_at = {failing: errno.EIO}
+            with suppress(StorageError):
+                MemberRun(files, ledger, seed=1).run(PROPOSALS)
+            files = files.after_crash(Survival.KILLED, rng)
+        data = open_directory(files)
+        data.recover()
+        data.start_writer(
+            wakeup=CountingWakeup(), disk=FaultyDisk(files), executor=InlineExecutor()
+        )
+        assert [
+            one for one in files.paths() if files.content(one) != files.durable_content(one)
+        ] == []
 
 
 def test_writer_stays_failed_after_an_io_error() -> None:

@@ -321,11 +321,7 @@ class CoreNode:
         meta: SnapshotMeta = future.result()
         self._snapshot_index = max(self._snapshot_index, meta.index)
         self.machine.trace("snapshot", f"of entry {meta.index}")
-        keep = self.core.first_needed_index - 1
-        purgeable = self.data.snapshots.purge_index(self.writer.before_tail)
-        first = self.writer.purge(min(purgeable, keep))
-        if first:
-            self.core.compact(first - 1)
+        self.machine.release_space(self.writer, self.data.snapshots, meta.index)
         self.process_ready()
 
     def _fetch(self, sender: int, covers_index: int) -> None:

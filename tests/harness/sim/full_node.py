@@ -208,11 +208,7 @@ class FullNode:
         self._job = None
         self._snapshot_index = max(self._snapshot_index, meta.index)
         self.machine.trace("snapshot", f"of entry {meta.index}")
-        keep = self.core.first_needed_index - 1
-        writer = self.driver.writer
-        first = writer.purge(min(self.data.snapshots.purge_index(writer.before_tail), keep))
-        if first:
-            self.core.compact(first - 1)
+        self.machine.release_space(self.driver.writer, self.data.snapshots, meta.index)
         self.driver.runner.schedule()
 
     def _follow_install(self, meta: SnapshotMeta) -> None:

@@ -5,12 +5,13 @@ import traceback
 from typing import TYPE_CHECKING, Any, Protocol
 
 from harness.faulty_files import UNBOUNDED_BYTES, Crashed, FaultyFiles, Survival
+from harness.retention import release_old_files
 from harness.sim.event_loop import SimEventLoop
 from harness.sim.failure import Kind, SimFailure
 from harness.sim.loop import MachineClock, MachineLoop, Step
 from harness.sim.tcp import Host
 from raftkeeper.raft import BASE_LEVEL, AcknowledgedEntryLost, InvariantViolation, RaftCore
-from raftkeeper.storage import StorageError
+from raftkeeper.storage import SnapshotStore, StorageError, Writer
 
 if TYPE_CHECKING:
     from harness.sim.world import World
@@ -82,6 +83,8 @@ class Machine:
         """The bandwidth of each of the machine's links, or 0 for unlimited."""
         self.replays_until_us = 0
         """The time until which applying an entry or loading a snapshot keeps the CPU busy without finishing."""
+        self._committed = (0, 0)
+        """The index and term in the commit marker."""
         self.node: Node | None = None
         self.host: Host | None = None
         self.event_loop: SimEventLoop | None = None
@@ -133,7 +136,19 @@ class Machine:
         self.event_loop = SimEventLoop(self.loop, self.host)  # type: ignore[abstract]
         self.node = self.world.make_node(self)
         self.world.network.attach(self.number, self._receive)
+        if self.world.options.mixed_volumes:
+            self.files.sector_bytes = self.rng.pick([0, 512, 4096])
         self._guard(self.node.start, ())
+        if self.node is not None and self.world.options.small_volumes:
+            self.node.core.note_committed(*self._committed)
+
+    def release_space(self, writer: Writer, store: SnapshotStore, snapshot_index: int) -> None:
+        """Delete old files after a snapshot."""
+        assert self.node is not None
+        is_short = self.world.options.small_volumes and self.rng.happens(500)
+        if is_short and self.rng.happens(300):
+            writer.release_spare()
+        release_old_files(self.node.core, writer, store, snapshot_index, is_short=is_short)
 
     def crash(self, survival: Survival, reason: str) -> None:
         """Kill the process immediately. `survival` determines which unsynced data remains."""
@@ -178,6 +193,8 @@ class Machine:
 
     def _end(self) -> None:
         node, self.node = self.node, None
+        if core := getattr(node, "core", None):
+            self._committed = (core.applied_index, core.term_at(core.applied_index) or 0)
         self.power_off()
         self.loop = None
         self.world.network.detach(self.number)
@@ -242,4 +259,6 @@ class Machine:
             self.is_rejected = is_starting
         elif not self.disk_may_fail and not (self.is_full and is_starting):
             raise SimFailure(Kind.CRASH, "storage", f"{self.name}: {error}") from error
-        self.crash(self.rng.pick(list(Survival)), f"stops: {type(error).__name__}")
+        # A supervisor usually restarts the process in place, with the page cache as the error has left it.
+        survival = self.rng.pick([Survival.TORN, Survival.KILLED, Survival.KILLED, Survival.KILLED])
+        self.crash(survival, f"stops: {type(error).__name__}")

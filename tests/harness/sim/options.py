@@ -113,6 +113,10 @@ class Options:
     """The time after which a log counts as stalled. With `incidents`, it is the production value."""
     batch_bytes_max: int
     """The size of a batch, and of one client's writes in flight. With `incidents`, it does not hold back the load."""
+    mixed_volumes: bool
+    """Whether each start finds the data on a volume with another sector size, or without direct I/O."""
+    small_volumes: bool
+    """Whether members act as if short of space: they keep only what is essential, and use their commit markers."""
     unequal_segments: bool
     """Whether members may start with log segments that are smaller than other members' entries."""
 
@@ -125,10 +129,11 @@ class Options:
         """Return the storage options for one start of a member. The default sizes are for core-only simulations."""
         if self.unequal_segments and rng.happens(500):
             segment_bytes, record_bytes_max = 4096, 1024
+        if self.mixed_volumes:
+            segment_bytes *= 8  # A block takes up to eight times as much.
         return StorageOptions(
             segment_bytes=segment_bytes,
             record_bytes_max=record_bytes_max,
-            snapshots_kept=2,
             tail_entries=self.tail_entries,
             tail_bytes=self.tail_bytes,
             write_depth_max=4 if self.disk.overlaps else 1,
@@ -197,6 +202,8 @@ def draw_options(seed: int) -> Options:
         log_stall_ms=int(limits.LOG_STALL_S * 1000) if incidents else SHORT_LOG_STALL_MS,
         batch_bytes_max=256_000 if incidents else 2_000,
         unequal_segments=unequal_segments,
+        mixed_volumes=RandomStream(seed).stream("sector sizes").happens(150),
+        small_volumes=RandomStream(seed).stream("volume sizes").happens(200),
     )
 
 

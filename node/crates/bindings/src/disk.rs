@@ -17,7 +17,7 @@ use std::time::Instant;
 
 use pyo3::exceptions::PyOSError;
 use pyo3::prelude::*;
-use raftkeeper_engine::wal::writer::{Job, Write};
+use raftkeeper_engine::wal::writer::{Job, SECTOR_BYTES_MAX, Write};
 
 /// Maximum number of fsync latency samples that are buffered until `fsync_us` collects them. If the buffer
 /// fills up, all buffered samples are discarded.
@@ -48,7 +48,7 @@ struct State {
     /// Message and errno of the I/O error that stopped the disk threads.
     failure: Option<(String, i32)>,
     closing: bool,
-    /// The duration of each recent fsync, and whether an earlier job was running when its job started.
+    /// The duration of each recent write with its fsync, and whether an earlier job was running when its job started.
     fsync_us: Vec<(u64, bool)>,
 }
 
@@ -177,7 +177,7 @@ fn run(shared: &Shared, thread: usize, notify_fd: RawFd) {
     #[cfg(target_os = "linux")]
     request_time_slice(SLICE_NS);
     while let Some((number, job, overlapped)) = next_job(shared, thread) {
-        let outcome = write_and_sync(&job.write, overlapped);
+        let outcome = write_and_sync(job.write);
         let (mut state, has_news) = match outcome {
             Ok(_) => complete(shared, number, job.note),
             Err(_) => (shared.lock(), true),
@@ -217,7 +217,7 @@ fn complete(shared: &Shared, number: u64, note: Option<Write>) -> (MutexGuard<'_
         count += 1;
     }
     drop(state);
-    let outcome = last_note.as_ref().map(write).transpose();
+    let outcome = last_note.map(|note| write(note.fd, &note.data, note.offset)).transpose();
     let mut state = shared.lock();
     match outcome {
         Ok(_) => {
@@ -273,24 +273,50 @@ fn next_job(shared: &Shared, thread: usize) -> Option<(u64, Job, bool)> {
     Some((number, job, overlapped))
 }
 
-/// Returns the duration of the fsync in microseconds. If the job is `overlapped`, that includes the write, which may
-/// wait for the writeback of a page that it shares with the preceding block.
-fn write_and_sync(data: &Write, overlapped: bool) -> Result<u64> {
-    let before_write = overlapped.then(Instant::now);
-    let file = write(data)?;
-    let started = before_write.unwrap_or_else(Instant::now);
-    file.sync_data()?;
+/// Returns the duration in microseconds. Whether the write or the fsync waits for the device depends on the I/O mode.
+fn write_and_sync(Write { fd, offset, mut data }: Write) -> Result<u64> {
+    // Direct I/O needs an aligned address. Move the data within its buffer, because a block can be very large.
+    let length = data.len();
+    data.reserve_exact(SECTOR_BYTES_MAX);
+    let start = data.as_ptr().align_offset(SECTOR_BYTES_MAX);
+    data.resize(start + length, 0);
+    data.copy_within(..length, start);
+    let started = Instant::now();
+    write(fd, &data[start..], offset)?.sync_data()?;
     Ok(u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX))
 }
 
-fn write(write: &Write) -> Result<ManuallyDrop<File>> {
-    if write.fd < 0 {
+fn write(fd: RawFd, data: &[u8], offset: u64) -> Result<ManuallyDrop<File>> {
+    if fd < 0 {
         return Err(Error::from_raw_os_error(libc::EBADF));
     }
     // SAFETY: the caller keeps the descriptor open until the job is done, and `ManuallyDrop` prevents closing it here.
-    let file = ManuallyDrop::new(unsafe { File::from_raw_fd(write.fd) });
-    file.write_all_at(&write.data, write.offset)?;
+    let file = ManuallyDrop::new(unsafe { File::from_raw_fd(fd) });
+    file.write_all_at(data, offset)?;
     Ok(file)
+}
+
+/// Asks the file system for the alignment of direct I/O. Python has no `statx` before 3.15.
+#[pyfunction]
+#[allow(unused_variables)] // on other platforms
+pub fn direct_alignment(fd: RawFd) -> Option<u32> {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: zeros are a valid `statx`, and the arguments outlive the call. A failed call leaves the mask empty.
+    unsafe {
+        let (mut status, mask) = (std::mem::zeroed::<libc::statx>(), libc::STATX_DIOALIGN);
+        libc::syscall(
+            libc::SYS_statx,
+            fd,
+            c"".as_ptr(),
+            libc::AT_EMPTY_PATH,
+            mask,
+            &raw mut status,
+        );
+        if status.stx_mask & mask != 0 {
+            return Some(status.stx_dio_offset_align);
+        }
+    }
+    None
 }
 
 /// Wakes the event loop through a non-blocking eventfd or pipe. The caller owns the descriptors.

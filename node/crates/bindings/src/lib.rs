@@ -28,6 +28,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(clients::certificate_dates, module)?)?;
     module.add_function(wrap_pyfunction!(clock::monotonic_us, module)?)?;
     module.add_function(wrap_pyfunction!(clock::wall_ms, module)?)?;
+    module.add_function(wrap_pyfunction!(disk::direct_alignment, module)?)?;
     module.add_function(wrap_pyfunction!(log::crc32c, module)?)?;
     module.add_function(wrap_pyfunction!(log::decode_mark, module)?)?;
     module.add_function(wrap_pyfunction!(log::encode_mark, module)?)?;

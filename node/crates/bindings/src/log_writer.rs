@@ -17,17 +17,18 @@ use crate::log::{MarkFields, from_fields};
 /// The fields read from a Python `Segment`.
 #[derive(FromPyObject)]
 struct SegmentFields {
-    fd: RawFd,
-    overlap_fds: Vec<RawFd>,
+    write_fds: Vec<RawFd>,
     sequence: u64,
     salt: u64,
+    sector_bytes: u64,
     size: u64,
     end: u64,
 }
 
 impl From<SegmentFields> for Segment {
-    fn from(SegmentFields { fd, overlap_fds, sequence, salt, size, end }: SegmentFields) -> Self {
-        Self { fds: [vec![fd], overlap_fds].concat(), sequence, salt, size, end }
+    fn from(fields: SegmentFields) -> Self {
+        let SegmentFields { write_fds, sequence, salt, sector_bytes, size, end } = fields;
+        Self { fds: write_fds, sequence, salt, sector_bytes, size, end }
     }
 }
 
@@ -42,6 +43,9 @@ pub struct LogWriter {
     /// Why the next log segment could not be allocated. Empty if allocation has not failed.
     #[pyo3(get, set)]
     allocation_error: String,
+    /// Whether the space for that segment is being freed, so that writes should wait instead of failing.
+    #[pyo3(get, set)]
+    expects_space: bool,
 }
 
 #[pymethods]
@@ -75,6 +79,7 @@ impl LogWriter {
             hard_state_fd: fd,
             reserve_bytes,
             allocation_error: String::new(),
+            expects_space: false,
         }
     }
 
@@ -141,6 +146,10 @@ impl LogWriter {
         self.write_waiting(py)
     }
 
+    fn remove_spare(&mut self) {
+        self.log.remove_spare();
+    }
+
     /// Lets Python's garbage collector find reference cycles through the writer. Such a cycle occurs in tests,
     /// where the fake disk holds a reference to the whole simulation.
     #[allow(clippy::needless_pass_by_value)] // signature required by PyO3
@@ -186,16 +195,13 @@ impl LogWriter {
 
     #[getter]
     fn available_bytes(&self) -> u64 {
-        self.log.available_bytes()
+        // Keep the reserve for the waiting writes, in case no space is freed after all.
+        if self.expects_space && self.is_in_reserve() { 0 } else { self.log.available_bytes() }
     }
 
     #[getter]
     fn full(&self) -> &str {
-        if self.allocation_error.is_empty() || self.log.available_bytes() >= self.reserve_bytes {
-            ""
-        } else {
-            &self.allocation_error
-        }
+        if !self.expects_space && self.is_in_reserve() { &self.allocation_error } else { "" }
     }
 
     #[getter]
@@ -215,6 +221,10 @@ impl LogWriter {
 }
 
 impl LogWriter {
+    fn is_in_reserve(&self) -> bool {
+        !self.allocation_error.is_empty() && self.log.available_bytes() < self.reserve_bytes
+    }
+
     /// Processes finished disk jobs: marks their log writes as durable and submits the writes that were
     /// waiting.
     ///

@@ -45,7 +45,7 @@ class HistoryApi:
     async def _describe(self, _call: Call[NoParameters]) -> RetainedHistory:
         view, parts = self._node.view, self._trusted_parts()
         try:
-            bases = await parts.history.list_bases()
+            bases = await parts.retention.list_bases()
             last_index, last_zxid, _ = parts.engine.digest()
             is_serving = assess_serving(view).state.is_serving
             last_time_ms: int | None = view.clock.wall_ms()

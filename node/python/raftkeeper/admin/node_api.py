@@ -223,6 +223,7 @@ def _disk(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
     path = node.view.config.storage.data_dir
     return {
         "writes_rejected": parts.writer.full,
+        "warning": parts.retention.warning,
         "log_bytes": config["dataLogSize"],
         "snapshot_bytes": config["dataDirSize"],
         "free_bytes": _free_bytes(path),

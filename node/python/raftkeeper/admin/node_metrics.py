@@ -168,9 +168,10 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "raft_log_first_index": parts.core.first_index,
         "raft_log_last_index": parts.core.last_index,
         "snapshot_last_index": snapshots.last_index,
-        "history_window_seconds": parts.history.window_ms // 1000,
-        "history_bytes": parts.history.extra_bytes,
-        "history_early_releases_total": parts.history.early_releases,
+        "history_window_seconds": parts.retention.window_ms // 1000,
+        "history_bytes": parts.retention.history_bytes,
+        "history_early_releases_total": parts.retention.early_releases,
+        "volume_too_small": int(bool(parts.retention.warning)),
         "writes_rejected": int(bool(parts.writer.full)),
     }
 

@@ -66,6 +66,8 @@ def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
                 left = f"{format_size(free)} ({free * 100 // (used + free)}%)"
                 yield Runbook.VOLUME_NEARLY_FULL, f"has only {left} free on its {volume} disk"
             devices.add(device)
+    if view.parts and view.parts.retention.warning:
+        yield Runbook.VOLUME_NEARLY_FULL, view.parts.retention.warning
     used, limit = view.memory.used_bytes, view.memory.limit.limit_bytes
     if limit and used * 100 > limit * budget.WARNING_PERCENT:
         yield Runbook.MEMORY_NEARLY_FULL, f"uses {used / limit:.0%} of its memory limit"

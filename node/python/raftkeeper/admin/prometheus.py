@@ -312,6 +312,7 @@ OWN = {
     "state_capacity_bytes": "Largest state size that this member can hold",
     "state_limit_bytes": "State size that triggers the memory alarm (the lowest capacity of any voter)",
     "virtual_memory_bytes": "Virtual memory size of the process",
+    "volume_too_small": "1 while the state is about to outgrow its volume",
     "writes_rejected": "1 while writes are rejected because the log cannot grow",
     "writes_too_large": "Writes that exceeded the size limit of an atomic write",
 }

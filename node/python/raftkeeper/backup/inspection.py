@@ -23,7 +23,6 @@ from raftkeeper.storage import (
     Recovered,
     SnapshotMeta,
     StorageError,
-    StorageOptions,
 )
 from raftkeeper.storage.data_directory import check_not_corrupt, read_diverged
 from raftkeeper.storage.directory_swap import is_swapping
@@ -126,7 +125,7 @@ class Inspector:
     def __init__(self, path: Path) -> None:
         self.files = ReadOnlyFiles()
         self._path = path.absolute()
-        self._store = SnapshotStore(self.files, self._path / SNAPSHOTS, StorageOptions())
+        self._store = SnapshotStore(self.files, self._path / SNAPSHOTS)
 
     def run(self) -> Inspection:
         """Lock the directory and read its identity, hard state, snapshots and log.
@@ -362,6 +361,9 @@ class ReadOnlyFiles(RealFiles):
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         self._paths[fd] = path
         return fd
+
+    def open_direct(self, path: Path) -> int:
+        return self.open(path)
 
     def create(self, path: Path) -> int:
         raise PermissionError(f"cannot create {path}: the directory is opened read-only")

@@ -10,7 +10,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import CONFIG, QUOTA, ZOOKEEPER
 from raftkeeper.server import limits
-from raftkeeper.storage import SnapshotMeta, StorageOptions
+from raftkeeper.storage import SnapshotMeta
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.transfer.preparation import check_path
@@ -46,7 +46,7 @@ def write_snapshot(state: Engine | Replay, meta: SnapshotMeta, directory: Path) 
     index, zxid = state.snapshot_begin()
     meta = replace(meta, index=index, zxid=zxid)
     directory.mkdir()
-    job = SnapshotStore(RealFiles(), directory, StorageOptions()).begin(meta)
+    job = SnapshotStore(RealFiles(), directory).begin(meta)
     while piece := state.snapshot_next(limits.SNAPSHOT_PIECE_BYTES):
         job.add(piece)
     job.finish()

@@ -378,6 +378,12 @@ class RaftCore(Elections):
             self._become_follower(meta.term, NO_MEMBER)
         return self.follower.install_snapshot(meta)
 
+    def note_committed(self, index: Index, term: int) -> None:
+        """Report an entry that was committed before this member restarted. It is ignored unless the log has it."""
+        if self.term_at(index) == term:
+            self.may_have_ready = True
+            self.commit(index)
+
     def snapshot_failed(self) -> None:
         """Report that the snapshot fetch failed. A new fetch starts when the leader next offers a snapshot."""
         self.follower.end_fetch()

@@ -41,7 +41,7 @@ from raftkeeper.server.startup import (
     mark_data_corrupt,
     open_data,
 )
-from raftkeeper.server.state.history_retention import HistoryRetention
+from raftkeeper.server.state.retention import Retention
 from raftkeeper.server.state.sequence_counters import CounterWarning
 from raftkeeper.server.state.snapshot_installer import SnapshotsInThread
 from raftkeeper.server.state.snapshotter import Snapshotter
@@ -301,7 +301,7 @@ class Node:
                 data.identity,
                 PeerMessageHandler(driver),
                 joining.wrap_snapshots(directory.snapshots) if joining else directory.snapshots,
-                on_missing=snapshotter.start_for_peer,
+                on_missing=snapshotter.start_if_available,
                 why_no_snapshot=lambda: driver.installer.diverged,
             )
         parts = NodeParts(
@@ -311,14 +311,7 @@ class Node:
             writer=writer,
             clients=clients,
             snapshotter=snapshotter,
-            history=HistoryRetention(
-                core=data.core,
-                writer=writer,
-                data=directory,
-                snapshotter=snapshotter,
-                config=self._config,
-                clock=self._clock,
-            ),
+            retention=Retention(driver, directory, snapshotter, self._config),
             data=directory,
             operations=Operations(driver),
             links=transport,
@@ -340,7 +333,6 @@ class Node:
             cluster_id=data.identity.cluster_id,
             settings=self._config.snapshot,
             clock=self._clock,
-            metrics=driver.metrics,
             restored=data.snapshot,
             why_blocked=driver.serving_gate.why_no_snapshot,
             on_fatal=driver.runner.fail,
@@ -467,8 +459,6 @@ class Node:
         counter_warning = CounterWarning(parts.engine)
         while not await stop.wait(wait_s):
             counter_warning.check()
-            parts.snapshotter.start_if_due()
-            parts.history.check_if_due()
             parts.clients.reload_certificate()
             if self._clock.now_us() >= collect_at_us and not parts.driver.propose_collection():
                 collect_at_us = self._clock.now_us() + collect_us
@@ -486,8 +476,8 @@ class Node:
             parts.clients.disconnect_all()
             if isinstance(failure, AcknowledgedEntryLost):
                 failure = mark_data_corrupt(parts.data, failure)
+        await parts.retention.close()
         await parts.snapshotter.close()
-        await parts.history.close()
         parts.driver.runner.stop()
         asyncio.get_running_loop().remove_reader(self._wakeups.read_fd)
         try:

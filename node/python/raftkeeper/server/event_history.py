@@ -35,6 +35,7 @@ MESSAGES: dict[str, dict[str, str]] = {
         "storage.resumed": "the log is no longer stalled",
         "storage.slow": "this member's disk is much slower than the other voters' disks",
         "storage.slow_ended": "this member's disk is no longer slow",
+        "storage.nearly_full": "{reason}",
         "storage.full": "writes are rejected: {reason}",
         "storage.space_available": "the disk has free space again",
     },

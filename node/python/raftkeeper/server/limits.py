@@ -142,6 +142,9 @@ This is about the time needed to write one snapshot chunk.
 SNAPSHOT_RETRY_S: Final = 60.0
 """Delay before retrying a failed snapshot."""
 
+SNAPSHOT_FULL_RETRY_S: Final = 5.0
+"""Delay before retrying a snapshot that found no space. Writes may be waiting for the space that it frees."""
+
 RESTORE_SLICE_US: Final = 5_000
 """Duration of one time slice of a snapshot restore, after which the restore pauses."""
 

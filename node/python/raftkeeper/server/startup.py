@@ -137,7 +137,6 @@ def open_directory(config: Config) -> DataDirectory:
 def _build_options(config: Config) -> StorageOptions:
     return StorageOptions(
         segment_bytes=config.storage.segment_bytes,
-        snapshots_kept=config.snapshot.retain,
         record_bytes_max=config.record_bytes_max,
         large_write_bytes_max=config.large_write_bytes_max,
     )

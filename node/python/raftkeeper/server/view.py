@@ -22,7 +22,7 @@ from raftkeeper.server.memory.monitor import MemoryMonitor
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.state.history_retention import HistoryRetention
+from raftkeeper.server.state.retention import Retention
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.superuser_token import SuperuserToken
 from raftkeeper.server.write_path.driver import Driver
@@ -45,7 +45,7 @@ class NodeParts:
     writer: Writer
     clients: Clients
     snapshotter: Snapshotter
-    history: HistoryRetention
+    retention: Retention
     data: DataDirectory
     operations: Operations
     links: PeerTransport | None

@@ -3,8 +3,8 @@
     file = index u64, term u64, crc32c u32 of the cluster ID, index and term
 
 Raft does not persist the commit index, so without this file a tool could not tell whether the last entries were
-committed. The node never reads or syncs the file. An outdated value is still a valid lower bound, and a torn file
-is ignored.
+committed. The node uses the file only to take a snapshot on a full disk, and never syncs it. An outdated value is still
+a valid lower bound, and a torn file is ignored.
 """
 
 import os

@@ -1,8 +1,10 @@
 """The package's entry point: locks a data directory, recovers it and starts the writer."""
 
+import logging
 import os
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 from raftkeeper._engine import DiskThread
@@ -35,6 +37,8 @@ from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 from raftkeeper.storage.wal import Record, read_entries
 from raftkeeper.storage.writer import Disk, Wakeup, Writer
 
+_log = logging.getLogger("raftkeeper.storage")
+
 _CONFIG_KIND = 3
 """The record kind of membership entries. Duplicates `EntryKind.CONFIG`, because storage does not import raft."""
 
@@ -56,7 +60,7 @@ class DataDirectory:
         self.identity = identity
         self.diverged = read_diverged(files, path, identity)
         """The recorded state divergence, or None if there is none."""
-        self.snapshots = SnapshotStore(files, path / SNAPSHOTS, options)
+        self.snapshots = SnapshotStore(files, path / SNAPSHOTS)
         self._options = options
         self._files = files
         self._lock_fd = lock_fd
@@ -201,7 +205,7 @@ class DataDirectory:
     def prepare_swap(self) -> DirectorySwap:
         """Create a staging area for replacement data. It has no effect until `replace` is called."""
         with translate_os_errors(self.path, "staging the replacement data"):
-            return DirectorySwap(self._files, self.path, self._options)
+            return DirectorySwap(self._files, self.path)
 
     def replace(self, swap: DirectorySwap, identity: Identity, term: int) -> Path:
         """Atomically replace the directory's data with staged data. Must not be called while a writer is running.
@@ -245,7 +249,7 @@ class DataDirectory:
             channel: The channel through which background threads wake the event loop.
             wakeup: Replaces the channel in tests.
             disk: Replaces the disk thread in tests.
-            executor: Replaces the thread that creates and removes segments in tests.
+            executor: Replaces the threads that create, remove and read segments in tests.
 
         Returns:
             The writer. The caller must close it before closing the directory.
@@ -256,20 +260,26 @@ class DataDirectory:
         recovered, self._recovered = self._recovered, None
         if recovered is None:
             raise ValueError("start_writer() must be called exactly once after recover()")
-        with translate_os_errors(self.path, "truncating the log"):
+        active, options = recovered.log.segments[-1], self._options
+        with translate_os_errors(self.path, "opening the log for writing"):
             prepare_log_for_writing(self._files, recovered)
-            remove_outdated_spares(self._files, recovered.log.spares, self._options.segment_bytes)
-            for segment in (recovered.log.segments[-1], *recovered.log.spares):
-                segment.open_for_overlap(self._files, self._options.write_depth_max)
+            if not self._files.direct_sector_bytes(active.path):
+                options = replace(options, write_depth_max=1)
+                reason = f"the file system of {active.path.parent} does not support direct I/O"
+                effect = "the log uses buffered writes, which are as durable but cannot overlap"
+                _log.info("storage.buffered_writes", extra={"reason": reason, "effect": effect})
+            for segment in (active, *recovered.log.spares):
+                segment.open_for_writing(self._files, options.write_depth_max)
+            remove_outdated_spares(self._files, recovered.log.spares, options.segment_bytes)
         writer = Writer(
             self._files,
             self.path,
-            self._options,
+            options,
             log=recovered.log,
             hard_state=recovered.hard_state_file,
             allocator=self._allocator(),
-            disk=disk or DiskThread(channel.write_fd, self._options.write_depth_max),
-            executor=executor or ThreadPoolExecutor(1, thread_name_prefix="raftkeeper-files"),
+            disk=disk or DiskThread(channel.write_fd, options.write_depth_max),
+            executor=executor or ThreadPoolExecutor(3, thread_name_prefix="raftkeeper-files"),
             wakeup=wakeup or channel.wakeup(),
         )
         if recovered.restart is not None:

@@ -56,7 +56,7 @@ _OUT, _IN = "out", "in"
 class DirectorySwap:
     """Staged replacement data for a locked directory. It has no effect until `commit`."""
 
-    def __init__(self, files: Files, root: Path, options: StorageOptions) -> None:
+    def __init__(self, files: Files, root: Path) -> None:
         self._files = files
         self._root = root
         self._staging = root / STAGING
@@ -64,7 +64,7 @@ class DirectorySwap:
         for directory in (self._staging, self._staging / SNAPSHOTS):
             for name in _files_in(files, directory):  # Remove files left by an interrupted swap.
                 files.remove(directory / name)
-        self.snapshots = SnapshotStore(files, self._staging / SNAPSHOTS, options)
+        self.snapshots = SnapshotStore(files, self._staging / SNAPSHOTS)
 
     def commit(self, identity: Identity, term: int | None) -> None:
         """Commit the staged data durably. `term` is None for a member that has no hard state yet."""
@@ -166,9 +166,7 @@ def discard_data(
                 return None
             if not any(_old_data(files, path)):
                 return None
-            DirectorySwap(files, path, options).commit(
-                Identity.waiting(random_bytes(16), epoch), term=None
-            )
+            DirectorySwap(files, path).commit(Identity.waiting(random_bytes(16), epoch), term=None)
             return finish_swap(files, path, options.segment_bytes, random_bytes)
 
 

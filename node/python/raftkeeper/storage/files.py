@@ -6,18 +6,22 @@ state of a file is unknown after a failed fsync.
 
 import errno
 import fcntl
+import mmap
 import os
+import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Protocol, TypeGuard
 
+from raftkeeper._engine import direct_alignment
+from raftkeeper.storage.layout import SECTOR_BYTES, SECTOR_BYTES_MAX
 from raftkeeper.storage.storage_errors import StorageError, StorageFull
 
 NO_SPACE = frozenset({errno.ENOSPC, errno.EDQUOT})
 NO_DESCRIPTOR = frozenset({errno.EMFILE, errno.ENFILE})
 NOT_SUPPORTED = frozenset({errno.EINVAL, errno.ENOSYS, errno.ENOTSUP})
-ZERO_FILL_BYTES = 1024 * 1024
+_O_DIRECT: int = getattr(os, "O_DIRECT", 0)
 
 
 class UnsupportedFileSystem(OSError):
@@ -80,6 +84,16 @@ class Files(Protocol):
     def open(self, path: Path) -> int:
         """Open an existing file for reading and writing. Raise FileNotFoundError if it does not exist."""
 
+    def open_direct(self, path: Path) -> int:
+        """Open an existing file for direct I/O, which bypasses the page cache. Writes must be whole sectors."""
+
+    def direct_sector_bytes(self, path: Path) -> int:
+        """Return the sector size for direct I/O on a file that has data, or 0 if direct I/O is unavailable."""
+
+    def drop_cache(self, fd: int) -> None:
+        """Advise the kernel to forget the file's cached pages, except those that it has yet to write."""
+
+    def free_bytes(self, directory: Path) -> int: ...
     def close(self, fd: int) -> None: ...
     def size(self, fd: int) -> int: ...
     def read(self, fd: int, length: int, offset: int) -> bytes:
@@ -87,7 +101,7 @@ class Files(Protocol):
 
     def write(self, fd: int, data: bytes, offset: int) -> None: ...
     def preallocate(self, fd: int, length: int) -> None:
-        """Reserve disk space for `length` bytes, which read as zeros."""
+        """Reserve disk space for `length` bytes, if the file system can."""
 
     def sync(self, fd: int) -> None: ...
     def sync_directory(self, directory: Path) -> None: ...
@@ -119,6 +133,30 @@ class RealFiles:
     def open(self, path: Path) -> int:
         return os.open(path, os.O_RDWR | os.O_CLOEXEC)
 
+    def open_direct(self, path: Path) -> int:
+        return os.open(path, os.O_RDWR | os.O_CLOEXEC | _O_DIRECT)
+
+    def direct_sector_bytes(self, path: Path) -> int:
+        for size in (SECTOR_BYTES, SECTOR_BYTES_MAX) if _O_DIRECT else ():
+            try:
+                with opened(self, self.open_direct(path)) as fd, mmap.mmap(-1, size) as buffer:
+                    alignment = direct_alignment(fd)
+                    if alignment is None or 0 < alignment <= size:
+                        os.preadv(fd, [buffer], 0)  # Before Linux 6.1, only a trial can tell.
+                        return SECTOR_BYTES_MAX if _physical_sector_bytes(fd) > size else size
+            except OSError as error:
+                if error.errno not in NOT_SUPPORTED:
+                    raise
+        return 0
+
+    def drop_cache(self, fd: int) -> None:
+        if hasattr(os, "posix_fadvise"):
+            with suppress(OSError):
+                os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def free_bytes(self, directory: Path) -> int:
+        return shutil.disk_usage(directory).free
+
     def close(self, fd: int) -> None:
         os.close(fd)
 
@@ -126,6 +164,11 @@ class RealFiles:
         return os.fstat(fd).st_size
 
     def read(self, fd: int, length: int, offset: int) -> bytes:
+        if _is_direct(fd):
+            start = offset % SECTOR_BYTES_MAX
+            end = start + length
+            with mmap.mmap(-1, end + -end % SECTOR_BYTES_MAX, mmap.MAP_PRIVATE) as buffer:
+                return buffer[start : min(end, os.preadv(fd, [buffer], offset - start))]
         data = os.pread(fd, length, offset)
         if len(data) == length or not data:
             return data
@@ -134,6 +177,9 @@ class RealFiles:
 
     def write(self, fd: int, data: bytes, offset: int) -> None:
         rest = memoryview(data)
+        if data and _is_direct(fd):  # Direct I/O needs an aligned address, which a mapping has.
+            rest = memoryview(mmap.mmap(-1, len(data), mmap.MAP_PRIVATE))
+            rest[:] = data
         while rest:
             written = os.pwrite(fd, rest, offset)
             rest = rest[written:]
@@ -143,12 +189,9 @@ class RealFiles:
         if hasattr(os, "posix_fallocate"):
             try:
                 os.posix_fallocate(fd, 0, length)
-                return
             except OSError as error:
-                if error.errno not in NOT_SUPPORTED:  # Writing zeros has the same effect.
+                if error.errno not in NOT_SUPPORTED:
                     raise
-        for offset in range(self.size(fd), length, ZERO_FILL_BYTES):
-            self.write(fd, bytes(min(ZERO_FILL_BYTES, length - offset)), offset)
 
     def sync(self, fd: int) -> None:
         sync_to_disk(fd)
@@ -176,6 +219,20 @@ class RealFiles:
 
     def remove_directory(self, path: Path) -> None:
         path.rmdir()
+
+
+def _is_direct(fd: int) -> bool:
+    return bool(fcntl.fcntl(fd, fcntl.F_GETFL) & _O_DIRECT)
+
+
+def _physical_sector_bytes(fd: int) -> int:
+    """Return the sector size of a file's medium, or 0. A drive emulates a smaller sector by rewriting its neighbors."""
+    device = os.fstat(fd).st_dev
+    directory = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
+    for queue in ("queue", "../queue"):  # of a disk, and of a partition
+        with suppress(OSError):
+            return int((directory / queue / "physical_block_size").read_text())
+    return 0
 
 
 @contextmanager

@@ -170,6 +170,14 @@ class HardStateFile:
             )
         return cls(fd, state, mark or LogMark())
 
+    def rewrite(self, files: Files, mark: LogMark) -> None:
+        """Durably write the term and vote again, one copy at a time, and store `mark`."""
+        files.write(self.fd, encode_mark(mark), MARK_OFFSET)
+        for offset in SLOT_OFFSETS:
+            files.write(self.fd, encode_slot(self.state), offset)
+            files.sync(self.fd)
+        self.mark = mark
+
     def writes(self, term: int, vote: int) -> list[tuple[int, bytes]]:
         """Return the (offset, data) writes that store a new term and vote. Sync each before starting the next."""
         self.state = SlotState(self.state.sequence + 1, term, vote)

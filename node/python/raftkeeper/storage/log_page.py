@@ -11,7 +11,7 @@ import struct
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from raftkeeper.storage.files import Files, opened
+from raftkeeper.storage.files import Files
 from raftkeeper.storage.log_index import Extent
 from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.wal import Record, decode_blocks
@@ -23,8 +23,7 @@ def read_page(files: Files, extents: Sequence[Extent]) -> bytes:
     """Read extents from disk and encode them. Raise FileNotFoundError if a segment has been purged."""
     parts = []
     for extent in extents:
-        with opened(files, files.open(extent.segment.path)) as fd:
-            data = files.read(fd, extent.end - extent.start, extent.start)
+        data = extent.segment.read(files, extent.start, extent.end)
         parts += [_HEADER.pack(extent.first, extent.last, extent.segment.salt, len(data)), data]
     return b"".join(parts)
 

@@ -167,7 +167,7 @@ class LogScan:
         if not image.segments or self._chained or image.torn or self._begin.segment:
             return
         first = image.segments[0]
-        is_end_missing = self._durable_end > LogEnd(first.sequence, HEADER_BYTES)
+        is_end_missing = self._durable_end > LogEnd(first.sequence, first.sector_bytes)
         if first.sequence > 1 and not is_end_missing:
             raise StorageError(
                 first.path.with_name(segment_name(first.sequence - 1)),
@@ -177,8 +177,12 @@ class LogScan:
 
     def _scan_segment(self, segment: Segment) -> bool:
         """Scan one segment and return whether it has any blocks."""
-        start = self._begin.offset if segment.sequence == self._begin.segment else HEADER_BYTES
-        segment.end = start
+        if segment.sequence == self._begin.segment:
+            segment.end = max(segment.end, self._begin.offset)
+        if segment.sequence >= self._durable_end.segment:
+            # After a failed fsync, the cache can show zeros where the disk still has a torn tail.
+            self._files.drop_cache(segment.fd)
+        start = segment.end
         while True:
             while self._scan_window(segment, SCAN_READ_BYTES):
                 pass
@@ -241,7 +245,7 @@ class LogScan:
         index = self._image.index
         if self._chained and previous != self._image.last_crc:
             raise _corruption(segment, offset, "the preceding block is missing")
-        is_first = segment.sequence == 1 and offset == HEADER_BYTES
+        is_first = segment.sequence == 1 and offset == segment.sector_bytes
         if not self._chained and is_first and previous != 0:
             raise _corruption(segment, offset, "the first block of the log is missing")
         before = None
@@ -318,8 +322,7 @@ def zero_torn_block(files: Files, image: LogImage) -> None:
     """
     if image.torn is not None:
         segment, offset, end = image.torn
-        files.write(segment.fd, bytes(end - offset), offset)
-        files.sync(segment.fd)
+        segment.overwrite(files, bytes(end - offset), offset)
 
 
 def _corruption(segment: Segment, offset: int, problem: str) -> StorageError:

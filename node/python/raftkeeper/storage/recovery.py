@@ -7,12 +7,11 @@ import logging
 from dataclasses import dataclass
 from pathlib import Path
 
-from raftkeeper._engine import encode_mark
+from raftkeeper._engine import block_overlap, scan_block
 from raftkeeper.storage.covered_corruption import quarantine_segments, read_needed
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.hard_state import (
     EMPTY_LOG,
-    MARK_OFFSET,
     HardStateFile,
     LogEnd,
     LogMark,
@@ -149,6 +148,9 @@ def _build_result(
 def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
     """Prepare the log for appends.
 
+    Linux keeps the pages of a failed fsync readable, but never writes them again. Whatever recovery has read without
+    proof that it is durable is therefore rewritten. Other files get their names only after a successful fsync.
+
     If the log lost its tail, record the loss and move the recorded durable position back to the log's
     actual end.
     """
@@ -158,20 +160,30 @@ def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
         end = image.segments[-1]
         last = _find_last(image, recovered.snapshot)
         mark = LogMark(LogEnd(end.sequence, end.end), last, recovered.lost_tail)
-    if mark != hard_state.mark:
-        files.write(hard_state.fd, encode_mark(mark), MARK_OFFSET)
-        files.sync(hard_state.fd)
-        hard_state.mark = mark
+    _rewrite_last_blocks(files, image.segments[-1], hard_state.mark.end)
+    hard_state.rewrite(files, mark)
     if image.ends_early is not None:
         zero_torn_block(files, image)
 
 
+def _rewrite_last_blocks(files: Files, segment: Segment, durable_end: LogEnd) -> None:
+    """Rewrite the blocks that neither the mark nor the overlap of a later block shows to be durable."""
+    sequence, start = max(durable_end, LogEnd(segment.sequence, segment.sector_bytes))
+    if (sequence, start) >= (segment.sequence, segment.end):
+        return
+    data, at, durable = files.read(segment.fd, segment.end - start, start), 0, 0
+    while block := scan_block(data, at, segment.salt):
+        durable = max(durable, at - (block_overlap(data, at, segment.salt) or 0))
+        at = block[1]
+    segment.overwrite(files, data[durable:], start + durable)
+
+
 def remove_outdated_spares(files: Files, spares: list[Segment], segment_bytes: int) -> None:
-    """Remove the preallocated spare log segments unless they have the size `segment_bytes`.
+    """Remove the preallocated spare log segments unless they are open for writing and have `segment_bytes`.
 
     A leader proposes only while the last segment has room for its largest entry, which a smaller spare may not have.
     """
-    if any(spare.size != segment_bytes for spare in spares):
+    if any(spare.size != segment_bytes or not spare.write_fds for spare in spares):
         # Remove the last segment first, so that a crash leaves no gap in the sequence.
         spares.reverse()
         remove_segments(files, spares[0].path.parent, spares)

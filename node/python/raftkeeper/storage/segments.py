@@ -1,6 +1,8 @@
 """Log segments: preallocated files that hold a header sector, then blocks, then zeros.
 
-    header = magic "RKLG", version u32, sequence u64, salt u64, size u64, cluster id 16, zeros, crc32c u32
+    header = magic "RKLG", version u32, sequence u64, salt u64, size u64, cluster id 16, shift u8, zeros, crc32c u32
+
+The segment's sectors have `512 << shift` bytes, as on the volume where it was created. The header takes the first 512.
 
 A segment is renamed into place only after its header and zeros are durable. An unreadable header therefore means
 corruption. Because segments are prepared in advance, switching to the next one costs no more than writing a block.
@@ -16,13 +18,19 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from raftkeeper._engine import crc32c
-from raftkeeper.storage.files import NO_DESCRIPTOR, Files
-from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, segment_name, temporary_path
+from raftkeeper.storage.files import NO_DESCRIPTOR, Files, opened
+from raftkeeper.storage.layout import (
+    FORMAT_VERSION,
+    SECTOR_BYTES,
+    SECTOR_BYTES_MAX,
+    segment_name,
+    temporary_path,
+)
 from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
-from raftkeeper.storage.storage_options import ZERO_CHUNK_BYTES, ZERO_WRITE_BYTES
+from raftkeeper.storage.storage_options import ZERO_CHUNK_BYTES
 
 HEADER_BYTES = SECTOR_BYTES
-_HEADER = struct.Struct("<4sIQQQ16s")
+_HEADER = struct.Struct("<4sIQQQ16sB")
 _MAGIC = b"RKLG"
 CLOSED = -1
 
@@ -37,33 +45,61 @@ class Segment:
     sequence: int
     salt: int
     size: int
+    sector_bytes: int = SECTOR_BYTES
+    """The offset of the first block, and the alignment of all blocks."""
     end: int = HEADER_BYTES
     """The offset at which the next block is written."""
     last_index: int = 0
     """The highest index of any record in the segment, including replaced ones, or 0 if it is empty."""
-    overlap_fds: list[int] = field(default_factory=list)
-    """Further descriptors, for blocks that are written while another is in flight."""
+    write_fds: list[int] = field(default_factory=list)
+    """A descriptor for each block that may be in flight, starting with `fd`. Empty if the segment takes no blocks."""
+    is_direct: bool = False
+    """Whether the segment is open for writes that bypass the page cache."""
 
-    def open_for_overlap(self, files: Files, depth: int) -> None:
+    def open_for_writing(self, files: Files, depth: int) -> None:
         """Open the file once for each of `depth` blocks in flight, or as often as the descriptor limit allows.
+
+        Without direct I/O, the depth is 1. A segment that was copied from a volume with smaller sectors is not
+        opened, because its next block would share a sector with an acknowledged one.
 
         Linux reports a writeback error once per open file description. With `dup`, or a shared descriptor, one
         block's fsync could consume the error of another block, which would then be acknowledged.
         """
+        direct_bytes = files.direct_sector_bytes(self.path)
+        if (direct_bytes or SECTOR_BYTES_MAX) > self.sector_bytes:
+            return
+        if not self.write_fds:
+            files.drop_cache(self.fd)
+            if direct_bytes:
+                self.close(files)
+                self.fd, self.is_direct = files.open_direct(self.path), True
+            self.write_fds = [self.fd]
         try:
-            while 1 + len(self.overlap_fds) < depth:
-                self.overlap_fds.append(files.open(self.path))
+            while self.is_direct and len(self.write_fds) < depth:
+                self.write_fds.append(files.open_direct(self.path))
         except OSError as error:
             if error.errno not in NO_DESCRIPTOR:
                 raise
 
+    def read(self, files: Files, start: int, end: int) -> bytes:
+        """Return a range of the file. Any thread may call this.
+
+        A segment that is written directly is read directly, or readahead could cache the zeros ahead of the writer.
+        """
+        with opened(files, (files.open_direct if self.is_direct else files.open)(self.path)) as fd:
+            return files.read(fd, end - start, start)
+
+    def overwrite(self, files: Files, data: bytes, offset: int) -> None:
+        """Durably write whole sectors during recovery, without touching their neighbors."""
+        self.open_for_writing(files, 1)
+        files.write(self.fd, data + bytes(-len(data) % self.sector_bytes), offset)
+        files.sync(self.fd)
+
     def close(self, files: Files) -> None:
         """Close the file if it is open."""
-        while self.overlap_fds:
-            files.close(self.overlap_fds.pop())
-        if self.fd != CLOSED:
-            files.close(self.fd)
-            self.fd = CLOSED
+        for fd in {self.fd, *self.write_fds} - {CLOSED}:
+            files.close(fd)
+        self.fd, self.write_fds, self.is_direct = CLOSED, [], False
 
 
 class SegmentAllocator:
@@ -102,13 +138,13 @@ class SegmentAllocator:
         fd = files.create(temporary)
         try:
             files.preallocate(fd, size)
-            for offset in range(0, size, ZERO_WRITE_BYTES):
-                end = min(offset + ZERO_WRITE_BYTES, size)
-                files.write(fd, bytes(end - offset), offset)
-                if end % ZERO_CHUNK_BYTES == 0 or end == size:
-                    files.sync(fd)
+            for offset in range(0, size, ZERO_CHUNK_BYTES):
+                files.write(fd, bytes(min(ZERO_CHUNK_BYTES, size - offset)), offset)
+                files.sync(fd)
+            sector_bytes = files.direct_sector_bytes(temporary) or SECTOR_BYTES_MAX
+            shift = (sector_bytes // SECTOR_BYTES).bit_length() - 1
             header = _HEADER.pack(
-                _MAGIC, FORMAT_VERSION, sequence, salt, size, self._cluster_id
+                _MAGIC, FORMAT_VERSION, sequence, salt, size, self._cluster_id, shift
             ).ljust(HEADER_BYTES - 4, b"\0")
             files.write(fd, header + crc32c(header).to_bytes(4, "little"), 0)
             files.sync(fd)
@@ -121,28 +157,24 @@ class SegmentAllocator:
             with suppress(OSError):
                 files.remove(temporary)
             raise
-        return Segment(path, fd, sequence, salt, size)
+        return Segment(path, fd, sequence, salt, size, sector_bytes, end=sector_bytes)
 
 
 def open_segment(files: Files, path: Path, sequence: int, cluster_id: bytes) -> Segment:
     """Open a segment and verify its header."""
     fd = files.open(path)
     try:
-        salt, size = _check_header(files, fd, path, sequence, cluster_id)
+        return _read_header(files, fd, path, sequence, cluster_id)
     except StorageError:
         files.close(fd)
         raise
-    return Segment(path, fd, sequence, salt, size)
 
 
-def _check_header(
-    files: Files, fd: int, path: Path, sequence: int, cluster_id: bytes
-) -> tuple[int, int]:
-    """Verify the header and return the segment's salt and size."""
+def _read_header(files: Files, fd: int, path: Path, sequence: int, cluster_id: bytes) -> Segment:
     header = files.read(fd, HEADER_BYTES, 0)
     if len(header) != HEADER_BYTES or crc32c(header[:-4]) != int.from_bytes(header[-4:], "little"):
         raise StorageError(path, "the segment header is corrupt", CORRUPTION_HINT, offset=0)
-    magic, version, named, salt, size, cluster = _HEADER.unpack_from(header)
+    magic, version, named, salt, size, cluster, shift = _HEADER.unpack_from(header)
     if (magic, version) != (_MAGIC, FORMAT_VERSION):
         raise StorageError(
             path,
@@ -162,7 +194,8 @@ def _check_header(
             CORRUPTION_HINT,
             offset=0,
         )
-    return salt, size
+    sector_bytes = SECTOR_BYTES << shift
+    return Segment(path, fd, sequence, salt, size, sector_bytes, end=sector_bytes)
 
 
 def remove_segments(files: Files, directory: Path, segments: list[Segment]) -> None:

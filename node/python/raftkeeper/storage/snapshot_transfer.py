@@ -68,8 +68,7 @@ class IncomingSnapshot:
             self._files.write(self._fd, data, self.offset)
             self.offset += len(data)
             if self.offset - self._synced_bytes >= SNAPSHOT_SYNC_BYTES:
-                self._files.sync(self._fd)
-                self._synced_bytes = self.offset
+                self._sync(self._fd)
 
     def finish(self) -> SnapshotMeta:
         """Sync and verify the snapshot, rename it into place, and return its metadata.
@@ -85,13 +84,14 @@ class IncomingSnapshot:
                 CORRUPTION_HINT,
             )
         with translate_os_errors(self._path, "storing a received snapshot"):
-            self._files.sync(self._fd)
+            self._sync(self._fd)
             self.close()
             return self._owner.accept(self._path, self._index, self._term)
 
     def abandon(self) -> None:
         """Remove the partial file. If that fails, the next start removes it."""
         self.close()
+        self.offset = 0
         try:
             self._files.remove(self._path)
         except OSError:
@@ -103,3 +103,11 @@ class IncomingSnapshot:
         if self._fd is not None:
             self._files.close(self._fd)
             self._fd = None
+
+    def _sync(self, fd: int) -> None:
+        try:
+            self._files.sync(fd)
+        except OSError:
+            self.abandon()  # The lost pages stay readable, so a resumed transfer would pass verification.
+            raise
+        self._synced_bytes = self.offset

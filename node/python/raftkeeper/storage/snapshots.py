@@ -35,7 +35,7 @@ from raftkeeper.storage.snapshot_file import (
 )
 from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
 from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
-from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES, StorageOptions
+from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -59,14 +59,11 @@ class SnapshotStore:
     cluster_id = b""
     """This member's cluster ID. Must be set before any snapshot is received."""
 
-    keep_from: int | None = None
-    """If set, snapshots at or after this index are kept despite the retention count, until `release` is called."""
-
-    def __init__(self, files: Files, directory: Path, options: StorageOptions) -> None:
+    def __init__(self, files: Files, directory: Path) -> None:
         self._files = files
         self._directory = directory
-        self._options = options
         self._part: tuple[int, int, int] = (0, 0, 0)
+        self._incoming: IncomingSnapshot | None = None
         self._lock = threading.Lock()
         self._received: list[str] = []
         """The file names of the snapshots that this process received, oldest first."""
@@ -174,12 +171,18 @@ class SnapshotStore:
         return found
 
     def release(self, kept: Sequence[int]) -> None:
-        """Remove the snapshots that exceed the retention count and are no longer needed as history.
-
-        Snapshots whose index is in `kept`, or greater than `kept[-1]`, are not removed.
-        """
+        """Remove, oldest first, the snapshots whose index is below `kept[-1]` and not in `kept`."""
         with self._lock:
-            self._remove_old(lambda index: index in kept or index > kept[-1])
+            for position in reversed(self._positions()):
+                is_kept = position.index in kept or position.index > kept[-1]
+                if not is_kept and position.path.name != self._protected:
+                    self._files.remove(position.path)
+                    self._files.sync_directory(self._directory)
+
+    def awaited_bytes(self, after_index: int) -> int:
+        """Return how much is missing of the snapshot being received, or 0 if there is none beyond `after_index`."""
+        (index, _, size), incoming = self._part, self._incoming
+        return size - (incoming.offset if incoming else 0) if index > after_index else 0
 
     def quarantine_corrupt(self) -> None:
         """Rename corrupt snapshots to `*.corrupt`, starting with the newest and stopping at the first valid one."""
@@ -212,14 +215,15 @@ class SnapshotStore:
         """
         path = temporary_path(self._directory / snapshot_name(index, term, installed=True))
         offset = 0
-        if self._part == (index, term, size):
+        if self._part == (index, term, size) and self._incoming is not None:
             with suppress(FileNotFoundError), opened(self._files, self._files.open(path)) as fd:
-                offset = min(size, self._files.size(fd))
+                offset = min(self._incoming.offset, self._files.size(fd))
         else:
             self._remove_part()
-            self._part = (index, term, size)
+            self._part, self._incoming = (index, term, size), None
         with translate_os_errors(path, "receiving a snapshot"):
-            return IncomingSnapshot(self, self._files, path, self._part, offset)
+            self._incoming = IncomingSnapshot(self, self._files, path, self._part, offset)
+        return self._incoming
 
     def accept(self, part: Path, index: int, term: int) -> SnapshotMeta:
         """Verify a received file and rename it into place. Called by `IncomingSnapshot.finish`."""
@@ -235,12 +239,9 @@ class SnapshotStore:
             self._files.rename(part, self._directory / name)
             self._files.sync_directory(self._directory)
             self._part = (0, 0, 0)
-            positions = self._positions()
-            existing = {position.path.name for position in positions} - {name}
+            existing = {position.path.name for position in self._positions()} - {name}
             self._received = [*(other for other in self._received if other in existing), name]
             self._protected = name
-            if positions[0].index == index:
-                self._remove_old(self._is_history)
         return replace(meta, installed=True)
 
     def publish(self, written: Path, path: Path, is_wanted: Callable[[], bool]) -> None:
@@ -250,7 +251,6 @@ class SnapshotStore:
                 raise OSError(errno.ECANCELED, "the snapshot was canceled")
             self._files.rename(written, path)
             self._files.sync_directory(self._directory)
-            self._remove_old(self._is_history)
 
     def keep_only(self, meta: SnapshotMeta) -> None:
         """Remove the snapshots that hold diverged state, keeping `meta` and those received after it.
@@ -265,35 +265,10 @@ class SnapshotStore:
                     self._files.remove(position.path)
             self._files.sync_directory(self._directory)
 
-    def purge_index(self, before_tail: Callable[[int], int]) -> int:
-        """Return the highest log index that neither recovery nor replication needs, ignoring `keep_from`.
-
-        The result never exceeds the index of the oldest retained snapshot. A single snapshot may turn out to be
-        corrupt, so the result is 0 until there are two, unless the retention count is 1.
-
-        Args:
-            before_tail: `Writer.before_tail`, which protects the entries retained for lagging
-                followers.
-        """
-        positions = self._positions()[: self._options.snapshots_kept]
-        if len(positions) < min(2, self._options.snapshots_kept):
-            return 0
-        return min(positions[-1].index, before_tail(positions[0].index))
-
     def remove_unfinished(self) -> None:
         for name in self._files.names(self._directory):
             if is_unfinished(name):
                 self._files.remove(self._directory / name)
-
-    def _is_history(self, index: int) -> bool:
-        return self.keep_from is not None and index >= self.keep_from
-
-    def _remove_old(self, is_kept: Callable[[int], bool]) -> None:
-        """Remove snapshots beyond the retention count, oldest first, unless `is_kept` accepts their index."""
-        for position in reversed(self._positions()[self._options.snapshots_kept :]):
-            if not is_kept(position.index) and position.path.name != self._protected:
-                self._files.remove(position.path)
-                self._files.sync_directory(self._directory)
 
     def _positions(self) -> list[_Position]:
         """List all snapshots, newest first."""
@@ -366,7 +341,7 @@ class SnapshotJob:
         self._summary.raw_bytes += len(piece)
 
     def finish(self) -> None:
-        """Sync and verify the snapshot, rename it into place, and remove snapshots beyond the retention count.
+        """Sync and verify the snapshot, and rename it into place.
 
         Raises:
             StorageError: A file operation or the verification failed, or the job was canceled.

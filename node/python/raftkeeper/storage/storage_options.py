@@ -23,14 +23,6 @@ ZERO_CHUNK_BYTES = 1 * MIB
 The limit keeps log writes from queueing behind a whole segment.
 """
 
-ZERO_WRITE_BYTES = MIB // 16
-"""The size of each write when zero-filling a log segment.
-
-Linux sizes page cache folios by the write that created them, and later fsyncs process whole folios.
-On ext4, syncing a log block costs 52 µs of CPU after zero-filling with 1 MiB writes, and 42 µs with
-small writes.
-"""
-
 SNAPSHOT_SYNC_BYTES = 4 * MIB
 """Bytes written between fsyncs of a snapshot file. Frequent fsyncs keep log writes from waiting for one large flush."""
 
@@ -55,8 +47,6 @@ class StorageOptions:
     Two segments are preallocated, so a larger size uses more disk space. A smaller size creates
     files more often.
     """
-    snapshots_kept: int = 3
-    """The number of snapshots to retain. If the newest is corrupt, recovery uses an older one and the log."""
     tail_entries: int = 10_000
     """The number of log entries retained before the newest snapshot, for followers that lag slightly."""
     tail_bytes: int = 64 * MIB
@@ -65,7 +55,7 @@ class StorageOptions:
     For a follower that lags further, sending a snapshot is cheaper.
     """
     record_bytes_max: int = 4 * MIB
-    """The maximum payload size of an ordinary log entry. Large ClickHouse writes use `large_write_bytes_max`."""
+    """The maximum payload size of an ordinary log entry. A larger one may have to wait for a segment."""
     large_write_bytes_max: int = 0
     """The maximum size of one large ClickHouse write. The log reserves space for it in case the disk fills up."""
     write_depth_max: int = 4
@@ -83,5 +73,3 @@ class StorageOptions:
                 f"segment_bytes ({self.segment_bytes}) must be a multiple of 4096 and at least four"
                 f" times the largest batch ({self.record_bytes_max})"
             )
-        if self.snapshots_kept < 1:
-            raise ValueError("snapshots_kept must be at least 1")

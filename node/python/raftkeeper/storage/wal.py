@@ -10,7 +10,7 @@ from itertools import takewhile
 from pathlib import Path
 
 from raftkeeper._engine import LogWriter, scan_block
-from raftkeeper.storage.files import Files, opened, translate_os_errors
+from raftkeeper.storage.files import Files, translate_os_errors
 from raftkeeper.storage.log_index import Extent, LogIndex
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import CLOSED, Segment
@@ -51,6 +51,25 @@ class Wal:
     @property
     def disk_bytes(self) -> int:
         return sum(segment.size for segment in (*self._segments, *self._spares))
+
+    @property
+    def has_full_segment(self) -> bool:
+        self.follow()
+        return len(self._segments) > 1
+
+    def bytes_after(self, index: int) -> int:
+        """Return the size of the blocks after entry `index`, interpolating within the extent that holds it."""
+        self.follow()
+        return sum(
+            int((one.end - one.start) * min(1, (one.last - index) / (one.last - one.first + 1)))
+            for one in takewhile(lambda one: one.last > index, reversed(self._index.extents))
+        )
+
+    def detach_spare(self) -> list[Segment]:
+        """Detach and return the last empty segment, if there is one. The caller removes the file."""
+        self.follow()
+        self._log.remove_spare()
+        return [self._spares.pop()] if self._spares else []
 
     def add_spare(self, segment: Segment) -> None:
         """Append an empty segment to the log, so that any records that were waiting for space can be written."""
@@ -127,24 +146,22 @@ def read_entries(files: Files, index: LogIndex, first: int, last: int) -> Iterat
         StorageError: A block is corrupt or cannot be read.
     """
     while first <= last:
-        for record in _read_extent(files, index, first, last):
-            yield record
-            first = record[0] + 1
+        extents = index.locate(first, last, 1)
+        if not extents:
+            raise KeyError(f"entry {first} is not in the log")
+        yield from read_extents(files, extents)
+        first = extents[-1].last + 1
 
 
-def _read_extent(files: Files, index: LogIndex, first: int, last: int) -> list[Record]:
-    """Read the entries from `first` up to `last` or the end of the extent, whichever comes first."""
-    extent = next((e for e in index.extents if e.first <= first <= e.last), None)
-    if extent is None:
-        raise KeyError(f"entry {first} is not in the log")
-    segment = extent.segment
-    with (
-        translate_os_errors(segment.path, "reading the log"),
-        opened(files, files.open(segment.path)) as fd,
-    ):
-        data = files.read(fd, extent.end - extent.start, extent.start)
-    wanted = range(first, min(last, extent.last) + 1)
-    return decode_blocks(data, segment.salt, wanted, segment.path, extent.start)
+def read_extents(files: Files, extents: list[Extent]) -> list[Record]:
+    """Read the entries that `LogIndex.locate` has found. Any thread may call this. See `read_entries` for errors."""
+    records = []
+    for extent in extents:
+        segment, wanted = extent.segment, range(extent.first, extent.last + 1)
+        with translate_os_errors(segment.path, "reading the log"):
+            data = segment.read(files, extent.start, extent.end)
+        records += decode_blocks(data, segment.salt, wanted, segment.path, extent.start)
+    return records
 
 
 def decode_blocks(

@@ -7,12 +7,11 @@ those of a group commit. That pays off only if both of these hold:
 - An overlapping fsync takes about as long as a lone one. Otherwise, the disk is queueing our requests, because it
   serves one at a time or limits their rate.
 
-The second can only be measured by trying, so the depth moves one step at a time. See ADR 5.
+The second can only be measured by trying. An "fsync" here includes its write. See ADR 5.
 """
 
 from collections import deque
 from collections.abc import Collection
-from statistics import median
 
 Fsync = tuple[int, bool]
 """The duration of an fsync in microseconds, and whether it overlapped an earlier one."""
@@ -20,24 +19,21 @@ Fsync = tuple[int, bool]
 SLOW_FSYNC_US = 800
 """The fsync duration from which blocks may overlap. It is several times the CPU time that a block costs."""
 
-GROWTH_MAX = 1.3
-"""How many times longer than a lone fsync an overlapping one may take.
-
-If the disk serves one request at a time, the ratio is at least 1.5: a request waits for half of another on average.
-"""
+GROWTH_MAX = 1.5
+"""How many times longer than a lone fsync an overlapping one may take. A queue of one request doubles the time."""
 
 SAMPLES = 16
-"""The number of fsyncs needed for a median."""
+"""The number of fsyncs needed for a decision."""
 
 PAUSES = (500, 2_000, 8_000)
-"""The number of fsyncs after which a higher depth is tried again, following the first, second and later reductions.
+"""The number of fsyncs after which overlap is tried again, following the first, second and later reductions.
 
 A reduction that was caused by noise is soon undone, and a disk that always queues spends little time on trials.
 """
 
 
 class WriteDepth:
-    """Chooses the number of blocks in flight, from 1 to `maximum`."""
+    """Chooses the number of blocks in flight: either 1 or `maximum`."""
 
     def __init__(self, maximum: int) -> None:
         self.maximum = maximum
@@ -60,21 +56,20 @@ class WriteDepth:
         return self._depth
 
     def _decide(self, measured_us: Collection[int]) -> None:
-        if min(_disk_time_us(measured_us), _disk_time_us(self._lone_us)) < SLOW_FSYNC_US:
-            self._depth = 1
-        elif median(measured_us) > GROWTH_MAX * median(self._lone_us):
-            self._depth -= 1
+        disk_us, lone_us = _disk_time_us(measured_us), _disk_time_us(self._lone_us)
+        if disk_us > GROWTH_MAX * lone_us:
             self._pause = PAUSES[min(self._reductions, len(PAUSES) - 1)]
             self._reductions += 1
-        elif self._depth == self.maximum:
+        elif self._depth > 1:
             self._reductions = 0
-        elif not self._pause:
-            self._depth += 1
+        is_slow = min(disk_us, lone_us) >= SLOW_FSYNC_US
+        self._depth = self.maximum if is_slow and not self._pause else 1
 
 
 def _disk_time_us(durations_us: Collection[int]) -> int:
     """Return the duration that the fastest eighth of the fsyncs reach.
 
-    A duration includes the thread's wait for a CPU. By the median, a fast disk would look slow on a busy machine.
+    A duration includes the thread's wait for a CPU. By the median, a busy machine would make a fast disk look slow,
+    and a concurrent one seem to queue.
     """
     return sorted(durations_us)[len(durations_us) // 8]

@@ -7,8 +7,10 @@ handles failures. It runs on the event loop and never blocks; the disk and files
 
 A failed write or fsync is fatal, but a full disk is not. The next segment is allocated well in advance. If the
 allocation fails, the writes that were already accepted still fit, and the server has time to reject new ones.
+While space is being freed, it delays them instead.
 """
 
+import errno
 import logging
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
@@ -18,12 +20,13 @@ from typing import ParamSpec, Protocol, Self, TypeVar
 from raftkeeper._engine import LogWriter
 from raftkeeper.storage.files import NO_DESCRIPTOR, DiskWrite, Files, is_shortage
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile
+from raftkeeper.storage.layout import LOG
 from raftkeeper.storage.log_index import Extent
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import Segment, SegmentAllocator, remove_segments
 from raftkeeper.storage.storage_errors import StorageFailed
 from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX, StorageOptions
-from raftkeeper.storage.wal import Record, Wal
+from raftkeeper.storage.wal import Record, Wal, read_extents
 from raftkeeper.storage.write_depth import Fsync, WriteDepth
 
 _log = logging.getLogger("raftkeeper.storage")
@@ -32,6 +35,24 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 _STOP = "The node is stopping because the state on disk is unknown. Check the disk, then restart the node"
+
+RECLAIM_TICKS_MAX = 40
+"""For how many 250 ms ticks writes may wait for space that is being freed, before they are rejected."""
+FREEING_TICKS = 4
+"""For how many ticks a removed segment counts as being freed. XFS returns its space in the background."""
+
+
+class SpaceManager(Protocol):
+    """Frees disk space for the log. Implemented by the server's `Retention`."""
+
+    def reserved_bytes(self) -> int:
+        """Return how much of the log's volume a new segment must leave free."""
+
+    def is_reclaiming(self) -> bool:
+        """Return whether space is about to be freed."""
+
+    def check_soon(self) -> None:
+        """Free space if necessary, because a segment was allocated or could not be."""
 
 
 class Wakeup(Protocol):
@@ -58,7 +79,9 @@ class Disk(Protocol):
 
 
 class Writer(LogWriter):
-    """Appends to the log on the disk threads, and creates and removes segments on another thread."""
+    """Appends to the log on the disk threads, and creates and removes segments in the background."""
+
+    space: SpaceManager | None = None
 
     # The Rust base class takes its arguments in `__new__` rather than `__init__`, so pass them to it here.
     def __new__(
@@ -114,7 +137,7 @@ class Writer(LogWriter):
         self._tail_entries, self._tail_bytes = options.tail_entries, options.tail_bytes
         self._mark_ticks = options.mark_ticks
         self._write_depth = WriteDepth(options.write_depth_max)
-        self._ticks = 0
+        self._ticks = self._shortage_tick = self._freeing_until_tick = 0
         self._making: Future[Segment] | None = None
         self._removing: Future[None] | None = None
         self._to_remove: list[Segment] = []
@@ -127,9 +150,9 @@ class Writer(LogWriter):
 
     # Callbacks from the Rust base class, called by `poll`
 
-    def _on_disk_failed(self, text: str, errno: int) -> None:
+    def _on_disk_failed(self, text: str, number: int) -> None:
         self._failure = StorageFailed(
-            self._directory, f"writing the log failed: {text} (errno {errno})", _STOP
+            self._directory, f"writing the log failed: {text} (errno {number})", _STOP
         )
         raise self._failure
 
@@ -147,6 +170,7 @@ class Writer(LogWriter):
         self._check_threads()
         self._make_spare()
         self._remove()
+        self._update_expectation()
         self._wal.follow()
         self._ticks += 1
         if self._mark_ticks and self._ticks % self._mark_ticks == 0:
@@ -155,6 +179,32 @@ class Writer(LogWriter):
     def read(self, first: int, last: int) -> Iterator[Record]:
         """Iterate over the durable entries from `first` to `last`, inclusive. See `read_entries` for errors."""
         return self._wal.read(first, last)
+
+    def read_later(self, first: int, last: int, bytes_max: int) -> "Future[list[Record]]":
+        """Read about `bytes_max` of the durable entries from `first` to `last` in the background, one call at a time.
+
+        The result is empty if `first` is not in the log. The read fails if the entries are purged meanwhile.
+        """
+        return self._executor.submit(read_extents, self._files, self.locate(first, last, bytes_max))
+
+    @property
+    def has_full_segment(self) -> bool:
+        """Whether a segment precedes the active one, so that a snapshot could free space."""
+        return self._wal.has_full_segment
+
+    @property
+    def is_removing(self) -> bool:
+        return bool(self._to_remove)
+
+    def bytes_after(self, index: int) -> int:
+        """Return the approximate disk space of the entries after `index`, with their headers and padding."""
+        return self._wal.bytes_after(index)
+
+    def release_spare(self) -> None:
+        """Remove the preallocated segment in the background. It is allocated again as soon as `space` allows."""
+        if not self._to_remove and self._making is None:
+            self._to_remove = self._wal.detach_spare()
+            self._remove()
 
     @property
     def first_index(self) -> int:
@@ -222,17 +272,36 @@ class Writer(LogWriter):
         self._files.close(self._hard_state.fd)
 
     def _make_spare(self) -> None:
-        if self._making is None and self.needed_segment_bytes and self._failure is None:
-            self._wal.follow()  # closes any segment that has filled up
-            self._making = self._submit(
-                self._allocate, self._wal.next_sequence, self.needed_segment_bytes
-            )
+        # Wait for removals, which free space and may include a file of the same name.
+        if self._making or self._to_remove or self._failure or not self.needed_segment_bytes:
+            return
+        self._wal.follow()  # closes any segment that has filled up
+        reserved_bytes = self.space.reserved_bytes() if self.space else 0
+        self._making = self._submit(
+            self._allocate, self._wal.next_sequence, self.needed_segment_bytes, reserved_bytes
+        )
 
-    def _allocate(self, sequence: int, size: int) -> Segment:
-        """Create a segment and open its descriptors. Runs on the background thread."""
+    def _allocate(self, sequence: int, size: int, reserved_bytes: int) -> Segment:
+        """Create a segment and open its descriptors. Runs in the background."""
+        if reserved_bytes and self._files.free_bytes(self._directory / LOG) < size + reserved_bytes:
+            raise OSError(errno.ENOSPC, "the remaining space is reserved")
         segment = self._allocator.make(sequence, size)
-        segment.open_for_overlap(self._files, self._write_depth.maximum)
+        try:
+            segment.open_for_writing(self._files, self._write_depth.maximum)
+        except OSError:
+            segment.close(self._files)
+            raise
         return segment
+
+    def _update_expectation(self) -> None:
+        """Stop expecting space, and report the shortage, once nothing is being freed or that takes too long."""
+        if not self.expects_space:
+            return
+        is_freeing = self._removing is not None or self._ticks < self._freeing_until_tick
+        is_expected = self.space is not None and (is_freeing or self.space.is_reclaiming())
+        if not is_expected or self._ticks >= self._shortage_tick + RECLAIM_TICKS_MAX:
+            self.expects_space = False
+            _log.error("cannot create the next log segment: %s", self.allocation_error)
 
     def _remove(self) -> None:
         if self._removing is None and self._to_remove and self._failure is None:
@@ -253,23 +322,30 @@ class Writer(LogWriter):
             self._on_made(making)
         if self._removing is not None and self._removing.done():
             error, self._removing = self._removing.exception(), None
+            self._freeing_until_tick = self._ticks + FREEING_TICKS
             if error is not None and not is_shortage(error):
                 self._fail_on(error, "removing old log segments failed")
 
     def _on_made(self, making: "Future[Segment]") -> None:
         error = making.exception()
         if is_shortage(error):
-            resource = "file descriptor" if error.errno in NO_DESCRIPTOR else "space"
             if not self.allocation_error:
-                _log.error("%s: no %s left for the next log segment", self._directory, resource)
-            self.allocation_error = f"no {resource} left for the log in {self._directory}"
+                self.expects_space, self._shortage_tick = True, self._ticks
+            self.allocation_error = (
+                f"no file descriptor left for the log in {self._directory}; raise the open file limit"
+                if error.errno in NO_DESCRIPTOR
+                else f"no space left for the log and a snapshot in {self._directory}; grow the volume"
+            )
+            self._update_expectation()
         elif error is not None:
             self._fail_on(error, "creating the next log segment failed")
         else:
             self._wal.add_spare(making.result())
-            if self.allocation_error:
+            if self.allocation_error and not self.expects_space:
                 _log.warning("%s: created the next log segment; writes can resume", self._directory)
-            self.allocation_error = ""
+            self.allocation_error, self.expects_space = "", False
+        if self.space is not None:
+            self.space.check_soon()
 
     def _fail_on(self, error: BaseException, problem: str) -> None:
         self._failure = StorageFailed(self._directory, f"{problem}: {error}", _STOP)

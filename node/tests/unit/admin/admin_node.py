@@ -99,6 +99,7 @@ class AdminNode:
             clients=SimpleNamespace(connected=self.ensemble.clients),
             writer=SimpleNamespace(full="", depth=1),
             snapshotter=self.snapshotter,
+            retention=SimpleNamespace(warning=""),
         )
         self.view.parts = cast("Any", parts)
         self.view.serving_us = 1

@@ -167,7 +167,9 @@ def build_view(**four_letter: Any) -> NodeView:
         writer=cast("Any", SimpleNamespace(full="", depth=1)),
         clients=cast("Any", clients),
         snapshotter=cast("Any", snapshotter),
-        history=cast("Any", SimpleNamespace(window_ms=60_000, extra_bytes=0, early_releases=0)),
+        retention=cast(
+            "Any", SimpleNamespace(window_ms=60_000, warning="", history_bytes=0, early_releases=0)
+        ),
         data=cast("Any", None),
         operations=cast("Any", None),
         links=None,

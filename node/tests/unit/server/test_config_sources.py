@@ -166,9 +166,10 @@ def test_minimum_session_timeout_must_not_exceed_the_maximum(tmp_path: Path) -> 
     assert problem == "node.toml:2: session.min_timeout_ms must not exceed session.max_timeout_ms"
 
 
-def test_log_segment_size_must_fit_the_largest_client_frame(tmp_path: Path) -> None:
-    (problem,) = problems_of(tmp_path, "[client]\nframe_bytes_max = 104857600\n")
-    assert "storage.segment_bytes must be at least" in problem
+@pytest.mark.parametrize("flag", ["--client-frame-bytes-max", "--storage-batch-bytes-max"])
+def test_high_limit_reserves_only_a_part_of_a_segment(flag: str) -> None:
+    config = load_config(None, {}, {flag: str(64 << 20)})
+    assert config.record_bytes_max == Config().storage.segment_bytes // 4
 
 
 @pytest.mark.parametrize("listen", ["0.0.0.0", "::", "10.0.0.1", "keeper-1"])

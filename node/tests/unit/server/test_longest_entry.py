@@ -132,6 +132,7 @@ def test_largest_entry_of_any_configuration_is_within_the_fixed_limit() -> None:
     with pytest.raises(ValueError, match="batch_bytes_max"):
         Storage(batch_bytes_max=storage.batch_bytes_max + 1)
     assert config.large_write_bytes_max <= config.client.frame_bytes_max
+    assert storage.batch_bytes_max + REQUEST_BYTES_MAX < config.record_bytes_max
     assert config.record_bytes_max + MIB < ENTRY_BYTES_MAX
 
 

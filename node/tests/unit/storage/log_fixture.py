@@ -55,6 +55,8 @@ class LogFixture:
 
     def open(self) -> Wal:
         image = self.scan()
+        for segment in (image.segments[-1], *image.spares):
+            segment.open_for_writing(self.files, 1)
         hard_state = HardStateFile.open(self.files, HARD_STATE)
         self.disk = FaultyDisk(self.files)
         self.log = BareWriter(
@@ -74,7 +76,9 @@ class LogFixture:
     def append(self, *records: Record) -> tuple[int, int]:
         """Write one block and return its (segment sequence, offset)."""
         if self.log.needed_segment_bytes:
-            self.wal.add_spare(self.allocator.make(self.wal.next_sequence))
+            spare = self.allocator.make(self.wal.next_sequence)
+            spare.open_for_writing(self.files, 1)
+            self.wal.add_spare(spare)
         before = self.log.bytes_written
         self.log.write(1, None, records)
         self.log.poll()

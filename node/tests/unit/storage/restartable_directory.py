@@ -12,7 +12,7 @@ from raftkeeper.storage import DataDirectory, Identity, StorageOptions, Writer
 
 ROOT = Path("/data")
 CLUSTER = b"cluster-of-tests"
-OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500, snapshots_kept=2)
+OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500)
 
 
 class RestartableDirectory:

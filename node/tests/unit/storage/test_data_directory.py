@@ -127,5 +127,3 @@ def test_data_directory_methods_called_out_of_order_raise_value_error(tmp_path: 
 def test_invalid_options_are_rejected() -> None:
     with pytest.raises(ValueError, match="segment_bytes"):
         StorageOptions(segment_bytes=8192, record_bytes_max=8192)
-    with pytest.raises(ValueError, match="snapshots_kept"):
-        StorageOptions(snapshots_kept=0)

@@ -28,7 +28,7 @@ from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.identity import read_identity
 
 ROOT = Path("/data")
-OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500, snapshots_kept=2)
+OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500)
 OLD = Identity(b"o" * 16, 2, b"2" * 16)
 NEW = Identity(b"n" * 16, 4, b"4" * 16, recovery_epoch=1)
 META = SnapshotMeta(3, 1007, 9, b"{}", NEW.cluster_id, installed=True)

@@ -10,7 +10,8 @@ import pytest
 
 from raftkeeper.backup.repository import DirectoryRepository
 from raftkeeper.storage import DataDirectory, StorageError, StorageOptions
-from raftkeeper.storage.files import RealFiles, opened
+from raftkeeper.storage.files import RealFiles
+from raftkeeper.storage.segments import SegmentAllocator
 
 
 def fail_with(code: int) -> None:
@@ -58,9 +59,11 @@ def test_space_is_reserved_without_fallocate(
 ) -> None:
     monkeypatch.setattr(os, "posix_fallocate", lambda *_: fail_with(errno.ENOTSUP), raising=False)
     files = RealFiles()
-    with opened(files, files.create(tmp_path / "segment")) as fd:
-        files.preallocate(fd, 5_000)
-    assert (tmp_path / "segment").read_bytes() == bytes(5_000)
+    segment = SegmentAllocator(
+        files, tmp_path, segment_bytes=65_536, cluster_id=b"", random_bytes=bytes
+    ).make(1)
+    segment.close(files)
+    assert segment.path.read_bytes()[512:] == bytes(65_536 - 512)
 
 
 def test_backup_directory_without_fsync_warns_once(

@@ -1,24 +1,12 @@
 import errno
 import fcntl
 import os
-from pathlib import Path
 
 import pytest
 
-from raftkeeper.storage.files import ZERO_FILL_BYTES, RealFiles, opened, sync_to_disk
+from raftkeeper.storage.files import sync_to_disk
 
 F_FULLFSYNC = 51
-
-
-def test_preallocation_without_fallocate_keeps_the_contents(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.delattr(os, "posix_fallocate", raising=False)
-    files, length = RealFiles(), 2 * ZERO_FILL_BYTES + 5
-    with opened(files, files.create(tmp_path / "file")) as fd:
-        files.write(fd, b"kept", 0)
-        files.preallocate(fd, length)
-    assert (tmp_path / "file").read_bytes() == b"kept".ljust(length, b"\0")
 
 
 def fake_macos(monkeypatch: pytest.MonkeyPatch, error: int) -> list[str]:

@@ -5,8 +5,7 @@ from pathlib import Path
 import pytest
 from tests.unit.storage.log_fixture import CLUSTER, LOG, LogFixture
 
-from harness.faulty_files import FaultyFiles
-from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageError, StorageOptions
+from raftkeeper.storage import StorageError
 from raftkeeper.storage.commit_marker import read_commit_marker, write_commit_marker
 from raftkeeper.storage.hard_state import LogPosition
 from raftkeeper.storage.layout import COMMIT_MARKER
@@ -50,19 +49,6 @@ def test_predicted_first_index_matches_an_actual_purge() -> None:
         wal.detach_purgeable(index)
         assert predicted == wal.first_index
         assert wal.locate(predicted - 1, 20, 1) == []
-
-
-def test_snapshots_kept_as_history_do_not_hold_back_raft_compaction() -> None:
-    files = FaultyFiles()
-    files.make_directory(LOG)
-    store = SnapshotStore(files, LOG, StorageOptions(snapshots_kept=2))
-    store.keep_from = 20
-    for index in (10, 20, 30, 40, 50, 60):
-        store.begin(SnapshotMeta(index, 1, index, b"", CLUSTER)).finish()
-    assert [meta.index for meta, _ in store.headers()] == [60, 50, 40, 30, 20]
-    assert store.purge_index(lambda index: index) == 50
-    store.release([30, 60])
-    assert [meta.index for meta, _ in store.headers()] == [60, 50, 30]
 
 
 def test_commit_marker_is_ignored_if_missing_torn_or_from_another_cluster(tmp_path: Path) -> None:

@@ -218,7 +218,7 @@ def test_close_flushes_the_blocks_in_flight_and_those_behind_them() -> None:
 @pytest.mark.parametrize("descriptors", range(1, DEPTH + 1))
 def test_fewer_blocks_overlap_if_descriptors_run_out(descriptors: int) -> None:
     class FewDescriptors(FaultyFiles):
-        opened = 1
+        opened = 0
 
         def open(self, path: Path) -> int:
             if path == SEGMENT:

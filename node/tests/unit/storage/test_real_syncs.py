@@ -13,7 +13,7 @@ import pytest
 
 from raftkeeper.backup.repository import BackupRecord, DirectoryRepository
 from raftkeeper.server.peers.authentication import make_secret_file
-from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageOptions
+from raftkeeper.storage import SnapshotMeta, SnapshotStore
 from raftkeeper.storage.files import RealFiles, replace_file
 
 Syncs = list[tuple[str, bytes | list[str]]]
@@ -69,7 +69,7 @@ def test_written_or_received_snapshot_is_synced_before_its_name(
         syncs.clear()
         return contents
 
-    store = SnapshotStore(RealFiles(), tmp_path, StorageOptions())
+    store = SnapshotStore(RealFiles(), tmp_path)
     store.begin(SnapshotMeta(7, 1, 0, b"members", store.cluster_id)).finish()
     written = take_synced_file()
     incoming = store.receive(7, 1, len(written))

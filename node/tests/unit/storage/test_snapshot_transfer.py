@@ -1,6 +1,7 @@
 """Tests of receiving a snapshot and starting a new log after it, including crashes between these steps."""
 
 import dataclasses
+import errno
 
 import pytest
 from tests.unit.storage.restartable_directory import (
@@ -40,7 +41,7 @@ def bytes_of_snapshot(index: int, term: int) -> bytes:
     """Return the contents of a snapshot file, as another member would send it."""
     files = FaultyFiles()
     files.make_directory(ROOT)
-    store = SnapshotStore(files, ROOT, OPTIONS)
+    store = SnapshotStore(files, ROOT)
     job = store.begin(meta_of(index, term))
     for chunk in CHUNKS:
         job.add(chunk)
@@ -239,6 +240,7 @@ def test_retention_skips_a_received_snapshot_until_the_next_local_one_begins() -
     data.snapshots.release([90])
     assert list(data.snapshots.read(meta)) == CHUNKS
     data.snapshots.begin(meta_of(100, 4)).finish()
+    data.snapshots.release([100])
     assert 50 not in [header.index for header, _ in data.snapshots.headers()]
     writer.close()
 
@@ -290,3 +292,16 @@ def test_snapshot_must_have_the_announced_size() -> None:
     incoming.add(bytes(9))
     with pytest.raises(StorageError, match="received 9 of 10 bytes"):
         incoming.finish()
+
+
+def test_transfer_does_not_resume_after_a_failed_fsync() -> None:
+    follower, content = Follower(), bytes_of_snapshot(50, 4)
+    store = follower.start()[0].snapshots
+    incoming = store.receive(50, 4, len(content))
+    incoming.add(content)
+    # The removal of the partial file fails too.
+    follower.files.fail_at = {follower.files.steps + step: errno.EIO for step in (1, 2)}
+    with pytest.raises(StorageError, match="Input/output error"):
+        incoming.finish()
+    assert (store.awaited_bytes(49), store.awaited_bytes(50)) == (len(content), 0)
+    assert store.receive(50, 4, len(content)).offset == 0

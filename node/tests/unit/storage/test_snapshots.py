@@ -17,7 +17,7 @@ from raftkeeper.storage.layout import FORMAT_VERSION, snapshot_name
 from raftkeeper.storage.snapshot_file import SnapshotMeta, Summary
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.storage.storage_errors import StorageError, StorageFull
-from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES, StorageOptions
+from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES
 
 ROOT = Path("/snapshots")
 CLUSTER = b"cluster-of-tests"
@@ -45,7 +45,7 @@ def files() -> FaultyFiles:
 
 @pytest.fixture
 def store(files: FaultyFiles) -> SnapshotStore:
-    return SnapshotStore(files, ROOT, StorageOptions(snapshots_kept=2))
+    return SnapshotStore(files, ROOT)
 
 
 def meta_of(index: int) -> SnapshotMeta:
@@ -139,24 +139,6 @@ def test_snapshot_must_be_newer_than_existing_ones(store: SnapshotStore) -> None
             store.begin(meta_of(index))
 
 
-def test_log_is_purged_only_up_to_the_oldest_retained_snapshot(
-    files: FaultyFiles, store: SnapshotStore
-) -> None:
-    """While there is only one snapshot, the log is not purged, because that snapshot might be corrupt."""
-
-    def before_tail(last: int) -> int:
-        return last - 5
-
-    assert store.purge_index(before_tail) == 0
-    take(store, 20)
-    assert store.purge_index(before_tail) == 0
-    take(store, 22)
-    assert store.purge_index(before_tail) == 17
-    take(store, 40)
-    assert [int(path.name[:20]) for path in files.paths()] == [22, 40]
-    assert store.purge_index(before_tail) == 22
-
-
 def test_snapshot_write_on_a_full_disk_fails_and_leaves_no_files(
     files: FaultyFiles, store: SnapshotStore
 ) -> None:
@@ -189,7 +171,7 @@ def test_snapshot_directory_changes_are_serialized() -> None:
     """Without locking, one thread could remove a snapshot file that another thread has just listed."""
     files = HookedFiles()
     files.make_directory(ROOT)
-    store = SnapshotStore(files, ROOT, StorageOptions(snapshots_kept=2))
+    store = SnapshotStore(files, ROOT)
     for index in (5, 7):
         take(store, index)
     job = store.begin(meta_of(9))
@@ -271,13 +253,13 @@ def test_removed_snapshots_do_not_return_after_a_power_failure(
 ) -> None:
     for index in (7, 8, 9):
         take(store, index)
-    assert files.unsynced_paths() == []
+    store.release([8, 9])
+    assert (len(files.paths()), files.unsynced_paths()) == (2, [])
     store.keep_only(meta_of(8))
     assert (store.newest_index(), files.unsynced_paths()) == (8, [])
 
 
 def test_release_keeps_snapshots_taken_since_the_choice(store: SnapshotStore) -> None:
-    store.keep_from = 0
     for index in range(1, 6):
         take(store, index)
     store.release([2])

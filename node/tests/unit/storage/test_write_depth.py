@@ -25,7 +25,8 @@ def run(rule: WriteDepth, disk: Model, ticks: int) -> list[int]:
         pytest.param(lambda _: 200, 1, id="fast"),
         pytest.param(lambda _: 2000, 4, id="concurrent"),
         pytest.param(lambda depth: 2000 * depth, 1, id="serial"),
-        pytest.param(lambda depth: max(2000, 1000 * depth), 2, id="rate limited"),
+        pytest.param(lambda depth: max(2000, 1000 * depth), 1, id="rate limited"),
+        pytest.param(lambda depth: max(1000, 333 * depth), 4, id="barely rate limited"),
     ],
 )
 @pytest.mark.parametrize("before_us", [200, 2000])
@@ -36,7 +37,6 @@ def test_depth_settles_at_what_the_disk_serves_without_queueing(
     run(rule, lambda _: before_us, 10)
     depths = run(rule, disk, 1000)[200:]
     assert depths.count(expected) >= 0.98 * len(depths)
-    assert set(depths) <= {expected, expected + 1}
 
 
 def test_fast_disk_never_overlaps_despite_outliers() -> None:
@@ -52,9 +52,15 @@ def test_fast_disk_never_overlaps_while_most_fsyncs_wait_for_a_cpu() -> None:
 def test_depth_recovers_soon_after_a_single_disturbance() -> None:
     rule = WriteDepth(4)
     run(rule, lambda _: 2000, 10)
-    assert run(rule, lambda _: 9000, 1) == [3]
+    assert run(rule, lambda _: 9000, 1) == [1]
     assert run(rule, lambda _: 2000, 6)[-1] == 4
 
 
 def test_depth_stays_within_a_maximum_of_one() -> None:
     assert set(run(WriteDepth(1), lambda _: 2000, 10)) == {1}
+
+
+def test_concurrent_disk_keeps_overlapping_while_most_fsyncs_wait_for_a_cpu() -> None:
+    rule = WriteDepth(4)
+    run(rule, lambda _: 1000, 2)
+    assert {rule.update([(1100, True), *[(3000, True)] * 3]) for _ in range(100)} == {4}

@@ -411,9 +411,7 @@ def test_log_retention_is_limited_by_entries_and_bytes(
 
 
 def test_purge_after_snapshots_honors_the_retained_bytes_limit() -> None:
-    options = StorageOptions(
-        segment_bytes=8192, record_bytes_max=1500, snapshots_kept=2, tail_bytes=8000
-    )
+    options = StorageOptions(segment_bytes=8192, record_bytes_max=1500, tail_bytes=8000)
     fixture = WriterFixture(options, manual=False)
     snapshots = fixture.data.snapshots
     for number in range(1, 11):
@@ -421,7 +419,7 @@ def test_purge_after_snapshots_honors_the_retained_bytes_limit() -> None:
         fixture.writer.poll()
         if number >= 9:
             snapshots.begin(SnapshotMeta(number, 1, number, b"m", b"c" * 16)).finish()
-    assert fixture.writer.purge(snapshots.purge_index(fixture.writer.before_tail)) == 6
+    assert fixture.writer.purge(fixture.writer.before_tail(snapshots.newest_index())) == 6
     with pytest.raises(KeyError, match="entry 5"):
         next(fixture.writer.read(5, 6))
 

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 FULL_MAX_US = 1_200_000
 FREE_BYTES_MAX = 6_000
 """The maximum free space on a full disk: less than one log segment."""
+_SECTOR_SHIFT = slice(48, 49)
 _SALT = slice(16, 24)
 """The byte range of the salt in a log segment header. The salt is needed to validate the segment's blocks."""
 
@@ -91,7 +92,7 @@ def list_blocks(files: FaultyFiles) -> list[tuple[Path, int, int]]:
             continue
         data = files.durable_content(path)
         salt = int.from_bytes(data[_SALT], "little")
-        offset = HEADER_BYTES
+        offset = HEADER_BYTES << int.from_bytes(data[_SECTOR_SHIFT])
         while block := scan_block(data, offset, salt):
             blocks.append((path, offset, block[1]))
             offset = block[1]

@@ -36,7 +36,7 @@ from raftkeeper.raft.messages import NO_MEMBER
 from raftkeeper.raft.quorum import decide_commit_index, majority
 from raftkeeper.raft.state import RaftState
 from raftkeeper.server.state.recovered_state import initial_state_from
-from raftkeeper.storage import Recovered, Writer, log_scan
+from raftkeeper.storage import Recovered, Writer, log_scan, recovery
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import SECTOR_BYTES
 from raftkeeper.storage.log_scan import LogImage, LogScan
@@ -358,13 +358,14 @@ def stale_block_kept(replace: Replace) -> None:
 
 @mutation("overlapping blocks share a descriptor, so one fsync consumes the error of another")
 def fsync_error_lost(replace: Replace) -> None:
-    def share(self: Segment, _files: Files, depth: int) -> None:
-        self.overlap_fds = [self.fd] * (depth - 1)
+    def share(self: Segment, files: Files, depth: int) -> None:
+        open_for_writing(self, files, 1)
+        self.write_fds = self.write_fds[:1] * depth
 
-    def close_once(self: Segment, files: Files) -> None:
-        self.overlap_fds = []
-        close(self, files)
+    open_for_writing = Segment.open_for_writing
+    replace(Segment, "open_for_writing", share)
 
-    close = Segment.close
-    replace(Segment, "open_for_overlap", share)
-    replace(Segment, "close", close_once)
+
+@mutation("recovery takes a block for durable because it is readable after a failed fsync")
+def readable_taken_for_durable(replace: Replace) -> None:
+    replace(recovery, "_rewrite_last_blocks", lambda *_: None)

@@ -7,13 +7,13 @@
 //!
 //! All numbers are little-endian.
 //!
-//! - `length` covers the whole block, padded to [`BLOCK_ALIGN`]. No two blocks share a sector, so a torn write cannot
-//!   corrupt acknowledged data.
+//! - `length` covers the whole block, padded to its segment's sector size. No two blocks share a sector, so a torn
+//!   write cannot corrupt acknowledged data.
 //! - `crc` is the CRC-32C of everything after it, including the padding.
 //! - `salt` is the segment's random number. It prevents client data inside a payload, or stale data from another file,
 //!   from being mistaken for a block.
 //! - `previous` is the `crc` of the preceding block, even in another segment, so that a missing block is detected.
-//! - `overlap` is the number of sectors directly before the block that were not known to be durable when it was issued.
+//! - `overlap` counts the 512-byte units directly before the block that were not known to be durable when it was issued.
 //!   Recovery uses it to tell a torn tail from corruption. It is zero in all records but the first.
 
 use crate::jute::Malformed;
@@ -24,10 +24,9 @@ pub const RECORD_HEADER_BYTES: usize = 24;
 /// The offset within a log block at which the checksummed bytes start, just after the magic number and the
 /// checksum.
 const CHECKSUMMED_FROM: usize = 8;
-/// The alignment of log blocks, which is the smallest disk sector size. Sector writes are assumed to be
-/// atomic.
+/// The smallest sector size, which divides the length of every block. Sector writes are assumed to be atomic.
 pub const BLOCK_ALIGN: usize = 512;
-/// The largest `overlap` that the format can hold, in sectors.
+/// The largest `overlap` that the format can hold.
 const OVERLAP_MAX: u64 = (1 << 24) - 1;
 
 /// A log record with a borrowed payload.
@@ -75,6 +74,7 @@ pub fn frame(
     salt: u64,
     previous: &mut u32,
     overlap_bytes: u64,
+    sector_bytes: usize,
 ) -> Result<Vec<u8>, Malformed> {
     let mut overlap = overlap_bytes.div_ceil(BLOCK_ALIGN as u64);
     if overlap > OVERLAP_MAX {
@@ -83,7 +83,7 @@ pub fn frame(
     let first = records.first().ok_or(Malformed)?.index;
     let payload: usize = records.iter().map(|record| record.payload.len()).sum();
     let used = HEADER_BYTES + records.len() * RECORD_HEADER_BYTES + payload;
-    let length = used.next_multiple_of(BLOCK_ALIGN);
+    let length = used.checked_next_multiple_of(sector_bytes).ok_or(Malformed)?;
     let length_field = u32::try_from(length).map_err(|_| Malformed)?;
     let mut out = Vec::with_capacity(length);
     out.extend_from_slice(&MAGIC.to_le_bytes());
@@ -203,7 +203,7 @@ mod tests {
     #[test]
     fn encoded_log_block_decodes_to_the_same_records() -> Result<(), Malformed> {
         let mut data = vec![0; BLOCK_ALIGN];
-        data.extend(frame(&records(), SALT, &mut 77, 0)?);
+        data.extend(frame(&records(), SALT, &mut 77, 0, 512)?);
         let block = scan(&data, BLOCK_ALIGN, SALT).ok_or(Malformed)?;
         assert_eq!((block.previous, block.next), (77, data.len()));
         assert_eq!(data.len() % BLOCK_ALIGN, 0);
@@ -222,17 +222,17 @@ mod tests {
     #[test]
     fn overlap_round_trips_up_to_its_limit() -> Result<(), Malformed> {
         for sectors in [0, 1, 0x01_0203, OVERLAP_MAX] {
-            let data = frame(&records(), SALT, &mut 0, sectors * 512)?;
+            let data = frame(&records(), SALT, &mut 0, sectors * 512, 512)?;
             let block = scan(&data, 0, SALT).ok_or(Malformed)?;
             assert_eq!((block.overlap_bytes as u64, block.records[0].kind), (sectors * 512, 1));
         }
-        assert!(frame(&records(), SALT, &mut 0, (OVERLAP_MAX + 1) * 512).is_err());
+        assert!(frame(&records(), SALT, &mut 0, (OVERLAP_MAX + 1) * 512, 512).is_err());
         Ok(())
     }
 
     #[test]
     fn log_block_with_any_flipped_bit_is_rejected() -> Result<(), Malformed> {
-        let encoded = frame(&records(), SALT, &mut 77, 0)?;
+        let encoded = frame(&records(), SALT, &mut 77, 0, 512)?;
         for bit in 0..encoded.len() * 8 {
             let mut data = encoded.clone();
             data[bit / 8] ^= 1 << (bit % 8);
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn scan_rejects_truncated_block_and_wrong_salt() -> Result<(), Malformed> {
-        let encoded = frame(&records(), SALT, &mut 77, 0)?;
+        let encoded = frame(&records(), SALT, &mut 77, 0, 512)?;
         for length in 0..encoded.len() {
             assert_eq!(scan(&encoded[..length], 0, SALT), None);
         }
@@ -258,8 +258,8 @@ mod tests {
         let record = |index, term, kind| Record { index, term, kind, payload: b"entry" };
         let start = ScanEnd { offset: 0, crc: 77, index: 6, term: 2 };
         let mut crc = start.crc;
-        let mut run = frame(&[record(7, 2, 1), record(8, 2, 2)], SALT, &mut crc, 0)?;
-        run.extend(frame(&[record(9, 2, 1)], SALT, &mut crc, 0)?);
+        let mut run = frame(&[record(7, 2, 1), record(8, 2, 2)], SALT, &mut crc, 0, 512)?;
+        run.extend(frame(&[record(9, 2, 1)], SALT, &mut crc, 0, 512)?);
         let expected = ScanEnd { offset: run.len(), crc, index: 9, term: 2 };
         for (records, mut previous) in [
             ([record(9, 2, 1), record(10, 2, 1)], crc),
@@ -269,7 +269,7 @@ mod tests {
             ([record(10, 2, 1), record(11, 2, 3)], crc),
             ([record(10, 2, 1), record(11, 2, 1)], !crc),
         ] {
-            let data = [run.clone(), frame(&records, SALT, &mut previous, 0)?].concat();
+            let data = [run.clone(), frame(&records, SALT, &mut previous, 0, 512)?].concat();
             assert_eq!(scan_run(&data, start, SALT, &[3]), expected, "{records:?}");
         }
         Ok(())
@@ -278,8 +278,8 @@ mod tests {
     #[test]
     fn block_encoding_rejects_index_gap_and_empty_block() {
         let gap = [records()[0], records()[2]];
-        assert!(frame(&gap, SALT, &mut 0, 0).is_err());
-        assert!(frame(&[], SALT, &mut 0, 0).is_err());
+        assert!(frame(&gap, SALT, &mut 0, 0, 512).is_err());
+        assert!(frame(&[], SALT, &mut 0, 0, 512).is_err());
     }
 
     #[test]
@@ -288,7 +288,7 @@ mod tests {
         for (at, value) in
             [(12, 0u32), (12, 2), (12, 4), (12, u32::MAX), (28, 40), (28, u32::MAX), (52, u32::MAX)]
         {
-            let mut data = frame(&records(), SALT, &mut 0, 0)?;
+            let mut data = frame(&records(), SALT, &mut 0, 0, 512)?;
             data[at..at + 4].copy_from_slice(&value.to_le_bytes());
             let crc = crc32c(&data[CHECKSUMMED_FROM..], 0);
             data[4..CHECKSUMMED_FROM].copy_from_slice(&crc.to_le_bytes());

@@ -9,13 +9,13 @@
 use std::collections::VecDeque;
 
 use crate::jute::Malformed;
-use crate::wal::frame::{self, BLOCK_ALIGN, Record};
+use crate::wal::frame::{self, Record};
 use crate::wal::mark::Mark;
 
 /// The kind of record that marks a restart of the log after a snapshot was installed.
 pub const RESTART: u8 = 0;
-/// The size of the header at the start of a log segment, which is one sector.
-pub const SEGMENT_HEADER_BYTES: u64 = BLOCK_ALIGN as u64;
+/// The largest supported sector size. It divides the size of every segment.
+pub const SECTOR_BYTES_MAX: usize = 4096;
 
 /// Data to write at a file offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +42,12 @@ pub struct Job {
 #[derive(Clone, Debug)]
 pub struct Segment {
     /// Separately opened descriptors, one for each block that may be in flight. Linux reports a writeback error only
-    /// once per open file description, so concurrent fsyncs must not share one.
+    /// once per open file description, so concurrent fsyncs must not share one. Empty if the segment takes no blocks.
     pub fds: Vec<i32>,
     pub sequence: u64,
     pub salt: u64,
+    /// The size of the header, and the alignment of the blocks.
+    pub sector_bytes: u64,
     pub size: u64,
     /// The offset at which the next log block will be written.
     pub end: u64,
@@ -53,7 +55,7 @@ pub struct Segment {
 
 impl Segment {
     const fn free_bytes(&self) -> u64 {
-        self.size - self.end
+        if self.fds.is_empty() { 0 } else { self.size - self.end }
     }
 }
 
@@ -172,14 +174,23 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         self.segments.push_back(segment);
     }
 
+    /// Forgets the last segment, unless it is the active one.
+    pub fn remove_spare(&mut self) {
+        self.segments.truncate(self.segments.len().saturating_sub(1).max(1));
+    }
+
+    fn sector_bytes(&self) -> u64 {
+        self.segments.back().map_or(0, |segment| segment.sector_bytes)
+    }
+
     /// Returns the size of the log segment that should be allocated next, or 0 if none is needed.
     ///
     /// One empty segment always follows the active one. A block that is larger than a segment gets a segment that is
     /// enlarged to hold it, because the entry may come from a member with other settings.
     pub fn needed_segment_bytes(&self) -> u64 {
         match self.blocked_bytes() {
-            Some(length) if length > self.limits.segment - SEGMENT_HEADER_BYTES => {
-                self.limits.segment + length.next_multiple_of(BLOCK_ALIGN as u64)
+            Some(length) if length > self.limits.segment - self.sector_bytes() => {
+                self.limits.segment + length.next_multiple_of(SECTOR_BYTES_MAX as u64)
             }
             None if self.segments.len() > 1 => 0,
             _ => self.limits.segment,
@@ -209,7 +220,7 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
 
     /// Returns a conservative estimate of the space left in the last segment after all queued blocks are written.
     pub fn available_bytes(&self) -> u64 {
-        let padding = BLOCK_ALIGN as u64 * (self.waiting.len() as u64 + 1);
+        let padding = self.sector_bytes() * (self.waiting.len() as u64 + 1);
         self.block_bytes_max().saturating_sub(self.waiting_bytes + padding)
     }
 
@@ -273,7 +284,10 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
             }));
             if !block.records.is_empty() {
                 let write = self.append_block(&block.records, block.length, overlaps)?;
-                let begins_segment = write.offset == SEGMENT_HEADER_BYTES;
+                let begins_segment = self
+                    .segments
+                    .front()
+                    .is_some_and(|segment| write.offset == segment.sector_bytes);
                 let note = Some(self.write_mark(self.mark));
                 jobs.push(Job { write, note, is_awaited: true, overlaps });
                 if begins_segment {
@@ -388,7 +402,8 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         }
         let fd = *segment.fds.get(self.last_fd).ok_or(Malformed)?;
         let overlap_bytes = start - self.durable_end.1;
-        let data = frame::frame(&views, segment.salt, &mut self.previous, overlap_bytes)?;
+        let sector = segment.sector_bytes as usize;
+        let data = frame::frame(&views, segment.salt, &mut self.previous, overlap_bytes, sector)?;
         segment.end += data.len() as u64;
         let end = (segment.sequence, segment.end);
         let last = views.last().map_or((0, 0), |record| (record.term, record.index));
@@ -407,12 +422,19 @@ mod tests {
     use super::*;
     use crate::wal::frame::scan;
 
-    const SECTOR: u64 = SEGMENT_HEADER_BYTES;
+    const SECTOR: u64 = 512;
 
     const ALL_JOBS: u64 = u64::MAX;
 
     fn segment(sequence: u64) -> Segment {
-        Segment { fds: vec![9, 10, 11], sequence, salt: sequence, size: 8 * SECTOR, end: SECTOR }
+        Segment {
+            fds: vec![9, 10, 11],
+            sequence,
+            salt: sequence,
+            sector_bytes: SECTOR,
+            size: 8 * SECTOR,
+            end: SECTOR,
+        }
     }
 
     fn writer() -> LogWriter<Vec<u8>> {

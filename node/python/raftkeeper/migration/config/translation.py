@@ -13,8 +13,7 @@ from fnmatch import fnmatchcase
 import tomli_w
 
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
-from raftkeeper.server.settings.config import Config, section_models
-from raftkeeper.server.settings.section import MIB
+from raftkeeper.server.settings.config import section_models
 from raftkeeper.server.settings.sources import ConfigError, validate_settings
 
 SHOWN_CHARACTERS_MAX = 80
@@ -197,7 +196,7 @@ class Translation:
         """
         if self.errors:
             raise ConfigError(self.errors)
-        config = self._fit_segments()
+        config = self.values
         sources = {setting: f"{self.source}, {text}" for setting, text in self.origins.items()}
         validate_settings(config, sources, [])
         lines = [f"# Translated from {self.source}."]
@@ -218,19 +217,6 @@ class Translation:
         if nearest != value:
             self.changes.append(f"{origin}: {value} is out of range; using {nearest}")
         return int(nearest)
-
-    def _fit_segments(self) -> dict[str, dict[str, object]]:
-        """Return all settings, after raising the log segment size if needed to fit four maximum-size entries."""
-        frame, batch = self.get("client.frame_bytes_max"), self.get("storage.batch_bytes_max")
-        assert isinstance(frame, int)
-        assert isinstance(batch, int)
-        needed = 4 * (frame + batch + MIB)
-        if needed > Config().storage.segment_bytes:
-            rounded = -(-needed // MIB) * MIB
-            self.put(
-                "storage.segment_bytes", rounded, "large enough for four maximum-size requests"
-            )
-        return self.values
 
 
 def _comment_list(title: str, items: list[str]) -> list[str]:

@@ -2,17 +2,18 @@
 
 The core requests entries as fast as the member's window allows. Serving them at that rate would
 take event loop time and CPU from client requests. Entries still in memory bypass this module, so a
-slightly lagging member is not slowed down.
+slightly lagging member is not slowed down. The log bypasses the page cache, so another thread waits for the disk.
 """
 
 from collections.abc import Iterable
+from concurrent.futures import Future
 
 from raftkeeper.raft import DiskRead, Entry, MemberId, RaftCore, Role
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.write_path.interfaces import Loop
 from raftkeeper.server.write_path.step_runner import StepRunner
-from raftkeeper.storage import StorageFull, Writer
+from raftkeeper.storage import Record, StorageFull, Writer
 
 
 class CatchUpReads:
@@ -66,30 +67,43 @@ class CatchUpReads:
             self._loop.call_soon(self._runner.guarded, self._work)
 
     def _work(self) -> None:
-        self._due = False
         if self._waiting and not self._pause_s():
-            self._read(self._waiting.pop(next(iter(self._waiting))))
+            wanted = self._waiting.pop(next(iter(self._waiting)))
+            if self._is_current(wanted):
+                bytes_max = self._core.config.append_bytes_max
+                self._collect(wanted, self._writer.read_later(wanted.first, wanted.last, bytes_max))
+                return
+        self._due = False
         self._work_soon()
 
-    def _read(self, disk_read: DiskRead) -> None:
-        core = self._core
-        if core.role is not Role.LEADER or disk_read.term != core.term:
-            return  # stale request; a new leader may have overwritten the entries
+    def _collect(self, wanted: DiskRead, reading: Future[list[Record]]) -> None:
+        if not reading.done():
+            poll_s = limits.CATCH_UP_PAUSE_MIN_S
+            self._loop.call_later(poll_s, self._runner.guarded, self._collect, wanted, reading)
+            return
+        if self._is_current(wanted):
+            # If the entries were compacted or no file descriptor is available, deliver none. The Raft core then
+            # retries or sends a snapshot instead.
+            is_purged = wanted.first < self._writer.first_index
+            has_failed = is_purged or isinstance(reading.exception(), StorageFull)
+            self._deliver(wanted, [] if has_failed else reading.result())
+        self._due = False
+        self._work_soon()
+
+    def _is_current(self, wanted: DiskRead) -> bool:
+        """Return whether a request is from this leadership. Another leader may have overwritten the entries."""
+        return self._core.role is Role.LEADER and wanted.term == self._core.term
+
+    def _deliver(self, wanted: DiskRead, records: list[Record]) -> None:
         entries: list[Entry] = []
-        total = cost = 0
-        try:
-            for record in self._writer.read(disk_read.first, disk_read.last):
-                entries.append(Entry(*record))
-                total += len(record[3])
-                cost += max(len(record[3]), limits.CATCH_UP_ENTRY_COST_BYTES)
-                if total >= core.config.append_bytes_max:
-                    break
-        except (KeyError, StorageFull):
-            # The read fails if the entries were compacted or no file descriptor is available. Return no
-            # entries, so that the Raft core retries or sends a snapshot instead.
-            entries.clear()
-        self._debt_bytes += cost
-        core.entries_read(disk_read, tuple(entries))
+        total = 0
+        for record in records:
+            entries.append(Entry(*record))
+            total += len(record[3])
+            self._debt_bytes += max(len(record[3]), limits.CATCH_UP_ENTRY_COST_BYTES)
+            if total >= self._core.config.append_bytes_max:
+                break
+        self._core.entries_read(wanted, tuple(entries))
         self._runner.schedule()
 
     def _pause_s(self) -> float:

@@ -38,11 +38,10 @@ class Storage(Section):
         ge=1 * MIB,
         le=4096 * MIB,
         multiple_of=4 * KIB,
-        description="Size of a log segment. Two spare segments are preallocated. Larger segments need fewer "
-        "directory fsyncs. Smaller ones release disk space sooner. Must be at least four times the "
-        "sum of `storage.batch_bytes_max` and `client.frame_bytes_max`, plus overhead. A ClickHouse "
-        "client's write is limited to three quarters of a segment. Members may use different "
-        "values: a larger entry from another member gets a larger segment.",
+        description="Size of a log segment. One spare segment is preallocated. Larger segments need fewer "
+        "directory fsyncs. Smaller ones release disk space sooner. A ClickHouse client's write may "
+        "exceed `client.frame_bytes_max`, up to three quarters of a segment. An entry that is larger "
+        "than a segment gets an enlarged one, so members may use different values.",
     )
     batch_bytes_max: int = Field(
         1 * MIB,
@@ -60,8 +59,9 @@ class Snapshot(Section):
         256 * MIB,
         ge=64 * KIB,
         le=1024 * 1024 * MIB,
-        description="Take a snapshot after this many bytes have been written to the log. This limits log "
-        "replay at startup.",
+        description="Take a snapshot after the log has grown by this many bytes on disk. This limits log replay at "
+        "startup. The interval grows to twice the size of a large snapshot, but at most fourfold, and "
+        "is never more than a quarter of the log's volume.",
     )
     every_entries: int = Field(
         1_000_000,
@@ -73,8 +73,8 @@ class Snapshot(Section):
         3,
         ge=1,
         le=100,
-        description="Number of snapshots to retain. The log is retained back to the oldest one, so the "
-        "node can recover from any of them.",
+        description="Number of snapshots to retain, if disk space allows. The log is retained back to the oldest "
+        "one, so the node can recover from any of them.",
     )
     on_exit: bool = Field(
         False,
@@ -108,8 +108,9 @@ class History(Section):
         20,
         ge=0,
         le=100,
-        description="While less than this percentage of the volume is free, delete the snapshots and log "
-        "segments that are kept only for point-in-time restore, oldest first.",
+        description="Percentage of its disk space that the node keeps free, besides room for the next log segment "
+        "and snapshot. To do so, it deletes snapshots and log segments, oldest first, down to the newest "
+        "snapshot and the log after it. Its disk space is the free space plus its own files.",
     )
 
 
@@ -293,10 +294,12 @@ class Config(Section):
     def record_bytes_max(self) -> int:
         """Maximum size of an ordinary log entry: a full batch plus one more request.
 
-        Entries with large ClickHouse writes can exceed it.
+        The leader keeps this much of the log free. A high limit reserves no more than a quarter of a segment, because
+        a larger entry can wait for the next one.
         """
         requested = self.storage.batch_bytes_max + self.client.frame_bytes_max
-        return max(requested, DECISIONS_BYTES_MAX) + ENTRY_OVERHEAD_BYTES
+        longest = max(requested, DECISIONS_BYTES_MAX) + ENTRY_OVERHEAD_BYTES
+        return min(longest, self.storage.segment_bytes // 4)
 
     @property
     def large_write_bytes_max(self) -> int:
@@ -455,17 +458,6 @@ class Config(Section):
         if self.has_peer_port:
             ports.append(("peer", "peer.port", self.peer.port))
         return ports
-
-    @model_validator(mode="after")
-    def check_segment(self) -> Self:
-        """Require that a log segment is large enough for four entries of the maximum size."""
-        if self.storage.segment_bytes < 4 * self.record_bytes_max:
-            raise ValueError(
-                f"storage.segment_bytes must be at least {4 * self.record_bytes_max}: four "
-                "times the sum of storage.batch_bytes_max and client.frame_bytes_max, plus "
-                "overhead"
-            )
-        return self
 
 
 def section_models() -> dict[str, type[Section]]:

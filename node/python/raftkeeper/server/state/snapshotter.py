@@ -1,4 +1,4 @@
-"""Takes snapshots incrementally while the node serves requests, and compacts the log afterwards.
+"""Takes snapshots incrementally while the node serves requests.
 
 The engine freezes a view of its state and serializes it in chunks, which a worker thread compresses
 and writes. The event loop is never blocked for a whole snapshot. A failed snapshot is discarded and
@@ -6,7 +6,7 @@ retried later.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from raftkeeper._engine import Engine, Histogram
@@ -15,14 +15,23 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.settings.config import Snapshot
-from raftkeeper.server.write_path.driver_metrics import DriverMetrics
-from raftkeeper.storage import DataDirectory, SnapshotJob, SnapshotMeta, StorageError, Writer
+from raftkeeper.storage import (
+    DataDirectory,
+    SnapshotJob,
+    SnapshotMeta,
+    StorageError,
+    StorageFull,
+    Writer,
+)
 
 log = get_logger(__name__)
 
 
 class Snapshotter:
     """Takes one snapshot at a time, periodically or on demand."""
+
+    on_taken: Callable[[], Awaitable[None]] | None = None
+    """Deletes the files that a new snapshot has made unnecessary."""
 
     def __init__(
         self,
@@ -34,7 +43,6 @@ class Snapshotter:
         cluster_id: bytes,
         settings: Snapshot,
         clock: Clock,
-        metrics: DriverMetrics,
         restored: SnapshotMeta | None,
         why_blocked: Callable[[], str],
         on_fatal: Callable[[BaseException], None],
@@ -58,10 +66,10 @@ class Snapshotter:
         self._cluster_id = cluster_id
         self._settings = settings
         self._clock = clock
-        self._metrics = metrics
         self.why_blocked = why_blocked
         self._on_fatal = on_fatal
-        self._bytes_at_last = 0
+        self._due_share: float | None = None
+        """The share of an interval after which the next snapshot is due. None unless the last one was periodic."""
         self._not_before_us = 0
         self._task: asyncio.Task[bool] | None = None
         self._job: SnapshotJob | None = None
@@ -72,15 +80,31 @@ class Snapshotter:
         """Whether a snapshot is in progress."""
         return self._task is not None and not self._task.done()
 
-    def start_if_due(self) -> None:
-        """Start a snapshot if enough has been logged since the last one. Call it about once a second."""
-        if self.running or self.why_blocked() or self._clock.now_us() < self._not_before_us:
-            return
-        entries = self._core.applied_index - self.last_index
-        logged = self._metrics.bytes_applied - self._bytes_at_last
-        settings = self._settings
-        if entries >= settings.every_entries or logged >= settings.every_log_bytes:
-            self.start()
+    @property
+    def is_available(self) -> bool:
+        """Whether snapshots are neither blocked, nor waiting to be retried after a failure."""
+        return not self.why_blocked() and self._clock.now_us() >= self._not_before_us
+
+    @property
+    def written_bytes(self) -> int:
+        """The size of the snapshot in progress so far."""
+        return self._job.file_bytes if self._job else 0
+
+    def start_if_due(self, interval_bytes: int) -> None:
+        """Start a snapshot if the log has grown by `interval_bytes`, or by enough entries, since the last one.
+
+        All members write the same log. So that they take turns, each voter shortens its first interval by a different
+        share. A snapshot that starts late shortens the next interval, which keeps the turns apart.
+        """
+        core = self._core
+        progress = max(
+            (core.applied_index - self.last_index) / self._settings.every_entries,
+            self._writer.bytes_after(self.last_index) / interval_bytes,
+        )
+        members = sorted(core.membership.voters | {core.config.member_id})
+        due = self._due_share or (members.index(core.config.member_id) + 1) / len(members)
+        if progress >= due and self.is_available and self.start() is not None:
+            self._due_share = max(0.5, 1 + due - progress)
 
     def interrupt(self) -> None:
         """Abort the snapshot in progress, if any."""
@@ -96,7 +120,7 @@ class Snapshotter:
         self.interrupt()
         self.last_index, self.last_zxid = meta.index, meta.zxid
         self.last_ms = self._clock.wall_ms()
-        self._bytes_at_last = self._metrics.bytes_applied
+        self._due_share = None
 
     def start(self) -> int | None:
         """Start taking a snapshot in the background.
@@ -107,12 +131,13 @@ class Snapshotter:
         """
         if self.running or self.why_blocked():
             return None
+        self._due_share = None
         self._task = asyncio.get_running_loop().create_task(self._take())
         return self._core.applied_index
 
-    def start_for_peer(self) -> None:
-        """Start a snapshot for a peer that needs one, unless a recent snapshot failed and the retry is not yet due."""
-        if self._clock.now_us() >= self._not_before_us:
+    def start_if_available(self) -> None:
+        """Start a snapshot, unless a recent one failed and the retry is not yet due."""
+        if self.is_available:
             self.start()
 
     async def take(self, timeout_s: float) -> bool:
@@ -141,6 +166,8 @@ class Snapshotter:
         except InvariantViolation as error:
             self._on_fatal(error)
             return False
+        except StorageFull as error:
+            return self._record_failure(str(error), limits.SNAPSHOT_FULL_RETRY_S)
         except (StorageError, OSError) as error:
             return self._record_failure(str(error))
         except Exception as error:  # top-level handler; a failed snapshot is not fatal
@@ -163,48 +190,22 @@ class Snapshotter:
         self.durations.add(duration_us)
         self.last_index, self.last_zxid = meta.index, meta.zxid
         self.last_ms = self._clock.wall_ms()
-        purged_first = self.purge()
-        log.info(
-            "snapshot.taken",
-            index=meta.index,
-            zxid=f"0x{meta.zxid:x}",
-            duration_ms=duration_us // 1000,
-            log_first_index=purged_first,
-        )
+        fields = {"index": meta.index, "zxid": f"0x{meta.zxid:x}"}
+        log.info("snapshot.taken", **fields, duration_ms=duration_us // 1000)
+        if self.on_taken is not None:
+            await self.on_taken()
 
-    def purge(self) -> int:
-        """Compact the log, and return the first index that remains on disk.
-
-        The entries that an active follower needs are kept, unless that follower lags too far.
-        """
-        core, writer, snapshots = self._core, self._writer, self._data.snapshots
-        keep_bytes = limits.FOLLOWER_LOG_FACTOR * self._settings.every_log_bytes
-        # A snapshot that was just received from another member may be ahead of the applied index. Do not purge
-        # entries that have not been applied yet.
-        index = min(snapshots.purge_index(writer.before_tail), core.applied_index)
-        history_bytes = writer.bytes_until(core.first_index - 1)
-        if writer.metrics()["log_disk_bytes"] - history_bytes < keep_bytes:
-            index = min(index, core.first_needed_index - 1)
-        # Older entries may stay on disk as history (`keep_from`), but compact them in the Raft core anyway. A
-        # follower that is so far behind catches up faster from a snapshot than from the log.
-        if first := writer.first_index_after_purge(index):
-            core.compact(min(first - 1, core.applied_index))
-        return writer.purge(
-            index if snapshots.keep_from is None else min(index, snapshots.keep_from)
-        )
-
-    def _record_failure(self, reason: str) -> bool:
+    def _record_failure(self, reason: str, retry_s: float = limits.SNAPSHOT_RETRY_S) -> bool:
         """Count and log a failure, and delay the next attempt. No data is at risk, since the log is kept."""
         self.failed += 1
-        self._not_before_us = self._clock.now_us() + int(limits.SNAPSHOT_RETRY_S * 1_000_000)
-        log.error("snapshot.failed", reason=reason, retry_s=limits.SNAPSHOT_RETRY_S)
+        self._not_before_us = self._clock.now_us() + int(retry_s * 1_000_000)
+        log.error("snapshot.failed", reason=reason, retry_s=retry_s)
         return False
 
     async def _write(self) -> SnapshotMeta:
         """Serialize the state in chunks on the loop, and write each chunk in the worker thread."""
         loop = asyncio.get_running_loop()
         engine, core = self._engine, self._core
-        bytes_at_start = self._metrics.bytes_applied
         while engine.entry_in_progress:  # noqa: ASYNC110  no event signals that an entry is fully applied
             await asyncio.sleep(0)
         index, zxid = engine.snapshot_begin()
@@ -238,7 +239,6 @@ class Snapshotter:
                     # Discard the snapshot file on the worker thread, so that any write in progress
                     # finishes first.
                     self._thread.submit(_abandon, begun)
-        self._bytes_at_last = bytes_at_start
         return meta
 
     def _next_chunk(self) -> bytes:

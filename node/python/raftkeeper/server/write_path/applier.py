@@ -187,7 +187,6 @@ class Applier:
                 pending.unfinished = (record,)
                 return False
             self._metrics.replayed += 1
-            self._metrics.bytes_replayed += len(payload)
             if index == self._consistency.at:
                 self._consistency.pass_index()
             if self._clock.now_us() >= until_us:

@@ -44,7 +44,6 @@ class DriverMetrics:
     batches: int = 0
     replayed: int = 0
     """Number of committed entries that were queued before being applied, such as during replay at startup."""
-    bytes_replayed: int = 0
     late_ticks: int = 0
     fsync: Histogram = field(default_factory=Histogram.for_durations)
     block: Histogram = field(default_factory=Histogram.for_durations)
@@ -55,11 +54,6 @@ class DriverMetrics:
     """Time from proposing an entry to applying it, on the leader."""
     entry_bytes: Histogram = field(default_factory=lambda: Histogram(()))
     """Sizes of the entries that were applied as soon as they were committed, without being queued."""
-
-    @property
-    def bytes_applied(self) -> int:
-        """Total size of all applied entries."""
-        return self.entry_bytes.total + self.bytes_replayed
 
     def count_fsyncs(self, durations_us: list[int]) -> None:
         """Record fsync durations, and log a warning for each slow one."""

@@ -143,11 +143,12 @@ def test_zoo_cfg_overrides_java_env_properties(server: ServerFiles) -> None:
     assert result["snapshot.every_entries"] == 20000
 
 
-def test_large_request_limit_increases_segment_size(server: ServerFiles) -> None:
+def test_large_request_limit_keeps_the_segment_size(server: ServerFiles) -> None:
     (server.directory / "java.env").write_text("JVMFLAGS=-Djute.maxbuffer=50000000")
     result = server.translate("clientPort=2181\n")
     assert result["client.frame_bytes_max"] == 50_000_000
-    assert isinstance(result["storage.segment_bytes"], int)
+    with pytest.raises(KeyError, match="segment_bytes"):
+        result["storage.segment_bytes"]
 
 
 def test_translates_auth_and_quota_settings(server: ServerFiles) -> None:

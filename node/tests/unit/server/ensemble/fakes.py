@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import SimpleNamespace
 from typing import Any
 
+from harness.faulty_files import InlineExecutor
 from raftkeeper.raft import NO_MEMBER, Member, Membership, Message, NotLeader, RaftCore, Role
 from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
 
@@ -297,6 +298,7 @@ class FakeLogWriter:
         self.idle = True
         self.first_index = 1
         self.bytes_written = 0
+        self.reader = InlineExecutor()
         self.records: list[tuple[int, int, int, bytes]] = []
 
     def read(self, first: int, last: int) -> Any:
@@ -304,6 +306,9 @@ class FakeLogWriter:
         if not found:
             raise KeyError(first)
         return iter(found)
+
+    def read_later(self, first: int, last: int, bytes_max: int) -> Any:
+        return self.reader.submit(lambda: [one for one in self.records if first <= one[0] <= last])
 
     def indexes_until(self, last: int) -> range:
         return range(self.first_index or last + 1, last + 1)

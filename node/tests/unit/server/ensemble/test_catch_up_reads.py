@@ -188,3 +188,19 @@ def test_catch_up_requests_from_an_old_term_are_dropped(fixture: Fixture, depose
         fixture.core.lead(term=6)
     fixture.run(10_000)
     assert fixture.core.disk_read == []
+
+
+@pytest.mark.parametrize(("event", "lengths"), [("", [1]), ("purge", [0]), ("election", [])])
+def test_catch_up_read_waits_for_the_disk_without_blocking(
+    fixture: Fixture, event: str, lengths: list[int]
+) -> None:
+    fixture.writer.reader.manual = True
+    fixture.request(2)
+    assert fixture.run(10_000) == 0
+    if event == "purge":
+        fixture.writer.first_index = 5
+    elif event == "election":
+        fixture.core.lead(term=6)
+    fixture.writer.reader.run()
+    fixture.run(10_000)
+    assert [len(entries) for _, entries in fixture.core.disk_read] == lengths

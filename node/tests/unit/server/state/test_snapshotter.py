@@ -15,7 +15,6 @@ from raftkeeper.raft import InvariantViolation, Membership
 from raftkeeper.server import limits
 from raftkeeper.server.settings.config import Snapshot
 from raftkeeper.server.state.snapshotter import Snapshotter
-from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.storage import StorageError
 
 DEADLINE_S = 10.0
@@ -24,12 +23,11 @@ DEADLINE_S = 10.0
 class Fixture:
     """A snapshotter under test. The fixture also acts as its engine and snapshot store."""
 
-    def __init__(self) -> None:
+    def __init__(self, member: int = 1) -> None:
         self.clock = FakeClock()
         self.applied_index = 7
         self.entry_in_progress = False
         self.newest = 0
-        self.keep_from: int | None = None
         self.held = ""
         self.fatal: list[BaseException] = []
         self.abandoned = 0
@@ -42,19 +40,12 @@ class Fixture:
             term_at=lambda index: 1,
             membership_at=lambda index: Membership.of([1]),
             memberships=SimpleNamespace(index_at=lambda index: 1),
-            first_index=1,
-            first_needed_index=8,
-            compact=self.compact,
+            membership=Membership.of([1, 2, 3]),
+            config=SimpleNamespace(member_id=member),
         )
         self.core: Any = core
         core.applied_index = self.applied_index
-        writer: Any = SimpleNamespace(
-            before_tail=lambda last: last,
-            metrics=lambda: {"log_disk_bytes": 0},
-            bytes_until=lambda index: 0,
-            first_index_after_purge=lambda index: 3,
-            purge=lambda index: 3,
-        )
+        writer: Any = SimpleNamespace(bytes_after=lambda index: 512 * (self.applied_index - index))
         data: Any = SimpleNamespace(snapshots=self)
         engine: Any = self
         self.snapshotter = Snapshotter(
@@ -65,13 +56,13 @@ class Fixture:
             cluster_id=b"c" * 16,
             settings=Snapshot(),
             clock=self.clock,
-            metrics=DriverMetrics(),
             restored=None,
             why_blocked=lambda: self.held,
             on_fatal=self.fatal.append,
         )
+        self.snapshotter.on_taken = self.purge
 
-    def compact(self, index: int) -> None:
+    async def purge(self) -> None:
         if self.purge_error is not None:
             raise self.purge_error
 
@@ -91,9 +82,6 @@ class Fixture:
         if self.newest_error is not None:
             raise self.newest_error
         return self.newest
-
-    def purge_index(self, before_tail: object) -> int:
-        return 2
 
     def begin(self, meta: object) -> "FakeJob":
         assert threading.get_ident() != self.loop_thread
@@ -214,9 +202,22 @@ async def test_peer_requested_snapshot_backs_off_after_failure() -> None:
     fixture.newest_error = StorageError(Path("x"), "no space", "Free some disk space")
     assert not await fixture.snapshotter.take(DEADLINE_S)
     fixture.newest_error = None
-    fixture.snapshotter.start_for_peer()
+    fixture.snapshotter.start_if_available()
     assert not fixture.snapshotter.running
     fixture.clock.us += int(limits.SNAPSHOT_RETRY_S * 1_000_000)
-    fixture.snapshotter.start_for_peer()
+    fixture.snapshotter.start_if_available()
     assert fixture.snapshotter.running
+    await fixture.snapshotter.close()
+
+
+@pytest.mark.parametrize("member", [1, 2, 3])
+async def test_voters_take_turns_even_if_their_snapshots_start_late(member: int) -> None:
+    fixture, taken = Fixture(member), []
+    for index in range(0, 3_050, 40):
+        fixture.applied_index = fixture.core.applied_index = index
+        fixture.snapshotter.start_if_due(300 * 512)
+        if fixture.snapshotter.running:
+            assert await fixture.snapshotter.take(DEADLINE_S)
+            taken.append(index // 100)
+    assert taken == list(range(member, 31, 3))
     await fixture.snapshotter.close()
