@@ -151,7 +151,7 @@ spec:
                           in a different zone than its pod.
                     x-kubernetes-validations:
                     - rule: quantity(self.size).compareTo(quantity('256Mi')) >= 0
-                      message: must be at least 256Mi, to hold two log segments and three snapshots
+                      message: must be at least 256Mi, to hold three log segments and two snapshots
                       fieldPath: .size
                     default:
                       size: 10Gi
@@ -167,8 +167,8 @@ spec:
                         type: string
                         pattern: ^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$
                         maxLength: 24
-                        description: Size of each log volume. Should be several times `snapshots.everyLogBytes`.
-                          Can be increased later.
+                        description: Size of each log volume. A smaller one means more snapshots and less
+                          history. Can be increased later.
                         default: 4Gi
                       storageClassName:
                         type: string
@@ -458,7 +458,8 @@ spec:
                     pattern: ^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$
                     maxLength: 24
                     description: Take a snapshot after this many bytes of log. This limits the amount
-                      of log that a member replays at startup.
+                      of log that a member replays at startup. The interval grows up to fourfold with
+                      the snapshot's size, and is at most a quarter of the log's volume.
                     default: 256Mi
                   everyEntries:
                     type: integer
@@ -471,7 +472,8 @@ spec:
                     type: integer
                     minimum: 1
                     maximum: 100
-                    description: Number of snapshots to keep. The log is retained back to the oldest snapshot.
+                    description: Number of snapshots to keep, if disk space allows. The log is retained
+                      back to the oldest snapshot.
                     default: 3
                 x-kubernetes-validations:
                 - rule: quantity(self.everyLogBytes).compareTo(quantity('64Ki')) >= 0 && quantity(self.everyLogBytes).compareTo(quantity('1Ti'))
@@ -498,7 +500,7 @@ spec:
                     pattern: ^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$
                     maxLength: 24
                     description: 'Maximum disk space for history. Default: 1Gi. History is also deleted,
-                      oldest first, while less than 20% of a volume is free.'
+                      oldest first, to keep 20% of a volume free.'
                 x-kubernetes-validations:
                 - rule: '!has(self.retention) || (duration(self.retention.replace(''d'', ''h'')).getMilliseconds()
                     + (self.retention.contains(''d'') ? 23 * duration(self.retention.split(''d'')[0] +

@@ -72,11 +72,14 @@ class SnapshotsSpec(ApiModel):
     )
 
     every_log_bytes: Quantity = "256Mi"
-    """Take a snapshot after this many bytes of log. This limits the amount of log that a member replays at startup."""
+    """Take a snapshot after this many bytes of log. This limits the amount of log that a member replays at startup.
+
+    The interval grows up to fourfold with the snapshot's size, and is at most a quarter of the log's volume.
+    """
     every_entries: Annotated[int, Field(ge=100, le=1_000_000_000)] = 1_000_000
     """Take a snapshot after this many log entries. Each entry is a batch of requests."""
     retain: Annotated[int, Field(ge=1, le=100)] = 3
-    """Number of snapshots to keep. The log is retained back to the oldest snapshot."""
+    """Number of snapshots to keep, if disk space allows. The log is retained back to the oldest snapshot."""
 
 
 class HistorySpec(ApiModel):
@@ -103,7 +106,7 @@ class HistorySpec(ApiModel):
     max_size: Quantity | None = None
     """Maximum disk space for history.
 
-    Default: 1Gi. History is also deleted, oldest first, while less than 20% of a volume is free.
+    Default: 1Gi. History is also deleted, oldest first, to keep 20% of a volume free.
     """
 
 

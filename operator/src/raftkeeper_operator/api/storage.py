@@ -16,7 +16,7 @@ class DataVolume(ApiModel):
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "quantity(self.size).compareTo(quantity('256Mi')) >= 0",
-            "must be at least 256Mi, to hold two log segments and three snapshots",
+            "must be at least 256Mi, to hold three log segments and two snapshots",
             ".size",
         ),
     )
@@ -44,7 +44,7 @@ class LogVolume(ApiModel):
     )
 
     size: Quantity = "4Gi"
-    """Size of each log volume. Should be several times `snapshots.everyLogBytes`. Can be increased later."""
+    """Size of each log volume. A smaller one means more snapshots and less history. Can be increased later."""
     storage_class_name: ObjectName | None = None
     """Storage class for new log volumes.
 

@@ -77,6 +77,14 @@ ALERTS: Final = (
         "volume-nearly-full",
     ),
     Alert(
+        "RaftKeeperVolumeTooSmall",
+        "max(raftkeeper_volume_too_small{SERIES}) > 0",
+        "1m",
+        "warning",
+        "the data of {CLUSTER} is about to outgrow a member's volume",
+        "volume-nearly-full",
+    ),
+    Alert(
         "RaftKeeperMemoryNearlyFull",
         "max(raftkeeper_state_bytes{SERIES} / (raftkeeper_state_limit_bytes{SERIES} > 0)) > 0.8"
         " or max(raftkeeper_memory_used_bytes{SERIES} / raftkeeper_memory_limit_bytes{SERIES}) > 0.8",

@@ -190,6 +190,7 @@ class NodeStatus:
     memory_level: str = ""
     """The ensemble's memory usage level (ok, warning or alarm), as recorded in this member's replicated state."""
     memory_reason: str = ""
+    disk_warning: str = ""
     free_bytes: int = -1
     """Free space in the data directory, or -1 if unknown."""
     log_free_bytes: int = -1

@@ -151,6 +151,7 @@ def read_status(response: Mapping[str, Any], site: Names | None = None) -> NodeS
         diverged=text("diverged"),
         memory_level=str(get_field(response, "memory", "level") or ""),
         memory_reason=str(get_field(response, "memory", "reason") or ""),
+        disk_warning=str(get_field(response, "disk", "warning") or ""),
         free_bytes=-1 if free is None else int(free),
         log_free_bytes=-1 if log_free is None else int(log_free),
         clients=number("clients"),

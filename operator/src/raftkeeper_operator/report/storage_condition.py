@@ -118,6 +118,8 @@ def nearly_full(facts: Facts) -> list[str]:
     for pod in facts.state.pods:
         if pod.node is None:
             continue
+        if pod.node.disk_warning:
+            found.append(f"{pod.name} {pod.node.disk_warning}")
         for volume in facts.state.volumes_of(pod.stateful_set, pod.ordinal):
             free = pod.node.log_free_bytes if volume.is_log else pod.node.free_bytes
             if free >= 0 and free * 100 < volume.capacity_bytes * NEARLY_FULL_PERCENT:

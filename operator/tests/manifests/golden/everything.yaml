@@ -456,6 +456,15 @@ spec:
       annotations:
         summary: volume {{ $labels.persistentvolumeclaim }} of default/zoo is more than 85% full
         runbook: docs/runbook/volume-nearly-full.md
+    - alert: RaftKeeperVolumeTooSmall
+      expr: max(raftkeeper_volume_too_small{namespace="default",raftkeeper_cluster="zoo"}) > 0
+      for: 1m
+      labels:
+        severity: warning
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: the data of default/zoo is about to outgrow a member's volume
+        runbook: docs/runbook/volume-nearly-full.md
     - alert: RaftKeeperMemoryNearlyFull
       expr: max(raftkeeper_state_bytes{namespace="default",raftkeeper_cluster="zoo"} / (raftkeeper_state_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}
         > 0)) > 0.8 or max(raftkeeper_memory_used_bytes{namespace="default",raftkeeper_cluster="zoo"}
