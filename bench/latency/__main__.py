@@ -6,12 +6,15 @@ The benchmark has several parts. Each part updates its section of docs/internals
 from __future__ import annotations
 
 import argparse
+import sys
 import time
 from itertools import groupby
 from pathlib import Path
 
 import machine
 from servers import REPOSITORY
+
+from harness import block_device
 
 from . import catch_up, idle, measure, page, systems
 from .parts import PARTS, SCENARIOS, Part
@@ -21,6 +24,9 @@ def main() -> None:
     arguments = _arguments()
     machine.require_release_build()
     parts = [part for part in PARTS if not arguments.only or part.name in arguments.only]
+    on_devices = [part.name for part in parts if part.setup.file_system]
+    if on_devices and (reason := block_device.why_unsupported()):
+        sys.exit(f"cannot run {', '.join(on_devices)}: {reason}. Select other parts with --only")
     if arguments.quick:
         parts = [part.shortened() for part in parts]
     default_output = "build/bench-report" if arguments.quick else "docs/internals"

@@ -7,9 +7,10 @@ from dataclasses import replace
 
 from load import Measurement
 
+from harness.block_device import Speed
 from raftkeeper.bench.options import Load, Workload
 
-from .parts import CONNECTIONS, Case, Disk, Part, Setup
+from .parts import CONNECTIONS, Case, Part, Setup
 from .results import BASELINE, ZOOKEEPER, Results, describe_change, summarize
 from .systems import System
 
@@ -20,7 +21,7 @@ WARM_UP_ROUNDS = 3
 One round is not enough: each new workload makes the JVM discard code that it compiled for the earlier ones.
 """
 PROBE_DELAY_MS = 50
-"""The fsync delay used to check that delay injection works. It is far above normal write latency."""
+"""The device latency used to check that writes wait for the device. It is far above normal write latency."""
 NEW_RTT_WARM_UP_S = 5.0
 """The time that RaftKeeper's flow control needs to measure a changed round-trip time."""
 
@@ -38,11 +39,11 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
     """Measure all cases of a part.
 
     Raises:
-        RuntimeError: The fsync delay has no effect on one of the systems.
+        RuntimeError: The device latency has no effect on one of the systems.
     """
-    if any(case.disk.delay_ms for case in part.cases):
+    if any(case.disk.latency_ms for case in part.cases):
         for system in systems:
-            _verify_fsync_delay(system)
+            _verify_device_latency(system)
     if part.znodes:
         for system in systems:
             system.preload(part.znodes)
@@ -86,14 +87,14 @@ def _sample(part: Part, case: Case, systems: Sequence[System]) -> dict[str, list
     return samples
 
 
-def _verify_fsync_delay(system: System) -> None:
-    case = Case(Workload.SET, 20, Disk(PROBE_DELAY_MS))
+def _verify_device_latency(system: System) -> None:
+    case = Case(Workload.SET, 20, Speed(PROBE_DELAY_MS))
     latency = system.run(case, _load(case, 0.5)).result.latency
     fastest_ms = latency.percentile_us(1) / 1000
     if fastest_ms < PROBE_DELAY_MS:
         raise RuntimeError(
-            f"the fsync delay has no effect on {system.name}: a write took {fastest_ms:.1f} ms,"
-            f" expected at least {PROBE_DELAY_MS} ms. Check that its servers honor LD_PRELOAD."
+            f"the device latency has no effect on {system.name}: a write took {fastest_ms:.1f} ms,"
+            f" expected at least {PROBE_DELAY_MS} ms. Check that its servers sync their logs."
         )
 
 

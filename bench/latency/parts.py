@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from harness.block_device import FileSystem, Speed
 from raftkeeper.bench.options import Workload
 
 CONNECTIONS = 30
@@ -16,15 +17,12 @@ The default would allow only 500 requests in flight per follower.
 """
 
 
-@dataclass(frozen=True, slots=True)
-class Disk:
-    """An emulated disk: the time that is added to each fsync, and how many fsyncs a server may start per second."""
-
-    delay_ms: int = 0
-    per_second: int = 0
-
-
-LOCAL_DISK, CLOUD_DISK, SERIAL_DISK = Disk(), Disk(2, 3_000), Disk(2, 500)
+LOCAL_DISK = Speed()
+CLOUD_DISK, FAST_CLOUD_DISK, SERIAL_DISK = (
+    Speed(2, 3_000, 125),
+    Speed(1, 3_000, 125),
+    Speed(2, 500, 125),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +32,7 @@ class Case:
     workload: Workload
     rate: int | None = None
     """The offered operations per second, or None for a closed loop."""
-    disk: Disk = LOCAL_DISK
+    disk: Speed = LOCAL_DISK
     rtt_ms: int = 0
     """The round-trip time between members. Clients are never delayed."""
     member: Literal["leader", "follower"] | None = None
@@ -67,6 +65,8 @@ class Setup:
     jvm_warm_up_s: float
     tls: bool = False
     wan: bool = False
+    file_system: FileSystem | None = None
+    """If set, each server has its own emulated block device with this file system."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +91,7 @@ class Part:
 
 _SET, _MIXED, _CLICKHOUSE = Workload.SET, Workload.MIXED, Workload.CLICKHOUSE
 _LOCAL = Setup((Case(_SET), Case(_MIXED), Case(_CLICKHOUSE), Case(_SET, 2_000)), jvm_warm_up_s=75)
+_EXT4 = Setup((Case(_SET), Case(_SET, 2_000)), jvm_warm_up_s=60, file_system="ext4")
 
 PARTS = (
     Part(
@@ -117,22 +118,6 @@ PARTS = (
         (Case(_CLICKHOUSE, 100), Case(_CLICKHOUSE, 300), Case(_CLICKHOUSE)),
     ),
     Part(
-        "disk",
-        "Emulated cloud disk",
-        f"A preloaded library adds {CLOUD_DISK.delay_ms} ms to every fsync of every server. A server's fsyncs can "
-        f"overlap, but at most {CLOUD_DISK.per_second:,} start per second, as on a default cloud volume. The "
-        "benchmark first verifies that the library delays the writes of each system.",
-        _LOCAL,
-        tuple(Case(_SET, rate, CLOUD_DISK) for rate in (200, 2_000, None)),
-    ),
-    Part(
-        "serial",
-        "Emulated serial disk",
-        f"The same library adds {SERIAL_DISK.delay_ms} ms to every fsync, and a server's fsyncs wait for each other.",
-        _LOCAL,
-        tuple(Case(_SET, rate, SERIAL_DISK) for rate in (200, 2_000, None)),
-    ),
-    Part(
         "snapshots",
         "Large tree with snapshots",
         "The tree has a million znodes, and the samples are long enough for both systems "
@@ -142,6 +127,29 @@ PARTS = (
         (Case(_SET),),
         Timing(samples=18, measured_s=10.0),
         znodes=1_000_000,
+    ),
+    Part(
+        "disk",
+        "Cloud volume with ext4",
+        f"Each server has its own emulated block device. A request takes {CLOUD_DISK.latency_ms} ms, and requests run "
+        f"concurrently, up to {CLOUD_DISK.operations_per_s:,} and {CLOUD_DISK.mib_per_s} MiB per second, as on a "
+        "default cloud volume. The devices share the machine's CPUs with the servers.",
+        _EXT4,
+        tuple(Case(_SET, rate, CLOUD_DISK) for rate in (200, 2_000, None)),
+    ),
+    Part(
+        "serial",
+        "Serial disk with ext4",
+        f"The same devices serve one request at a time, in {SERIAL_DISK.latency_ms} ms.",
+        _EXT4,
+        tuple(Case(_SET, rate, SERIAL_DISK) for rate in (200, 2_000, None)),
+    ),
+    Part(
+        "xfs",
+        "Cloud volume with XFS",
+        f"The devices have the limits of the cloud volume above, and a request takes {FAST_CLOUD_DISK.latency_ms} ms.",
+        replace(_EXT4, file_system="xfs"),
+        tuple(Case(_SET, rate, FAST_CLOUD_DISK) for rate in (200, 2_000, None)),
     ),
     Part(
         "tls",

@@ -15,8 +15,8 @@ import load
 import processes
 import servers
 
+from harness.block_device import BlockDevice
 from harness.cluster import SERVERS, Ensemble, ServerProfile
-from harness.sync_delay import SyncDelay
 from raftkeeper.bench.options import Load, Tls
 from raftkeeper.client.errors import ClientError
 from raftkeeper.server.settings.config import Config
@@ -27,6 +27,7 @@ from .wan import WanProxy
 
 ELECTION_ROUND_TRIPS = 10
 """The election timeout for multi-region ensembles, in round trips. See docs/operating/sizing.md."""
+VOLUME_MIB = 4096
 IDLE_DEADLINE_S = 10.0
 
 
@@ -42,13 +43,14 @@ class System:
 
     name: str
     ensemble: Ensemble[Any]
-    sync_delay: SyncDelay
+    devices: list[BlockDevice]
     proxy: WanProxy | None
     tls: Tls | None
 
     def run(self, case: Case, applied: Load) -> load.Measurement:
         """Apply a load under the conditions of `case`, and wait until the servers are idle again."""
-        self.sync_delay.set(case.disk.delay_ms, case.disk.per_second)
+        for device in self.devices:
+            device.set_speed(case.disk)
         if self.proxy:
             self.proxy.rtt_ms = case.rtt_ms
         try:
@@ -81,8 +83,7 @@ class System:
         return _Target(",".join(addresses), self.ensemble.pids)
 
     def preload(self, znodes: int) -> None:
-        """Add znodes that no workload uses, on the local disk."""
-        self.sync_delay.set(0, 0)
+        """Add znodes that no workload uses."""
         load.preload(
             self.target(), znodes=znodes, value_bytes=100, root="/large", creates_per_request=500
         )
@@ -105,18 +106,17 @@ def running(setup: Setup, directory: Path, baseline: Path | None) -> Iterator[li
     """
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
-    sync_delay = SyncDelay(directory / "sync_delay")
-    sync_delay.build()
     names = (RAFTKEEPER, BASELINE, ZOOKEEPER) if baseline else (RAFTKEEPER, ZOOKEEPER)
     with ExitStack() as stack:
         proxy = WanProxy() if setup.wan else None
         systems = [
-            _create(name, setup, directory, sync_delay=sync_delay, proxy=proxy, baseline=baseline)
-            for name in names
+            _create(name, setup, directory, proxy=proxy, baseline=baseline) for name in names
         ]
         if proxy:
             stack.enter_context(proxy)
         for system in systems:
+            for device in system.devices:
+                stack.enter_context(device)
             stack.enter_context(system.ensemble)
             # Kill the members on exit. Their data is deleted afterward, so a graceful shutdown would only waste
             # time.
@@ -131,7 +131,6 @@ def _create(
     setup: Setup,
     directory: Path,
     *,
-    sync_delay: SyncDelay,
     proxy: WanProxy | None,
     baseline: Path | None,
 ) -> System:
@@ -139,7 +138,7 @@ def _create(
         directory / name.lower(),
         server=SERVERS["zookeeper" if name == ZOOKEEPER else "raftkeeper"],
         peer_proxy=proxy.forward if proxy else lambda port: port,
-        profile=ServerProfile(java_heap=servers.HEAP, environment=sync_delay.environment),
+        profile=ServerProfile(java_heap=servers.HEAP),
         tls=setup.tls or None,
     )
     for member in ensemble.members:
@@ -153,4 +152,9 @@ def _create(
             ticks = math.ceil(timeout_ms / Config().ensemble.tick_ms)
             member.settings["ensemble_election_ticks"] = ticks
     tls = Tls(ensemble.authority.file) if setup.tls else None
-    return System(name, ensemble, sync_delay, proxy, tls)
+    devices = [
+        BlockDevice(member.data_directory, setup.file_system, size_mib=VOLUME_MIB)
+        for member in ensemble.members
+        if setup.file_system
+    ]
+    return System(name, ensemble, devices, proxy, tls)

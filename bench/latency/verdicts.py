@@ -7,14 +7,15 @@ from dataclasses import dataclass
 
 from raftkeeper.bench.options import Workload
 
-from .parts import CLOUD_DISK, LOCAL_DISK, Case, Part
+from .parts import CLOUD_DISK, FAST_CLOUD_DISK, SERIAL_DISK, Case, Part
 from .results import RAFTKEEPER, ZOOKEEPER, Results, Summary, paired_ratio
 
 LIGHT_RATE, LIGHT_P50_SHARE = 200, 0.7
 BUSY_RATE, BUSY_SHARE = 2_000, 0.5
 """At `BUSY_RATE` or above, p50, p99 and CPU time must be at most `BUSY_SHARE` times ZooKeeper's."""
 THROUGHPUT_TIMES = {Workload.SET: 2.5, Workload.MIXED: 4.0, Workload.CLICKHOUSE: 3.0}
-CLOUD_P50_SHARES, CLOUD_THROUGHPUT_TIMES = {200: 0.8, 2_000: 0.7}, 1.5
+CLOUD_P50_SHARES = {CLOUD_DISK: {200: 0.85, 2_000: 0.5}, FAST_CLOUD_DISK: {200: 0.9, 2_000: 0.7}}
+CLOUD_THROUGHPUT_TIMES = {CLOUD_DISK: 2.5, FAST_CLOUD_DISK: 2.0}
 FOLLOWER_RTT_MS, FOLLOWER_ROUND_TRIPS = 80, 1.2
 
 
@@ -33,7 +34,7 @@ class Verdict:
 def evaluate(part: Part, results: Results) -> Iterator[Verdict]:
     """Yield a verdict for each performance target of `part`. Serial-disk and TLS cases have no targets."""
     for case, summaries in results.items():
-        if not part.setup.tls and case.disk in {LOCAL_DISK, CLOUD_DISK}:
+        if not part.setup.tls and case.disk != SERIAL_DISK:
             yield from _evaluate_case(case, summaries[RAFTKEEPER], summaries[ZOOKEEPER])
 
 
@@ -57,12 +58,10 @@ def _evaluate_case(case: Case, ours: Summary, theirs: Summary) -> Iterator[Verdi
         for metric in ("per_second", "p50_ms", "p99_ms", "cpu_us")
     )
     if case.rate is None:
-        limit = (
-            CLOUD_THROUGHPUT_TIMES if case.disk == CLOUD_DISK else THROUGHPUT_TIMES[case.workload]
-        )
+        limit = CLOUD_THROUGHPUT_TIMES.get(case.disk, THROUGHPUT_TIMES[case.workload])
         yield Verdict(case, "throughput", f"≥ {limit:g}", rate, served and rate >= limit, note)
-    elif case.disk == CLOUD_DISK:
-        yield at_most("p50", p50, CLOUD_P50_SHARES[case.rate])
+    elif case.disk in CLOUD_P50_SHARES:
+        yield at_most("p50", p50, CLOUD_P50_SHARES[case.disk][case.rate])
     elif case.rtt_ms:
         if (case.rtt_ms, case.member) == (FOLLOWER_RTT_MS, "follower"):
             yield at_most("p50 in round trips", ours.p50_ms / case.rtt_ms, FOLLOWER_ROUND_TRIPS)
