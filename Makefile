@@ -283,7 +283,8 @@ sim: engine ## Run the deterministic simulator
 .PHONY: faults
 faults: engine ## Inject faults into real nodes, and check what clients saw
 #: NAME=ensemble (requires root) or soak, with MINUTES=;
-#: or NAME=kill, with ARGS=--rounds=100
+#: NAME=kill or power (root), with ARGS=--rounds=100;
+#: or NAME=volume (root)
 	$(BIN)/python -P -m harness.faults $(or $(NAME),ensemble) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 # An explicit --target keeps the instrumentation out of build scripts and macros.

@@ -110,8 +110,6 @@ class Incidents:
         self._numbers = count(1)
 
     def __enter__(self) -> Self:
-        for delay in self._sync_delays.values():
-            delay.build()
         with ExitStack() as on_failure:
             on_failure.callback(self.ensemble.close)
             self.ensemble.start()

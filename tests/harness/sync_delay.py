@@ -1,11 +1,12 @@
-"""Simulates a slow disk by delaying the fsync calls of a process with a preloaded library."""
+"""Stalls the fsync calls of a process with a preloaded library, which needs no root privileges.
 
-import subprocess
+This tests how a node reacts to a stall. It does not model a disk's performance; `block_device` does.
+"""
+
 from dataclasses import dataclass
 from pathlib import Path
 
-SOURCE = Path(__file__).with_suffix(".c")
-BUILD_DEADLINE_S = 60.0
+from harness.c_programs import compiled
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,31 +19,10 @@ class SyncDelay:
     @property
     def environment(self) -> dict[str, str]:
         """The environment variables that apply the delay to a process."""
-        return {
-            "LD_PRELOAD": str(self._library),
-            "SYNC_DELAY_FILE": str(self.control_file),
-            "SYNC_SPACING_FILE": str(self._spacing_file),
-        }
+        library = compiled(Path(__file__).with_suffix(".c"), "-shared", "-fPIC")
+        return {"LD_PRELOAD": str(library), "SYNC_DELAY_FILE": str(self.control_file)}
 
-    def build(self) -> None:
-        """Compile the library. Call this before starting a process with `environment`."""
-        command = ["cc", "-shared", "-fPIC", "-o", str(self._library), str(SOURCE)]
-        subprocess.run(command, check=True, timeout=BUILD_DEADLINE_S)
-
-    def set(self, delay_ms: int, per_second: int = 0) -> None:
-        """Change the delay, and the number of calls that each process may start per second (0 for no limit).
-
-        The new delay also applies to fsync calls that are already waiting.
-        """
-        spacing_us = 1_000_000 // per_second if per_second else 0
-        for path, size in ((self.control_file, delay_ms), (self._spacing_file, spacing_us)):
-            with path.open("ab") as file:
-                file.truncate(size)
-
-    @property
-    def _spacing_file(self) -> Path:
-        return self.control_file.with_suffix(".spacing")
-
-    @property
-    def _library(self) -> Path:
-        return self.control_file.with_suffix(".so")
+    def set(self, delay_ms: int) -> None:
+        """Change the delay, also of the calls that are already waiting."""
+        with self.control_file.open("ab") as file:
+            file.truncate(delay_ms)

@@ -66,7 +66,7 @@ def snapshot_file(index: int) -> tuple[SnapshotMeta, bytes]:
     """Return the metadata and content of the leader's snapshot file."""
     files = FaultyFiles()
     files.make_directory(ROOT)
-    store = SnapshotStore(files, ROOT, OPTIONS)
+    store = SnapshotStore(files, ROOT)
     meta = SnapshotMeta(index, term_of(index), index, MEMBERS.encode(), IDENTITY.cluster_id)
     job = store.begin(meta)
     for piece in pieces_of(state_at(index)):

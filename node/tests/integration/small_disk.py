@@ -17,6 +17,17 @@ MIB = 1024 * 1024
 @contextmanager
 def node_on_small_disk(directory: Path, **options: Any) -> Iterator[tuple[Node, Path]]:
     """Start a node with its data on a 64 MiB file system. Yield it, and the path of a ballast file for `fill`."""
+    node = Node(
+        directory, storage_segment_bytes=9 * MIB, storage_batch_bytes_max=64 * 1024, **options
+    )
+    with small_disk(node) as root, node:
+        yield node, root / "ballast"
+
+
+@contextmanager
+def small_disk(node: Node) -> Iterator[Path]:
+    """Give a node that has not started a 64 MiB file system. Yield its root, under which `data` is the node's."""
+    directory = node.directory
     (directory / "disk").mkdir()
     script = "unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=64m tmpfs disk && echo $$ && cat'"
     with subprocess.Popen(
@@ -25,18 +36,11 @@ def node_on_small_disk(directory: Path, **options: Any) -> Iterator[tuple[Node, 
         assert holder.stdout is not None
         if not (pid := holder.stdout.readline().decode().strip()):
             pytest.skip("user namespaces are disabled on this machine")
-        node = Node(
-            directory,
-            storage_data_dir=directory / "disk" / "data",
-            storage_segment_bytes=9 * MIB,
-            storage_batch_bytes_max=64 * 1024,
-            **options,
-        )
+        node.settings["storage_data_dir"] = directory / "disk" / "data"
         node.command_prefix = [
             *("nsenter", f"--target={pid}", "--user", "--mount", "--preserve-credentials")
         ]
-        with node:
-            yield node, Path(f"/proc/{pid}/root{directory}/disk/ballast")
+        yield Path(f"/proc/{pid}/root{directory}/disk")
 
 
 def fill(ballast: Path) -> None:

@@ -16,7 +16,7 @@ from harness.cluster.ports import free_port
 from harness.raw_client import RawClient
 from raftkeeper._engine import encode_mark
 from raftkeeper.protocol.wire import EPHEMERAL
-from raftkeeper.storage import SnapshotMeta, SnapshotStore, StorageOptions
+from raftkeeper.storage import SnapshotMeta, SnapshotStore
 from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile, LogMark
 from raftkeeper.storage.layout import SECTOR_BYTES
@@ -245,7 +245,7 @@ def test_snapshot_in_an_unknown_format_is_reported(directory: Path) -> None:
         meta = next(read_chunks(files, fd, snapshot))
     assert isinstance(meta, SnapshotMeta)
     snapshot.unlink()
-    job = SnapshotStore(files, directory / "snapshots", StorageOptions()).begin(meta)
+    job = SnapshotStore(files, directory / "snapshots").begin(meta)
     job.add(b"of a format to come")
     job.finish()
     result = run_inspect(directory)

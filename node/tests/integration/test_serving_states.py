@@ -52,7 +52,6 @@ def loading_forever(directory: Path) -> Iterator[Node]:
     with Node(directory, admin=True, **AS_IN_THE_IMAGES) as node:
         node.kill()
         delay = SyncDelay(directory / "sync_delay")
-        delay.build()
         # Locking the directory takes an fsync, and so does each of several steps of the recovery.
         delay.set(2_000)
         node.environment |= delay.environment
@@ -119,7 +118,6 @@ def on_a_full_disk(directory: Path) -> Iterator[Node]:
 @contextmanager
 def with_hung_disks(directory: Path, hung: tuple[int, ...]) -> Iterator[Node]:
     delay, ensemble = SyncDelay(directory / "sync_delay"), AdminEnsemble(directory)
-    delay.build()
     for number in hung:
         ensemble.nodes[number].environment |= delay.environment
     with ensemble, RawClient(ensemble.nodes[1].port, 60) as client:

@@ -12,14 +12,16 @@ import sys
 import tempfile
 from pathlib import Path
 
-from . import soak
+from harness import block_device
+
+from . import power, soak, volume
 from .ensemble import schedule as ensemble
 from .ensemble import testbed
 from .kill import schedule as kill
 
 # Each schedule module provides `add_arguments(parser)` and `run(arguments, directory, seed)`, which
 # returns a list of failures.
-SCHEDULES = {"kill": kill, "ensemble": ensemble, "soak": soak}
+SCHEDULES = {"kill": kill, "power": power, "volume": volume, "ensemble": ensemble, "soak": soak}
 
 
 def main() -> int:
@@ -32,6 +34,9 @@ def main() -> int:
         except testbed.UnsupportedError as error:
             print(f"cannot run the ensemble schedule on this machine: {error}", file=sys.stderr)
             return testbed.EXIT_UNSUPPORTED
+    if schedule in {ensemble, power, volume} and (reason := block_device.why_unsupported()):
+        print(f"cannot run this schedule on this machine: {reason}", file=sys.stderr)
+        return testbed.EXIT_UNSUPPORTED
     seed = random.randrange(1 << 32) if arguments.seed is None else arguments.seed
     prefix = f"raftkeeper-{arguments.schedule}-"
     directory = Path(tempfile.mkdtemp(prefix=prefix, dir=arguments.directory)).absolute()

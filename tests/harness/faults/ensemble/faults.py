@@ -12,6 +12,8 @@ from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
+from harness.faults.kill.torn_write import BLOCK_MAGIC
+
 from .controller import Ensemble, UnhealthyError
 from .slow_link import Impairment, SlowLink
 
@@ -24,7 +26,6 @@ GRAY_HOLD_S = (6.0, 12.0)
 
 Nodes can detect a gray failure only by timing out, so the failure must outlast the shortest session timeout.
 """
-HUNG_MS = 3_600_000
 
 
 @dataclass(slots=True)
@@ -207,19 +208,55 @@ async def slow_leader_disk(context: FaultContext) -> None:
 
 
 async def hang_disk(context: FaultContext) -> None:
-    await _delay_disk(context, await context.pick_any(), HUNG_MS)
+    slot = await context.pick_any()
+    device = context.ensemble.testbed.devices[slot]
+    device.hang()
+    try:
+        await _hold_until_deposed(context, slot)
+    finally:
+        device.hang(is_hung=False)
+
+
+async def fail_write(context: FaultContext) -> None:
+    """Fail one write of the log. The node must exit, and is restarted with its page cache intact."""
+    ensemble, slot = context.ensemble, await context.pick_any()
+    node = ensemble.nodes[slot]
+
+    async def has_exited() -> bool:
+        return not node.running
+
+    node.expect_exit()
+    ensemble.testbed.devices[slot].fail_writes(containing=BLOCK_MAGIC.decode())
+    await ensemble.until(has_exited, f"node {slot} exits")
+    await _kill(context, slot)
+
+
+async def cut_power(context: FaultContext) -> None:
+    """Cut the power of all members at once, so that none can restore what another has lost."""
+    ensemble = context.ensemble
+    for slot in ensemble.members:
+        ensemble.testbed.devices[slot].cut_power(context.rng.randrange(1 << 31))
+    for slot in ensemble.members:
+        ensemble.nodes[slot].kill()
+    for slot in ensemble.members:
+        await asyncio.to_thread(ensemble.testbed.devices[slot].remount)
+        ensemble.nodes[slot].boot()
 
 
 async def _delay_disk(context: FaultContext, slot: int, delay_ms: int) -> None:
+    context.ensemble.testbed.delay_syncs({slot}, delay_ms)
+    await _hold_until_deposed(context, slot)
+    context.ensemble.testbed.delay_syncs({slot}, 0)
+
+
+async def _hold_until_deposed(context: FaultContext, slot: int) -> None:
     ensemble = context.ensemble
 
     async def has_other_leader() -> bool:
         return await ensemble.leader() != slot
 
-    ensemble.testbed.delay_syncs({slot}, delay_ms)
     await context.hold_with_progress()
     await ensemble.until(has_other_leader, f"node {slot} transfers leadership")
-    ensemble.testbed.delay_syncs({slot}, 0)
 
 
 async def slow_election(context: FaultContext) -> None:
@@ -378,6 +415,8 @@ FAULTS = (
     Fault("all disks slow", slow_election),
     Fault("disk hung", hang_disk),
     Fault("disk full", fill_disk),
+    Fault("write failed", fail_write),
+    Fault("power lost", cut_power, majority=False),
     Fault("volume lost", lose_volume),
     Fault("restarted one by one", restart_one_by_one),
     Fault("3 to 5 to 3 members", grow_and_shrink),

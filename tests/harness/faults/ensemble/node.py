@@ -24,7 +24,7 @@ FAULT_TEST_SETTINGS: Mapping[str, object] = {
     # A node notices a full disk only after it has filled its two preallocated log segments. Keep the segments
     # small, so that this happens quickly.
     "storage_segment_bytes": 1 << 20,
-    # Lower these two limits to fit the small segments. A segment must be at least four times as large as their sum.
+    # Lower these two limits, so that entries fit the small segments.
     "client_frame_bytes_max": 64 << 10,
     "storage_batch_bytes_max": 128 << 10,
 }
@@ -95,6 +95,9 @@ class SlotNode(Node):
         self._expected_to_run = False
         if code := await asyncio.to_thread(self.terminate, STOP_TIMEOUT_S):
             raise self.error(f"exited with code {code} after SIGTERM")
+
+    def expect_exit(self) -> None:
+        self._expected_to_run = False
 
     def wipe(self) -> None:
         """Delete the data directory, as if the volume had been lost."""

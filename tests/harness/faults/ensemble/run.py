@@ -7,6 +7,7 @@ import gc
 import random
 import time
 from collections.abc import Callable, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -94,11 +95,12 @@ class Run:
         self._errors: list[str] = []
 
     async def execute(self) -> Outcome:
-        """Inject faults under load, and check the history. The disk images are kept if the run reported an error."""
+        """Inject faults under load, and check the history. The data is kept if the run reported an error."""
         # Disable garbage collection, because its pauses would stall the workload.
         gc.disable()
         self._testbed.build()
-        async with aiohttp.ClientSession() as http:
+        async with AsyncExitStack() as stack, aiohttp.ClientSession() as http:
+            stack.enter_context(self._testbed.block_devices())
             ensemble = Ensemble(self._testbed, self.recorder, http)
             await ensemble.bootstrap(FOUNDERS)
             await create_initial_znodes(self.recorder, ensemble.addresses()[0])
@@ -108,8 +110,8 @@ class Run:
             finally:
                 for node in ensemble.nodes.values():
                     node.kill()
-        if not self._errors:
-            self._testbed.close()
+            if self._errors:
+                self._testbed.save_data()
         self._log("checking the history")
         verdict = check_history(self.recorder.history, finals)
         return Outcome(

@@ -1,4 +1,4 @@
-"""The network and disks of the ensemble fault test: a bridge, and a network namespace and disk image for each node.
+"""The network and disks of the ensemble fault test: a bridge, and a network namespace and disk for each node.
 
 The testbed runs in its own network, mount and PID namespaces (see `enter`), so the kernel cleans up
 even after a crash. It needs root.
@@ -11,9 +11,10 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
+from harness.block_device import BlockDevice
 from harness.sync_delay import SyncDelay
 
 BRIDGE = "faults0"
@@ -23,15 +24,12 @@ INSIDE = "RAFTKEEPER_FAULTS_INSIDE"
 """The environment variable that tells the process it is already running inside the testbed's namespaces."""
 EXIT_UNSUPPORTED = 3
 """The exit code when this machine cannot run the testbed."""
-DISK_BYTES = 512 << 20
-"""The size of each node's sparse disk image."""
 COMMAND_DEADLINE_S = 20.0
 TOOLS = {
     "unshare": "util-linux",
     "nsenter": "util-linux",
     "ip": "iproute2",
     "iptables": "iptables",
-    "mkfs.ext4": "e2fsprogs",
     "mount": "mount",
     "cc": "gcc",
 }
@@ -53,7 +51,7 @@ def enter() -> None:
 
 def _check_support() -> None:
     if os.geteuid() != 0:
-        raise UnsupportedError("network namespaces and loop mounts need root; run with sudo")
+        raise UnsupportedError("network namespaces need root; run with sudo")
     missing = {package for tool, package in TOOLS.items() if shutil.which(tool) is None}
     if missing:
         raise UnsupportedError(
@@ -102,9 +100,10 @@ class Testbed:
     def __init__(self, directory: Path, slots: Sequence[int]) -> None:
         self.directory = directory
         self.slots = tuple(slots)
+        self.devices: dict[int, BlockDevice] = {}
 
     def build(self) -> None:
-        """Create the network and empty disks."""
+        """Create the network and an empty directory for each disk."""
         # Network namespaces are registered in /run/netns, which is shared with the host. Mount a private tmpfs
         # there, so that the testbed's namespaces stay separate from the host's.
         Path("/run/netns").mkdir(parents=True, exist_ok=True)
@@ -114,18 +113,29 @@ class Testbed:
         run("ip", "address", "add", f"{RUNNER_ADDRESS}/24", "dev", BRIDGE)
         run("ip", "link", "set", BRIDGE, "up")
         for slot in self.slots:
-            self._sync_delay(slot).build()
             self._build_network(slot)
-            self._build_disk(slot)
+            shutil.rmtree(self.disk(slot), ignore_errors=True)
+            self.disk(slot).mkdir()
 
-    def close(self) -> None:
-        """Remove the disk images.
+    @contextlib.contextmanager
+    def block_devices(self) -> Iterator[None]:
+        """Put each disk on a different kind of block device."""
+        with contextlib.ExitStack() as stack:
+            for slot in self.slots:
+                device = BlockDevice(
+                    self.disk(slot),
+                    "ext4" if slot % 2 else "xfs",
+                    sector_bytes=512 if slot <= 2 else 4096,
+                    has_cache=slot % 3 != 0,
+                )
+                self.devices[slot] = stack.enter_context(device)
+            yield
 
-        The network devices are removed automatically when the Linux namespaces are destroyed.
-        """
+    def save_data(self) -> None:
+        """Copy what is readable of the nodes' data next to their logs, because the block devices are in memory."""
         for slot in self.slots:
-            run("umount", "--lazy", str(self.disk(slot)))
-            (self.directory / f"disk{slot}.img").unlink()
+            with contextlib.suppress(OSError):
+                shutil.copytree(self.disk(slot) / "data", self.directory / f"node{slot}" / "data")
 
     def disk(self, slot: int) -> Path:
         return self.directory / f"disk{slot}"
@@ -139,11 +149,7 @@ class Testbed:
         return self._sync_delay(slot).environment
 
     def delay_syncs(self, slots: Collection[int], delay_ms: int) -> None:
-        """Delay every fsync of the testbed nodes with these numbers.
-
-        An alternative would be to freeze the file system, but an interrupted run would then leave unkillable
-        processes behind.
-        """
+        """Delay every fsync of the testbed nodes with these numbers."""
         for slot in slots:
             self._sync_delay(slot).set(delay_ms)
 
@@ -215,13 +221,3 @@ class Testbed:
         run("ip", "-n", namespace, "link", "set", "lo", "up")
         run("ip", "-n", namespace, "address", "add", f"{address_of(slot)}/24", "dev", inner)
         run("ip", "-n", namespace, "link", "set", inner, "up")
-
-    def _build_disk(self, slot: int) -> None:
-        image, mount_point = self.directory / f"disk{slot}.img", self.disk(slot)
-        with image.open("wb") as file:
-            file.truncate(DISK_BYTES)
-        # By default, ext4 reserves some blocks for root. The nodes run as root and could keep writing to those
-        # blocks on a full disk, so reserve none.
-        run("mkfs.ext4", "-q", "-F", "-m", "0", str(image))
-        mount_point.mkdir(exist_ok=True)
-        run("mount", "-o", "loop", str(image), str(mount_point))

@@ -93,13 +93,20 @@ class Run:
         await auditor.wait_closed()
         if self.rng.random() < START_KILL_SHARE:
             await self._kill_while_starting()
-        if isinstance(self.server, RaftKeeper) and self.rng.random() < TORN_SHARE:
-            self.torn += tear_tail(self.server.data_directory, self.rng)
+        self.tear_log()
         await self._start()
         await asyncio.gather(
             *(writer.resume_and_verify(self._session(), self._connect) for writer in self.writers)
         )
         await self._check_ended_sessions()
+
+    async def crash(self) -> None:
+        """End the server while it is under load."""
+        self.server.kill()
+
+    def tear_log(self) -> None:
+        if isinstance(self.server, RaftKeeper) and self.rng.random() < TORN_SHARE:
+            self.torn += tear_tail(self.server.data_directory, self.rng)
 
     async def wait_for_expiries(self) -> None:
         """Wait until every abandoned session has expired, keeping the other sessions alive."""
@@ -130,7 +137,7 @@ class Run:
             writes.append(asyncio.create_task(writer.write_until_lost(close_after)))
         duration_s = LONG_LOAD_S if self.rng.random() < LONG_LOAD_SHARE else LOAD_S
         await asyncio.sleep(self.rng.uniform(*duration_s))
-        self.server.kill()
+        await self.crash()
         self.kills += 1
         await asyncio.gather(*writes)
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from raftkeeper._engine import scan_block
 
 HEADER_BYTES = 512
+SECTOR_SHIFT = 48
 SALT = slice(16, 24)
 """The position of the salt in a segment header, after the magic, version and sequence number."""
 
@@ -27,10 +28,10 @@ def tear_tail(data_directory: Path, rng: random.Random) -> bool:
     for path in sorted((data_directory / "log").glob("*.log"), reverse=True):
         content = path.read_bytes()
         salt = int.from_bytes(content[SALT], "little")
-        offset = HEADER_BYTES
+        offset = first = HEADER_BYTES << content[SECTOR_SHIFT]
         while block := scan_block(content, offset, salt):
             offset = block[1]
-        if offset == HEADER_BYTES:  # Skip preallocated segments that have no data yet.
+        if offset == first:  # Skip preallocated segments that have no data yet.
             continue
         torn = BLOCK_MAGIC + rng.randbytes(rng.randrange(TORN_BYTES_MAX))
         if offset + len(torn) > len(content):
