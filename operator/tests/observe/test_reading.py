@@ -190,6 +190,7 @@ def test_node_status_with_missing_fields_uses_defaults() -> None:
     status = read_status({})
     assert (status.state, status.member_id, status.free_bytes) == ("starting", 0, -1)
     assert read_status({"disk": {"free_bytes": 0}}).free_bytes == 0
+    assert read_status({"disk": {"warning": "why"}}).disk_warning == "why"
     assert read_status({"disk": {"log_free_bytes": 7}}).log_free_bytes == 7
 
 

@@ -252,6 +252,12 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
         "False",
         "VolumeNearlyFull",
     ),
+    (
+        "StorageHealthy",
+        change_node(healthy_cluster(), "x-1", disk_warning="is outgrowing it"),
+        "False",
+        "VolumeNearlyFull",
+    ),
     ("StorageHealthy", drop_volume(healthy_cluster(), "data-x-1"), "False", "VolumeLost"),
     (
         "StorageHealthy",

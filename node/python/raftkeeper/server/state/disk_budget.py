@@ -25,8 +25,8 @@ states in between can be rebuilt from the log.
 """
 
 
-class Volume(NamedTuple):
-    """A file system that holds the log, the snapshots or both."""
+class DiskSpace(NamedTuple):
+    """The space on a volume that holds the log, the snapshots or both."""
 
     free_bytes: int
     budget_bytes: int
@@ -39,7 +39,7 @@ class Volume(NamedTuple):
         return log_bytes * self.has_log + snapshot_bytes * self.has_snapshots
 
 
-def measure_volumes(data_dir: Path) -> list[Volume]:
+def measure_volumes(data_dir: Path) -> list[DiskSpace]:
     """Return the log's volume, followed by that of the snapshots if it is another one. Raise OSError on failure."""
     devices = {name: (data_dir / name).stat().st_dev for name in (LOG, SNAPSHOTS)}
     volumes = []
@@ -49,7 +49,7 @@ def measure_volumes(data_dir: Path) -> list[Volume]:
         for file in (file for name in names for file in (data_dir / name).iterdir()):
             with suppress(FileNotFoundError):
                 budget_bytes += file.stat().st_size
-        volumes.append(Volume(free_bytes, budget_bytes, LOG in names, SNAPSHOTS in names))
+        volumes.append(DiskSpace(free_bytes, budget_bytes, LOG in names, SNAPSHOTS in names))
     return volumes
 
 

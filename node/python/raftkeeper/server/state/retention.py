@@ -10,7 +10,7 @@ from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.budget import WARNING_PERCENT
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state import disk_budget
-from raftkeeper.server.state.disk_budget import RetentionPlan, Volume
+from raftkeeper.server.state.disk_budget import DiskSpace, RetentionPlan
 from raftkeeper.server.state.history_bases import Base, find_bases, first_timestamp_ms
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.write_path.driver import Driver
@@ -45,7 +45,7 @@ class Retention:
         self._config = config
         self._oldest_ms: int | None = None
         self._bootstrap_ms: int | None = None
-        self._volumes: list[Volume] = []
+        self._volumes: list[DiskSpace] = []
         self._snapshot_bytes = 0
         """The size of the newest snapshot."""
         self._first_index = self._verified_index = self._measure_at_us = 0
@@ -200,7 +200,7 @@ class Retention:
                 return
         snapshotter.start_if_available()
 
-    def _shortfall(self, volume: Volume, log_bytes: int, snapshot_bytes: int) -> int:
+    def _shortfall(self, volume: DiskSpace, log_bytes: int, snapshot_bytes: int) -> int:
         """Return how much free space the volume lacks, once so many bytes of log and of snapshots are freed."""
         segment_bytes = max(self._writer.needed_segment_bytes, self._config.storage.segment_bytes)
         needed = volume.share(segment_bytes - log_bytes, self._unwritten_bytes() - snapshot_bytes)

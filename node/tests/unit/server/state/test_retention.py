@@ -3,7 +3,7 @@
 import pytest
 
 from raftkeeper.server.settings.config import History
-from raftkeeper.server.state.disk_budget import Volume, decide_interval, plan_retention
+from raftkeeper.server.state.disk_budget import DiskSpace, decide_interval, plan_retention
 from raftkeeper.server.state.history_bases import Base, find_bases
 from raftkeeper.storage import SnapshotMeta
 
@@ -75,7 +75,7 @@ def test_snapshots_separated_by_a_large_amount_of_log_are_not_pruned() -> None:
 def test_pressure_releases_oldest_first_down_to_the_newest_snapshot(
     volume: str, shortfall: int, expected: tuple[int, list[int]]
 ) -> None:
-    short = Volume(0, 0, has_log=volume != "snapshots", has_snapshots=volume != "log")
+    short = DiskSpace(0, 0, has_log=volume != "snapshots", has_snapshots=volume != "log")
     result = plan_retention(
         [Base(index, 1, index, 0, file_bytes=100) for index in (10, 20, 30)],
         lambda index: index,
