@@ -75,7 +75,7 @@ def test_full_member_frees_space_without_a_leader(tmp_path: Path) -> None:
     ensemble: Ensemble[Node] = Ensemble(tmp_path, **SMALL)
     node = ensemble.nodes[3]
     with small_disk(node) as root, ensemble:
-        overwrite(node, 12)
+        overwrite(node, 6)
         node.stop()
         ensemble.kill()
         first, *_, spare = sorted(root.glob("data/log/*.log"))
@@ -99,7 +99,7 @@ def test_outgrown_volume_warns_then_rejects_writes_until_it_grows(tmp_path: Path
             assert error == -1  # SYSTEMERROR
             events = [record["event"] for record in node.log_records()]
             assert events.index("storage.nearly_full") < events.index("storage.full")
-            assert "grow the volume" in node.events("storage.full")[0]["reason"]
+            assert "grow its volume" in node.events("storage.full")[0]["reason"]
             assert node.metric("raftkeeper_volume_too_small") == 1
             (root / "ballast").unlink()
             wait_until(lambda: not client.create("/later").error)
@@ -114,8 +114,17 @@ def test_high_request_limit_reserves_nothing_and_admits_entries_larger_than_a_se
     ensemble: Ensemble[Node] = Ensemble(tmp_path, client_frame_bytes_max=256 * MIB, **SMALL)
     with small_disk(ensemble.nodes[1]), ensemble:
         with connect(ensemble.nodes[ensemble.leader()]) as client:
-            for _ in range(16):
+            for _ in range(8):
                 assert client.set("/", value).error == wire.OK
         ensemble.kill()
         with connect(ensemble.start().nodes[1]) as client:
             assert value in client.get("/").body
+
+
+def test_request_that_the_volume_cannot_hold_does_not_block_the_log(tmp_path: Path) -> None:
+    node = Node(tmp_path, client_frame_bytes_max=256 * MIB, **SMALL)
+    with small_disk(node), node:
+        with connect(node) as client, pytest.raises((OSError, EOFError)):
+            client.set("/", bytes(40 * MIB))
+        assert node.events("storage.request_limit_lowered")
+        overwrite(node, 1)

@@ -20,6 +20,7 @@ from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.node_error import CorruptData, NodeError
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
+from raftkeeper.server.state.disk_budget import largest_request_bytes, measure_volumes
 from raftkeeper.server.state.forced_recovery import (
     SECRET_BYTES,
     RecoveryRejected,
@@ -66,7 +67,7 @@ def build_engine(config: Config) -> Engine:
         origin=secrets.randbits(64),
         min_session_timeout_ms=config.session.min_timeout_ms,
         max_session_timeout_ms=config.session.max_timeout_ms,
-        frame_bytes_max=config.client.frame_bytes_max,
+        frame_bytes_max=_fit_request_limit(config),
         batch_bytes_max=config.storage.batch_bytes_max,
         connection_outstanding_max=config.client.connection_outstanding_max,
         outstanding_max=config.client.outstanding_max,
@@ -88,6 +89,22 @@ def build_engine(config: Config) -> Engine:
     engine.limit_snapshot_backlog(budget.snapshot_bytes)
     engine.allow_large_writes(config.large_write_bytes_max)
     return engine
+
+
+def _fit_request_limit(config: Config) -> int:
+    """Return `client.frame_bytes_max`, or less if the log's volume is too small for such a request."""
+    wanted, storage = config.client.frame_bytes_max, config.storage
+    if wanted <= storage.segment_bytes:
+        return wanted
+    budget_bytes = measure_volumes(storage.data_dir)[0].budget_bytes
+    limit = min(wanted, largest_request_bytes(budget_bytes, storage.segment_bytes))
+    if limit < wanted:
+        log.warning(
+            "storage.request_limit_lowered",
+            reason=f"client.frame_bytes_max is {wanted}, but the log's volume allows only {limit}",
+            effect="larger requests are rejected until the node restarts on a larger volume",
+        )
+    return limit
 
 
 def lock_data(config: Config) -> DataDirectory:

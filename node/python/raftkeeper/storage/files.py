@@ -230,7 +230,7 @@ def _physical_sector_bytes(fd: int) -> int:
     device = os.fstat(fd).st_dev
     directory = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
     for queue in ("queue", "../queue"):  # of a disk, and of a partition
-        with suppress(OSError):
+        with suppress(FileNotFoundError, PermissionError):
             return int((directory / queue / "physical_block_size").read_text())
     return 0
 

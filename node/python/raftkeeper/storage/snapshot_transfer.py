@@ -52,6 +52,10 @@ class IncomingSnapshot:
         self._synced_bytes = 0
         self._fd: int | None = files.open(path) if offset else files.create(path)
 
+    @property
+    def is_open(self) -> bool:
+        return self._fd is not None
+
     def add(self, data: bytes) -> None:
         """Append received bytes.
 

@@ -173,6 +173,8 @@ class SnapshotStore:
     def release(self, kept: Sequence[int]) -> None:
         """Remove, oldest first, the snapshots whose index is below `kept[-1]` and not in `kept`."""
         with self._lock:
+            if self._incoming and not self._incoming.is_open and self._part[0] < kept[-1]:
+                self._remove_part()  # The member has caught up without finishing this transfer.
             for position in reversed(self._positions()):
                 is_kept = position.index in kept or position.index > kept[-1]
                 if not is_kept and position.path.name != self._protected:

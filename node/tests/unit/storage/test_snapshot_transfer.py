@@ -305,3 +305,12 @@ def test_transfer_does_not_resume_after_a_failed_fsync() -> None:
         incoming.finish()
     assert (store.awaited_bytes(49), store.awaited_bytes(50)) == (len(content), 0)
     assert store.receive(50, 4, len(content)).offset == 0
+
+
+def test_interrupted_transfer_is_removed_once_the_member_has_passed_it() -> None:
+    follower = Follower()
+    store = follower.start()[0].snapshots
+    store.receive(50, 4, 1000).close()
+    for newest, remaining in ((40, 1), (60, 0)):
+        store.release([newest])
+        assert len(follower.files.names(ROOT / "snapshots")) == remaining

@@ -122,5 +122,5 @@ def test_writes_wait_while_space_is_freed_and_leave_the_snapshot_its_room(outcom
     space.reclaiming = outcome == "too slow"
     for _ in range(RECLAIM_TICKS_MAX + 1 if outcome == "too slow" else 2):
         writer.tick()
-    assert ("grow the volume" in writer.full) == (outcome != "freed")
+    assert ("grow its volume" in writer.full) == (outcome != "freed")
     assert writer.available_bytes > 1000, "the writes that waited must still fit"

@@ -27,10 +27,11 @@ class PeerMessageHandler:
 
         While the disk is full, appends that carry entries are dropped, as if the network had lost them.
         """
-        driver = self._driver
+        driver, writer = self._driver, self._driver.writer
+        has_no_room = writer.full or (writer.expects_space and not writer.available_bytes)
         if (
             driver.runner.stopped
-            or (driver.writer.full and isinstance(message, Append) and message.entries)
+            or (has_no_room and isinstance(message, Append) and message.entries)
             or isinstance(message, driver.non_voter_memory.refused)
         ):
             return

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from raftkeeper.server.settings.config import History
 from raftkeeper.server.state.history_bases import Base
-from raftkeeper.storage.layout import LOG, SNAPSHOTS
+from raftkeeper.storage.layout import CORRUPT_SUFFIX, LOG, SNAPSHOTS
 
 STEPS: Final = 8
 """Controls the spacing of the snapshots that are kept as history.
@@ -48,7 +48,7 @@ def measure_volumes(data_dir: Path) -> list[DiskSpace]:
         free_bytes = budget_bytes = shutil.disk_usage(data_dir / names[0]).free
         for file in (file for name in names for file in (data_dir / name).iterdir()):
             with suppress(FileNotFoundError):
-                budget_bytes += file.stat().st_size
+                budget_bytes += 0 if file.suffix == CORRUPT_SUFFIX else file.stat().st_size
         volumes.append(DiskSpace(free_bytes, budget_bytes, LOG in names, SNAPSHOTS in names))
     return volumes
 
@@ -61,6 +61,29 @@ def decide_interval(every_log_bytes: int, snapshot_bytes: int, log_budget_bytes:
     """
     wanted = min(max(every_log_bytes, 2 * snapshot_bytes), 4 * every_log_bytes)
     return max(1, min(wanted, log_budget_bytes // 4))
+
+
+def find_turn(last_index: int, interval: int, rank: int, voters: int) -> float:
+    """Return the index at which voter `rank`, counted from 0, takes a snapshot about `interval` entries after its last.
+
+    All members write the same log, and would otherwise take their snapshots together. Each has its own points on a
+    grid of log indexes, and uses the nearest. Rounding the grid to a power of two lets them agree without messages,
+    and the quarter step keeps them apart if they round differently.
+    """
+    if voters == 1:
+        return last_index + interval
+    grid = 1 << (max(1, interval).bit_length() - 1)
+    offset = grid * (rank + 0.25) / voters
+    return offset + grid * round((last_index + interval - offset) / grid)
+
+
+def largest_request_bytes(log_budget_bytes: int, segment_bytes: int) -> int:
+    """Return the size of the largest request that the log has room for.
+
+    An entry that never finds a segment would block all later ones. Two enlarged segments must fit, each with a spare,
+    because the first is released only after the second is written.
+    """
+    return max(segment_bytes, log_budget_bytes // 2 - 2 * segment_bytes)
 
 
 @dataclass(frozen=True, slots=True)

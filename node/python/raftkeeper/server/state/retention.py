@@ -126,8 +126,12 @@ class Retention:
             # A snapshot covers only committed entries. If every member restarts with a full log, no leader can append
             # the entry that would commit them again.
             self._core.note_committed(self._marked.index, self._marked.term)
-        if was_removing or snapshotter.why_blocked() or snapshotter.last_index != newest_index:
+        if was_removing or self._driver.installer.is_busy or snapshotter.last_index != newest_index:
             return
+        if snapshotter.why_blocked() and not any(
+            self._shortfall(one, 0, 0) for one in self._volumes
+        ):
+            return  # The snapshot that repairs the state may be an old one, which needs the log after it.
         # A later snapshot is corrupt, or is not known to be durable.
         bases = [base for base in self._find_bases(headers) if base.index <= newest_index]
         if newest_index and (not bases or bases[-1].index != newest_index):

@@ -15,6 +15,7 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.settings.config import Snapshot
+from raftkeeper.server.state.disk_budget import find_turn
 from raftkeeper.storage import (
     DataDirectory,
     SnapshotJob,
@@ -68,8 +69,6 @@ class Snapshotter:
         self._clock = clock
         self.why_blocked = why_blocked
         self._on_fatal = on_fatal
-        self._due_share: float | None = None
-        """The share of an interval after which the next snapshot is due. None unless the last one was periodic."""
         self._not_before_us = 0
         self._task: asyncio.Task[bool] | None = None
         self._job: SnapshotJob | None = None
@@ -91,20 +90,20 @@ class Snapshotter:
         return self._job.file_bytes if self._job else 0
 
     def start_if_due(self, interval_bytes: int) -> None:
-        """Start a snapshot if the log has grown by `interval_bytes`, or by enough entries, since the last one.
-
-        All members write the same log. So that they take turns, each voter shortens its first interval by a different
-        share. A snapshot that starts late shortens the next interval, which keeps the turns apart.
-        """
-        core = self._core
-        progress = max(
-            (core.applied_index - self.last_index) / self._settings.every_entries,
-            self._writer.bytes_after(self.last_index) / interval_bytes,
+        """Start a snapshot if the log has grown by about `interval_bytes`, or enough entries, since the last one."""
+        core, member = self._core, self._core.config.member_id
+        entries, logged = (
+            core.applied_index - self.last_index,
+            self._writer.bytes_after(self.last_index),
         )
-        members = sorted(core.membership.voters | {core.config.member_id})
-        due = self._due_share or (members.index(core.config.member_id) + 1) / len(members)
-        if progress >= due and self.is_available and self.start() is not None:
-            self._due_share = max(0.5, 1 + due - progress)
+        if entries <= 0:
+            return
+        interval = min(self._settings.every_entries, entries * interval_bytes // max(1, logged))
+        voters = sorted(core.membership.voters | {member})
+        if core.applied_index >= find_turn(
+            self.last_index, interval, voters.index(member), len(voters)
+        ):
+            self.start_if_available()
 
     def interrupt(self) -> None:
         """Abort the snapshot in progress, if any."""
@@ -120,7 +119,6 @@ class Snapshotter:
         self.interrupt()
         self.last_index, self.last_zxid = meta.index, meta.zxid
         self.last_ms = self._clock.wall_ms()
-        self._due_share = None
 
     def start(self) -> int | None:
         """Start taking a snapshot in the background.
@@ -131,7 +129,6 @@ class Snapshotter:
         """
         if self.running or self.why_blocked():
             return None
-        self._due_share = None
         self._task = asyncio.get_running_loop().create_task(self._take())
         return self._core.applied_index
 
@@ -161,13 +158,16 @@ class Snapshotter:
         self._thread.shutdown(wait=True)
 
     async def _take(self) -> bool:
+        started_us = self._clock.now_us()
         try:
-            await self._take_and_purge()
+            await self._take_and_purge(started_us)
         except InvariantViolation as error:
             self._on_fatal(error)
             return False
         except StorageFull as error:
-            return self._record_failure(str(error), limits.SNAPSHOT_FULL_RETRY_S)
+            # Spend at most about a tenth of the time on snapshots that may never fit.
+            pause_s = 10 * (self._clock.now_us() - started_us) // 1_000_000
+            return self._record_failure(str(error), max(pause_s, limits.SNAPSHOT_FULL_RETRY_S))
         except (StorageError, OSError) as error:
             return self._record_failure(str(error))
         except Exception as error:  # top-level handler; a failed snapshot is not fatal
@@ -175,8 +175,7 @@ class Snapshotter:
             return self._record_failure(f"internal error: {type(error).__name__}: {error}")
         return True
 
-    async def _take_and_purge(self) -> None:
-        started_us = self._clock.now_us()
+    async def _take_and_purge(self, started_us: int) -> None:
         # The last snapshot may since have been quarantined as corrupt. Look up the newest snapshot on disk instead
         # of relying on `last_index`.
         newest_index = await asyncio.get_running_loop().run_in_executor(

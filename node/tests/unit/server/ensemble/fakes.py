@@ -295,6 +295,7 @@ class FakeLogWriter:
         self.available_bytes = 1 << 20
         self.depth = 1
         self.full = ""
+        self.expects_space = False
         self.idle = True
         self.first_index = 1
         self.bytes_written = 0

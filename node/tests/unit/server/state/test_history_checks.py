@@ -31,6 +31,7 @@ async def test_writes_alone_do_not_cause_snapshot_headers_to_be_reread(
     for name in ("bytes_until", "bytes_after", "before_tail", "first_index_after_purge"):
         getattr(writer, name).return_value = 0
     driver = Mock(core=core, writer=writer, clock=clock, engine=Mock(state_size=lambda: (0, 0)))
+    driver.installer.is_busy = False
     config = Config.model_validate({"history": {"retention_ms": retention_ms}})
     history = Retention(driver, data, snapshotter, config)
     await history.close()  # The test runs the checks itself.

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from collections.abc import Callable
+from itertools import pairwise
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -210,14 +211,23 @@ async def test_peer_requested_snapshot_backs_off_after_failure() -> None:
     await fixture.snapshotter.close()
 
 
-@pytest.mark.parametrize("member", [1, 2, 3])
-async def test_voters_take_turns_even_if_their_snapshots_start_late(member: int) -> None:
-    fixture, taken = Fixture(member), []
-    for index in range(0, 3_050, 40):
-        fixture.applied_index = fixture.core.applied_index = index
-        fixture.snapshotter.start_if_due(300 * 512)
-        if fixture.snapshotter.running:
-            assert await fixture.snapshotter.take(DEADLINE_S)
-            taken.append(index // 100)
-    assert taken == list(range(member, 31, 3))
-    await fixture.snapshotter.close()
+@pytest.mark.parametrize("last", [(0, 0, 0), (100, 200, 0), (30, 30, 170)])
+@pytest.mark.parametrize(("intervals", "gap_min"), [((300, 310, 400), 70), ((500, 520, 500), 10)])
+async def test_voters_take_turns_wherever_their_last_snapshots_were(
+    last: tuple[int, ...], intervals: tuple[int, ...], gap_min: int
+) -> None:
+    taken = []
+    for member, interval in enumerate(intervals):
+        fixture = Fixture(member + 1)
+        snapshotter = fixture.snapshotter
+        snapshotter.last_index = last[member]
+        for index in range(0, 3_000, 10):
+            fixture.applied_index = fixture.core.applied_index = index
+            snapshotter.start_if_due(interval * 512)
+            assert index - snapshotter.last_index < 1.5 * interval + 10
+            if snapshotter.running:
+                assert index - snapshotter.last_index >= interval / 2
+                assert await snapshotter.take(DEADLINE_S)
+                taken.append(index)
+        await snapshotter.close()
+    assert min(after - before for before, after in pairwise(sorted(taken))) >= gap_min
