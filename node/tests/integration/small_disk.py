@@ -1,9 +1,8 @@
 """A node on a file system that a test can fill. It needs no root privileges."""
 
-import os
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -44,7 +43,7 @@ def small_disk(node: Node) -> Iterator[Path]:
 
 
 def fill(ballast: Path) -> None:
-    """Write the file `ballast` until its disk has less free space than one log segment needs."""
-    with ballast.open("wb") as file:
-        usage = os.statvfs(ballast.parent)
-        file.write(b"\0" * max(0, usage.f_bavail * usage.f_frsize - 4 * MIB))
+    """Write the file `ballast` until its disk has no room even for a snapshot, with which a node would free space."""
+    with suppress(OSError), ballast.open("ab", buffering=0) as file:
+        while True:
+            file.write(bytes(MIB))

@@ -1,12 +1,12 @@
 """Tests of real nodes whose volumes run out of space."""
 
 import os
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.small_disk import MIB, small_disk
+from tests.integration.small_disk import MIB, fill, small_disk
 
 from harness.cluster import Ensemble, Node
 from harness.polling import wait_until
@@ -35,12 +35,6 @@ def overwrite(node: Node, mib: int) -> None:
             assert client.set("/", os.urandom(VALUE_BYTES)).error == wire.OK
 
 
-def take_all_space(root: Path) -> None:
-    with suppress(OSError), (root / "ballast").open("ab", buffering=0) as file:
-        while True:
-            file.write(bytes(MIB))
-
-
 def test_log_is_released_with_a_warning_and_a_corrupt_snapshot_is_not_relied_on(
     tmp_path: Path,
 ) -> None:
@@ -65,7 +59,7 @@ def test_member_without_a_snapshot_or_any_free_space_recovers(tmp_path: Path) ->
         overwrite(node, 12)
         node.stop()
         assert not list(root.glob("data/snapshots/*"))
-        take_all_space(root)
+        fill(root / "ballast")
         node.start()
         wait_until(lambda: node.events("snapshot.taken"))
         overwrite(node, 32)
@@ -82,7 +76,7 @@ def test_full_member_frees_space_without_a_leader(tmp_path: Path) -> None:
         assert not any(spare.read_bytes()[4096:])
         assert not list(root.glob("data/snapshots/*"))
         spare.unlink()
-        take_all_space(root)
+        fill(root / "ballast")
         os.truncate(root / "ballast", (root / "ballast").stat().st_size - MIB)
         node.launch()
         wait_until(lambda: spare.exists() and not first.exists())
