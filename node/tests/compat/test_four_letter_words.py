@@ -72,7 +72,8 @@ def _populate(server: Server) -> Run:
 @pytest.mark.parametrize("word", WORDS)
 def test_four_letter_output_matches_zookeeper(servers: tuple[Server, Server], word: str) -> None:
     zookeeper, node = (_lines(server.four_letter(word)) for server in servers)
-    assert node == zookeeper
+    for_clickhouse = ["log_dir_size: N", "snapshot_dir_size: N"] if word == "dirs" else []
+    assert node == sorted(zookeeper + for_clickhouse)
 
 
 def test_mntr_reports_each_commonly_monitored_zookeeper_key_exactly_once(

@@ -138,6 +138,8 @@ def _proposal_sizes(view: NodeView, parts: NodeParts) -> str:
 
 def _mntr(view: NodeView, parts: NodeParts) -> str:
     values = node_metrics.monitor(view, parts)
+    # ClickHouse's system.zookeeper_info parses an integer, which ZooKeeper also printed before 3.6.
+    values["avg_latency"] = round(float(values["avg_latency"]))
     return "".join(f"zk_{name}\t{_format_number(value)}\n" for name, value in values.items())
 
 
@@ -192,7 +194,12 @@ def _envi(view: NodeView, _parts: NodeParts) -> str:
 
 def _dirs(view: NodeView, _parts: NodeParts) -> str:
     sizes = monitoring.configuration(view)
-    return f"datadir_size: {sizes['dataDirSize']}\nlogdir_size: {sizes['dataLogSize']}\n"
+    snapshots, logs = sizes["dataDirSize"], sizes["dataLogSize"]
+    # ZooKeeper's names come first, and ClickHouse Keeper's follow.
+    return (
+        f"datadir_size: {snapshots}\nlogdir_size: {logs}\n"
+        f"snapshot_dir_size: {snapshots}\nlog_dir_size: {logs}\n"
+    )
 
 
 def _dump(view: NodeView, parts: NodeParts) -> Iterator[str]:

@@ -73,6 +73,11 @@ def test_cons_lists_connection_fields_in_zookeeper_order() -> None:
     )
 
 
+def test_dirs_has_the_names_of_zookeeper_and_of_clickhouse_keeper() -> None:
+    names = [line.partition(": ")[0] for line in run_command("dirs").splitlines()]
+    assert names == ["datadir_size", "logdir_size", "snapshot_dir_size", "log_dir_size"]
+
+
 def test_mntr_includes_the_metrics_that_exporters_need() -> None:
     lines = [line.split("\t") for line in run_command("mntr").splitlines()]
     assert [line[0] for line in lines[:2]] == ["zk_version", "zk_server_state"]
@@ -85,7 +90,7 @@ def test_mntr_includes_the_metrics_that_exporters_need() -> None:
         "zk_max_file_descriptor_count zk_p99_readlatency zk_cnt_updatelatency zk_sum_fsynctime"
     ).split()
     assert [name for name in needed if name not in values] == []
-    assert (values["zk_avg_latency"], values["zk_cnt_readlatency"]) == ("0.1234", "4")
+    assert (values["zk_avg_latency"], values["zk_cnt_readlatency"]) == ("0", "4")
 
 
 def test_dump_lists_sessions_ephemerals_and_connections() -> None:
