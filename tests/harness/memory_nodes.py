@@ -139,6 +139,9 @@ class PeerLinks:
     def is_up(self, member: int) -> bool:
         return member in self.links
 
+    def moves(self) -> dict[int, str]:
+        return {}
+
     def level_of(self, member: int) -> int:
         return FEATURE_LEVEL if member in self.links else 0
 

@@ -300,8 +300,6 @@ def test_zone_and_priority_default_to_node_settings(tmp_path: Path) -> None:
 
 def test_updated_client_address_survives_a_restart(tmp_path: Path) -> None:
     ensemble = AdminEnsemble(tmp_path)
-    for node in ensemble.nodes.values():
-        node.settings |= {"client_advertise": False}
     with ensemble:
         admin = ensemble.client()
 

@@ -1,7 +1,7 @@
 """Tests of ensembles whose members run different releases.
 
 Only one feature level exists so far. To simulate the next release, a `sitecustomize` module raises the supported
-level before the node starts. To simulate the current release, `ensemble.feature_level_max` caps the level again.
+level before the node starts. To simulate the current release, a member gets its own such module.
 """
 
 import os
@@ -14,6 +14,7 @@ import pytest
 
 from harness.cluster import Node, four_letter
 from harness.cluster.admin import AdminEnsemble
+from harness.command import run_command
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.backup.inspection import Inspector
@@ -38,9 +39,13 @@ ODD = 3
 
 def python_path_for_level(directory: Path, level: int) -> str:
     build = directory / f"release-{level}"
-    build.mkdir()
+    build.mkdir(exist_ok=True)
     (build / "sitecustomize.py").write_text(BUILD.format(level=level))
     return os.pathsep.join(filter(None, [str(build), os.environ.get("PYTHONPATH")]))
+
+
+def install(node: Node, level: int) -> None:
+    node.environment["PYTHONPATH"] = python_path_for_level(node.directory, level)
 
 
 @pytest.fixture(autouse=True)
@@ -77,10 +82,10 @@ class MixedEnsemble(AdminEnsemble):
         return described
 
 
-def test_feature_level_is_raised_after_a_rolling_upgrade(tmp_path: Path) -> None:
+def test_feature_level_rises_only_when_the_upgrade_is_finalized(tmp_path: Path) -> None:
     ensemble = MixedEnsemble(tmp_path)
     old = ensemble.nodes[ODD]
-    old.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
+    install(old, CURRENT_LEVEL)
     with ensemble:
         for leader in (1, ODD):
             _make_leader(ensemble, leader)
@@ -92,12 +97,25 @@ def test_feature_level_is_raised_after_a_rolling_upgrade(tmp_path: Path) -> None
         metrics = four_letter(ensemble.nodes[1].port, "mntr").splitlines()
         assert f"zk_ensemble_feature_level\t{CURRENT_LEVEL}" in metrics
         assert f"zk_feature_level\t{NEXT_LEVEL}" in metrics
+        with pytest.raises(AdminError, match=f"member {ODD} supports only level {CURRENT_LEVEL}"):
+            _finalize(ensemble)
         old.terminate()
         assert {known.level for _, known in ensemble.memberships(ODD)} == {CURRENT_LEVEL}
         _call(ensemble, 1, "create", "/written-while-it-is-away", b"")
 
-        del old.settings["ensemble_feature_level_max"]
+        with pytest.raises(AdminError, match=f"member {ODD} is unreachable"):
+            _finalize(ensemble)
+
+        for level in (NEXT_LEVEL, CURRENT_LEVEL):  # an upgrade and its rollback
+            install(old, level)
+            old.start()
+            _make_leader(ensemble, ODD)
+            _call(ensemble, ODD, "create", f"/release-{level}", b"")
+            old.terminate()
+        install(old, NEXT_LEVEL)
         old.start()
+        assert _finalize(ensemble)["changed"]
+        assert not _finalize(ensemble)["changed"]
         _wait_for_level(ensemble, NEXT_LEVEL)
         for node in ensemble.nodes.values():
             node.terminate()
@@ -116,14 +134,17 @@ def test_member_below_the_active_feature_level_is_rejected(tmp_path: Path) -> No
         in_use = f"feature level {NEXT_LEVEL} is in use in this ensemble"
         member = ensemble.nodes[ODD]
         member.terminate()
-        member.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
+        install(member, CURRENT_LEVEL)
         assert member.launch().wait() != 0
         assert member.events("node.failed")[-1]["reason"].startswith(
             f"the ensemble uses feature level {NEXT_LEVEL}"
         )
 
-        ensemble.options["ensemble_feature_level_max"] = CURRENT_LEVEL
         address = ensemble.start_waiting(4)
+        ensemble.nodes[4].kill()
+        install(ensemble.nodes[4], CURRENT_LEVEL)
+        ensemble.nodes[4].launch()
+        wait_until(lambda: ensemble.is_waiting(4), "the node waits", retry_on=(AdminError,))
         with pytest.raises(AdminError) as caught:
             ensemble.client(1, 2).change(routes.ADD_MEMBER, models.AddMember(address=address), None)
         assert caught.value.code == "FEATURE_LEVEL_TOO_LOW"
@@ -144,28 +165,26 @@ def test_member_below_the_active_feature_level_is_rejected(tmp_path: Path) -> No
         )
         assert ensemble.is_waiting(4)
         late.terminate()
-        del late.settings["ensemble_feature_level_max"]
+        install(late, NEXT_LEVEL)
         late.start()
         assert ensemble.level_in_use(4) == NEXT_LEVEL
 
 
-def test_standalone_node_cannot_return_to_a_lower_feature_level(
-    tmp_path: Path,
-) -> None:
-    node = Node(tmp_path, ensemble_feature_level_max=CURRENT_LEVEL)
-    with node:
-        assert node.events("ensemble.feature_level")[-1]["in_use"] == CURRENT_LEVEL
+def test_single_node_cannot_return_after_the_upgrade_is_finalized(tmp_path: Path) -> None:
+    ensemble = MixedEnsemble(tmp_path, size=1)
+    node = ensemble.nodes[1]
+    install(node, CURRENT_LEVEL)
+    with ensemble:
         node.terminate()
-        del node.settings["ensemble_feature_level_max"]
+        install(node, NEXT_LEVEL)
         node.start()
-        wait_until(
-            lambda: node.events("ensemble.feature_level")[-1]["in_use"] == NEXT_LEVEL,
-            "the level is raised",
-        )
+        assert "upgrade finalize" in run_command("status", "--server", ensemble.hosts(1)).stdout
+        assert _finalize(ensemble)["changed"]
+        assert "upgrade finalize" not in run_command("status", "--server", ensemble.hosts(1)).stdout
         node.terminate()
-        node.settings["ensemble_feature_level_max"] = CURRENT_LEVEL
+        install(node, CURRENT_LEVEL)
         assert node.launch().wait() != 0
-        assert "unset ensemble.feature_level_max" in node.events("node.failed")[-1]["reason"]
+        assert f"uses feature level {NEXT_LEVEL}" in node.events("node.failed")[-1]["reason"]
 
 
 def test_member_two_feature_levels_ahead_is_rejected(tmp_path: Path) -> None:
@@ -204,6 +223,10 @@ def _mutual_rejections(ensemble: MixedEnsemble) -> list[dict[str, Any]]:
             return []
         both += lines
     return both
+
+
+def _finalize(ensemble: MixedEnsemble) -> models.ChangeResult:
+    return ensemble.client().change(routes.FINALIZE_UPGRADE, models.FinalizeUpgrade(), None)
 
 
 def _make_leader(ensemble: MixedEnsemble, number: int) -> None:

@@ -67,6 +67,7 @@ ROWS: list[Row | list[Row]] = [
     ("member update", "3 --zone b", 0, "config index"),
     ("member can-stop", "3", 0, "3"),
     ("grant request", "9", 1, "(UNKNOWN_MEMBER)"),
+    ("upgrade finalize", "", 0, "already in use"),
     ("grant revoke", "3", 0, "revoke"),
     ("member shed", "1 --endpoints {third}", 0, ""),
     [

@@ -312,6 +312,7 @@ class FullNode:
             PeerSettings(
                 secret_file=PEER_SECRET_FILE,
                 address=machine.address,
+                listed=machine.listed,
                 client_address=machine.client_address,
                 feature_level=machine.feature_level,
             ),

@@ -54,6 +54,8 @@ class Machine:
         self.number = number
         self.name = f"m{number}"
         self.address = f"{self.name}:2888"
+        self.listed: tuple[str, ...] = ()
+        """The addresses in the machine's `ensemble.members`."""
         self.client_address = f"{self.name}:2181"
         self.rng = world.rng.stream(self.name)
         self.clock = MachineClock(world.loop)

@@ -105,6 +105,8 @@ class Options:
     """
     dual_stack: bool
     """Whether each member's name also has an IPv6 address, on which it does not listen."""
+    moves: bool
+    """Whether members are moved or copied after the random faults."""
     incidents: bool
     """Whether separate incidents under load follow the random faults. Used only in simulations of full nodes."""
     load_during_faults: bool
@@ -198,6 +200,7 @@ def draw_options(seed: int) -> Options:
         .pick([600_000, 600_000, 1, 300]),
         dual_stack=availability.happens(200),
         incidents=incidents,
+        moves=not incidents and RandomStream(seed).stream("options of moves").happens(300),
         load_during_faults=availability.happens(150),
         log_stall_ms=int(limits.LOG_STALL_S * 1000) if incidents else SHORT_LOG_STALL_MS,
         batch_bytes_max=256_000 if incidents else 2_000,

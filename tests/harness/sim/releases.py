@@ -1,14 +1,17 @@
 """Rolling upgrades to a simulated next release.
 
 The next release exists only in the simulator, and supports one more feature level. An upgrade is a
-restart with a new client address. Once all machines are upgraded, the ensemble must raise its
-feature level and record the new addresses.
+restart with a new client address. Once all machines are upgraded, the administrator finalizes the
+upgrade, and the ensemble must record the new addresses.
 """
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from harness.faulty_files import Survival
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from harness.sim.full_node import FullNode
+from raftkeeper.raft import ChangeRejected, NotLeader, RaiseLevel
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, why_not_raise
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
@@ -16,6 +19,7 @@ if TYPE_CHECKING:
 
 NEXT_LEVEL = FEATURE_LEVEL + 1
 
+FINALIZE_EVERY_US = 250_000
 DOWN_MAX_US = 300_000
 """The maximum downtime of an upgrade."""
 
@@ -43,6 +47,8 @@ class Releases:
         for machine in self._old:
             delay_us = self._rng.below(self._world.options.faults_ms * 1000)
             self._world.loop.after(delay_us, self._update, machine)
+        if self._old:
+            self._keep_finalizing()
 
     def pending(self) -> str:
         """Describe what the upgrade is waiting for, or return '' if it is complete.
@@ -60,7 +66,22 @@ class Releases:
             machine = self._world.by_member.get(member.id)
             if machine is not None and machine.client_address != member.client_address:
                 return f"{machine.name} is at {machine.client_address}, not {member.client_address}"
+            if machine is not None and machine.address != member.address:
+                return f"{machine.name} is at {machine.address}, not {member.address}"
         return ""
+
+    def _keep_finalizing(self) -> None:
+        """Ask the leader to finalize the upgrade, even too early, when it must refuse."""
+        self._world.loop.after(FINALIZE_EVERY_US, self._keep_finalizing)
+        leader = self._world.leader()
+        if leader is not None and isinstance(leader.node, FullNode):
+            leader.node.loop.soon(self._finalize, leader.node)
+
+    def _finalize(self, node: FullNode) -> None:
+        supported = {member.id: member.feature_level for member in node.driver.members()}
+        if not why_not_raise(self.newest, supported):
+            with suppress(ChangeRejected, NotLeader):
+                node.core.change(RaiseLevel(self.newest), node.core.config_index)
 
     def _update(self, machine: "Machine") -> None:
         machine.feature_level = self.newest

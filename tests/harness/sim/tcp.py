@@ -43,6 +43,8 @@ class Tcp:
         """The network stack of each machine's latest process, by host name."""
         self.sockets: dict[SimSocket, None] = {}
         """The connected sockets, including closed ones that still have data to send."""
+        self.silent_addresses: set[str] = set()
+        """The addresses that drop packets while no machine has them. Other unused addresses refuse connections."""
 
     def start(self) -> None:
         self.world.loop.after(POLL_US, self._poll)
@@ -165,9 +167,14 @@ class SimSocket(asyncio.Transport):
 
     def connect(self, address: tuple[str, int, int], connected: "asyncio.Future[None]") -> None:
         """Send a SYN, and complete `connected` if it is answered."""
-        name, _, family = address
-        self.remote = next(one for one in self._tcp.world.machines if one.name == name)
-        self._clock.after(self._tcp.delay_us(), self._on_syn, family, connected)
+        name, port, family = address
+        world, wanted = self._tcp.world, f"{name}:{port}"
+        machines = (*world.machines, *world.clones)
+        if remote := next((one for one in machines if one.address == wanted), None):
+            self.remote = remote
+            self._clock.after(self._tcp.delay_us(), self._on_syn, family, connected)
+        elif wanted not in self._tcp.silent_addresses:
+            self.host.loop.after(self._tcp.delay_us(), _complete, connected, False)
 
     def _on_syn(self, family: int, connected: "asyncio.Future[None]") -> None:
         if self._is_closed or not self.host.loop.alive or not self._is_reachable:

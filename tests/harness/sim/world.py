@@ -16,6 +16,7 @@ from harness.sim.disk import DiskOptions
 from harness.sim.failure import Kind, SimFailure
 from harness.sim.faults.disk import free_disk
 from harness.sim.faults.incidents import Incidents
+from harness.sim.faults.moves import Moves
 from harness.sim.faults.schedule import Faults
 from harness.sim.faults.slow import SlowFaults
 from harness.sim.faults.state_divergence import pending_repair
@@ -88,6 +89,8 @@ class World:
         self.machines = [
             Machine(self, number) for number in range(1, options.voters + options.spares + 1)
         ]
+        self.clones: list[Machine] = []
+        """Machines that run on copies of members' disks."""
         self.releases = Releases(self)
         initial_members = self.machines[: options.voters]
         self.initial_members = frozenset(machine.number for machine in initial_members)
@@ -132,6 +135,19 @@ class World:
         if self.level == "node" and self.options.incidents:
             self.start_load()
             Incidents(self).run()
+        elif self.level == "node" and self.options.moves:
+            Moves(self).run()
+            self.checks.at_end()
+
+    def require_recovery(self) -> None:
+        """Start all machines, and require that the ensemble becomes healthy and serves the load again."""
+        since_us = self.loop.now_us
+
+        def pending() -> str:
+            is_served = any(client.served_us > since_us for client in self.load)
+            return self._pending() if is_served else "no write is acknowledged"
+
+        self._require_progress(pending, CALM_MAX_US)
 
     def start_load(self, **parameters: int) -> None:
         """Start a client on each machine that writes continuously, unless they are already running."""
@@ -142,7 +158,7 @@ class World:
 
     def close(self) -> None:
         """End all processes. Call it when the simulation is no longer needed."""
-        for machine in self.machines:
+        for machine in (*self.machines, *self.clones):
             machine.power_off()
 
     # Methods called by the simulated components

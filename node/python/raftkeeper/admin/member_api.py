@@ -145,7 +145,7 @@ class MemberApi:
             zone=member.zone,
             priority=member.priority,
             address=member.address,
-            client_address=member.client_address,
+            client_address=member.client_address or view.client_endpoint_of(member.id),
             admin_address=admin_address,
             link_up=member.link_up,
             active=member.active,

@@ -51,6 +51,7 @@ class MembershipApi:
             routes.UPDATE_MEMBER: self._update,
             routes.REQUEST_GRANT: self._request_grant,
             routes.REVOKE_GRANT: self._revoke_grant,
+            routes.FINALIZE_UPGRADE: self._finalize_upgrade,
             routes.TRANSFER_LEADERSHIP: self._transfer,
         }
 
@@ -117,6 +118,10 @@ class MembershipApi:
         index = _config_index_of(call.request)
         return await self._run(call, partial(self.changes().revoke_grant, call.params.id, index))
 
+    async def _finalize_upgrade(self, call: Call[models.FinalizeUpgrade]) -> web.Response:
+        level, index = call.params.level, _config_index_of(call.request)
+        return await self._run(call, partial(self.changes().finalize_upgrade, level, index))
+
     async def _transfer(self, call: Call[models.Transfer]) -> web.Response:
         body = call.params
         return await self._run(call, partial(self.changes().transfer, body.to, leaving=body.from_))
@@ -152,6 +157,7 @@ def build_members(node: NodeAccess) -> models.Members:
             "caught_up": member.caught_up,
             "active": member.active,
             "last_contact_ms": member.last_contact_ms,
+            "feature_level": member.feature_level,
             "link_up": member.link_up,
             "ineligible": member.ineligible,
             "fault": standing_of(member).fault if leads else None,

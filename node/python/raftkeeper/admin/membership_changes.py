@@ -34,6 +34,7 @@ from raftkeeper.raft import (
     MemberId,
     NotLeader,
     Promote,
+    RaiseLevel,
     Remove,
     Replace,
     SetGrant,
@@ -42,7 +43,7 @@ from raftkeeper.raft import (
     Update,
 )
 from raftkeeper.server.ensemble.bootstrap import DiscoveredNode
-from raftkeeper.server.ensemble.feature_level import why_too_low
+from raftkeeper.server.ensemble.feature_level import why_not_raise, why_too_low
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
 from raftkeeper.server.memory.alarm import why_too_small
 
@@ -247,6 +248,28 @@ class MembershipChanges:
         await self._commit_change(SetGrant(None), config_index, timeout_s)
         self._check_committed(committed=self._views.status().grant != held)
         return self._done("revoke", member)
+
+    async def finalize_upgrade(self, level: int, config_index: int, *, timeout_s: float) -> Result:
+        """Raise the feature level permanently, to `level` or, if that is 0, to the newest member's."""
+        status = self._require_leader()
+        supported = {member.id: member.feature_level for member in self._views.members()}
+        level = level or max(supported.values())
+        if level <= status.level_in_use:
+            note = f"feature level {status.level_in_use} is already in use"
+            return await self._already_done("finalize", status.member_id, timeout_s) | {
+                "note": note
+            }
+        if reason := why_not_raise(level, supported):
+            raise AdminApiError(
+                Code.FEATURE_LEVEL_TOO_LOW,
+                reason,
+                "upgrade and start every voter and observer, or remove those that are gone for good",
+            )
+        await self._commit_change(RaiseLevel(level), config_index, timeout_s)
+        self._check_committed(committed=self._views.status().level_in_use >= level)
+        return self._done("finalize", status.member_id) | {
+            "note": f"feature level {level} is now in use"
+        }
 
     async def transfer(self, to: MemberId, *, leaving: MemberId, timeout_s: float) -> Result:
         """Transfer leadership to member `to`, or to the best candidate if `to` is 0.

@@ -124,7 +124,7 @@ def environment(view: NodeView) -> dict[str, str]:
     members = ""
     if view.parts is not None:
         port = view.config.client.port if view.config.client.plaintext else -1
-        servers = view.parts.driver.reconfigs.config.decode().split()
+        servers = _server_lines(view, view.parts)
         members = " ".join([f"serverId={view.member_id}", f"clientPort={port}", *servers])
     problems = [[one.runbook, one.message, one.member_id] for one in find_problems(view)]
     serving = assess_serving(view)
@@ -144,6 +144,20 @@ def environment(view: NodeView) -> dict[str, str]:
         "user.dir": str(Path.cwd()),
         "process.id": str(view.pid),
     }
+
+
+def _server_lines(view: NodeView, parts: NodeParts) -> list[str]:
+    """Return the lines of /zookeeper/config, adding the client addresses that only tools may use."""
+    lines = parts.driver.reconfigs.config.decode().split()
+    for position, line in enumerate(lines):
+        number = line.partition("=")[0].removeprefix("server.")
+        if (
+            number.isdecimal()
+            and ";" not in line
+            and (endpoint := view.client_endpoint_of(int(number)))
+        ):
+            lines[position] = f"{line};{endpoint}"
+    return lines
 
 
 def directory_bytes(path: Path) -> int:

@@ -88,6 +88,8 @@ class MemberView(Protocol):
     @property
     def link_up(self) -> bool: ...
     @property
+    def feature_level(self) -> int: ...
+    @property
     def ineligible(self) -> str | None:
         """Why the member should not become the leader, or '' if it is eligible."""
 

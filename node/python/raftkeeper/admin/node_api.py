@@ -17,6 +17,7 @@ from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.import_record import ImportRecord
 from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.serving import assess_serving
@@ -121,7 +122,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
     report: dict[str, Any] = {
         "api": API_VERSION,
         "version": view.version,
-        "feature_level": view.config.ensemble.feature_level_max,
+        "feature_level": FEATURE_LEVEL,
         "uptime_ms": view.uptime_ms,
         "host": view.host_name,
         "identity": {

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from raftkeeper.admin.monitoring import Value, describe_mode, describe_version, read_metrics
 from raftkeeper.admin.problems import grant_age_ms
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import limiter
 from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.write_path.driver_metrics import Histogram
@@ -154,7 +155,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "remote_work_seconds_total": view.scheduler.busy_us / 1_000_000,
         "remote_work_waiting": view.scheduler.waiting_count,
         "log_lines_suppressed": limiter.suppressed_count,
-        "feature_level": view.config.ensemble.feature_level_max,
+        "feature_level": FEATURE_LEVEL,
         "ensemble_feature_level": parts.core.membership.level,
         "disruption_grant_age_seconds": grant_age_ms(view) // 1000,
         "raft_term": parts.core.term,

@@ -3,8 +3,8 @@
     server.<id>=<host>:<port>[:<port>][:<role>][;<client>]             ZooKeeper
     server.<id>=<host>:<port>[;learner|participant][;<priority>]       ClickHouse Keeper
 
-Only the first peer port is used, and the client address is ignored. A request lists either the
-joining and leaving servers, or the complete new membership.
+Only the first peer port is used. The client address is published unless the member already has one.
+A request lists either the joining and leaving servers, or the complete new membership.
 
 Member IDs are assigned in sequence, so a joining server must use the next free ID (see `/zookeeper/config`). It
 must already be running, with an empty data directory.
@@ -33,7 +33,7 @@ from typing import Any
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges, NewMember, check_address
 from raftkeeper.admin.node_access import MemberView, NodeAccess, Views
-from raftkeeper.protocol.addresses import PORT_MAX, format_address
+from raftkeeper.protocol.addresses import PORT_MAX, format_address, is_address
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.view import NodeView
@@ -46,6 +46,7 @@ ROLES = LEARNER_ROLES | {"participant"}
 _SERVER = re.compile(
     r"server\.(\d{1,9})=(\[[0-9a-fA-F:.]+\]|[^:;\[\]]+):(\d{1,5})((?::[^:;]*)*)((?:;[^;]*)*)"
 )
+_WILDCARD_HOSTS = ("", "0.0.0.0", "[::]", "[0:0:0:0:0:0:0:0]")
 _NUMBER = re.compile(r"[0-9]{1,19}")
 
 
@@ -62,6 +63,7 @@ class Joining:
     is_learner: bool
     priority: int | None = None
     """The leader priority, or None if the request specifies none. ZooKeeper's syntax has no priority."""
+    client_address: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +122,14 @@ def parse_server(text: str) -> Joining:
             raise ReconfigError(f"invalid server {text!r}: the priority must be an integer")
         priority = int(semicolons[1])
     is_learner = bool(roles) and roles[0] in LEARNER_ROLES
-    return Joining(int(match[1]), format_address(match[2], int(match[3])), is_learner, priority)
+    client = ""
+    if colons and semicolons and semicolons[0].lower() not in ROLES:
+        host, _, port = semicolons[0].rpartition(":")
+        client = f"{match[2] if host in _WILDCARD_HOSTS else host}:{port}"
+        if not is_address(client):
+            raise ReconfigError(f"invalid server {text!r}: the client address must be [host:]port")
+    address = format_address(match[2], int(match[3]))
+    return Joining(int(match[1]), address, is_learner, priority, client)
 
 
 def _string(body: bytes, at: int) -> tuple[str, int]:
@@ -237,6 +246,7 @@ class ReconfigCommand:
         await self._check_joining(request.joining, known)
         for server in request.joining:
             index = await self._add_or_update(server, known.get(server.id), index)
+            index = await self._publish_client_address(server, index)
         await self._wait_for_catch_up(voters)
         # `index` identifies the membership configuration that this request is based on. Pass it, so that the
         # request fails if another membership change has been committed since.
@@ -291,6 +301,15 @@ class ReconfigCommand:
             result = await self._changes.update(server.id, index, details, timeout_s=TIMEOUT_S)
         else:
             return index
+        return int(result["config_index"])
+
+    async def _publish_client_address(self, server: Joining, index: int) -> int:
+        """Give a member without a client address the one in `server`, and return the resulting config index."""
+        has_one = any(m.id == server.id and m.client_address for m in self._views.members())
+        if has_one or not server.client_address:
+            return index
+        details = {"client_address": server.client_address}
+        result = await self._changes.update(server.id, index, details, timeout_s=TIMEOUT_S)
         return int(result["config_index"])
 
     async def _wait_for_catch_up(self, voters: set[int]) -> None:

@@ -50,6 +50,7 @@ SECTIONS = {
         "member": Entry("List, add, remove and drain members.", "ensemble on_call.members"),
         "grant": Entry("Request and revoke the permission to stop a member.", "ensemble"),
         "leader": Entry("Transfer leadership.", "ensemble"),
+        "upgrade": Entry("Finalize an upgrade, which rules out a rollback.", "ensemble"),
         "snapshot": Entry("Take a snapshot on a member.", "ensemble"),
         "bench": Entry("Measure the throughput and latency of an ensemble.", "bench"),
     },

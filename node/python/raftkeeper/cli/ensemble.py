@@ -289,6 +289,16 @@ def revoke_grant(member: MemberArgument, *, as_json: JsonOption = False, client:
     _print(client.change(routes.REVOKE_GRANT, request, None), as_json=as_json)
 
 
+@commands.add("upgrade finalize", "--endpoints zk-1:8081")
+def finalize_upgrade(*, as_json: JsonOption = False, client: Admin) -> None:
+    """Enable the new release's formats. This cannot be undone.
+
+    Afterward, releases with a lower feature level cannot start. Run it when all members are upgraded
+    and the release has proved itself, and at the latest before the next upgrade.
+    """
+    _print(client.change(routes.FINALIZE_UPGRADE, models.FinalizeUpgrade(), None), as_json=as_json)
+
+
 @commands.add("leader transfer", "3")
 def transfer(
     member: Annotated[

@@ -83,6 +83,8 @@ def status(
         word, _, rest = "\n".join(format_health(health, reason, problems)).partition(":")
         typer.echo(f"{typer.style(word, fg=color, bold=True)}:{rest}\n")
         print(_format_members(reports, problems))
+        if any(map(_is_unfinalized, reports)):
+            print("\nThe upgrade can be rolled back until you run `raftkeeper upgrade finalize`.")
         if verbose and any(report.metrics for report in reports):
             print(f"\n{_format_metrics([report for report in reports if report.metrics])}")
     if health is Health.UNAVAILABLE:
@@ -99,6 +101,10 @@ def format_metric(name: str, value: str) -> str:
     if name.endswith("_bytes") or name == "approximate_data_size":
         return format_size(number)
     return f"{number:,}"
+
+
+def _is_unfinalized(report: MemberReport) -> bool:
+    return report.metrics.get("feature_level") != report.metrics.get("ensemble_feature_level")
 
 
 def _format_members(reports: Sequence[MemberReport], problems: Sequence[Problem]) -> str:

@@ -59,7 +59,7 @@ class LeaderClient(AdminClient):
         Retries are safe because the request carries a config index and a unique operation ID.
 
         If `config_index` is None, the change applies to the latest membership. The config index can
-        advance without any administrator action, for example when the feature level is raised. The
+        advance without any administrator action, for example when a member's address changes. The
         request is then retried with the new index, unless an earlier attempt may already have been
         applied.
         """

@@ -130,6 +130,10 @@ REVOKE_GRANT = Route(
     "DELETE", "/v1/members/{id}/grant", ensemble.GrantTarget, ensemble.ChangeResult, _ADMIN,
     "End a member's disruption grant, whoever holds it.", _CHANGE,
 )
+FINALIZE_UPGRADE = Route(
+    "POST", "/v1/upgrade/finalize", ensemble.FinalizeUpgrade, ensemble.ChangeResult, _ADMIN,
+    "Raise the feature level, after which the previous release can no longer run.", _CHANGE,
+)
 TRANSFER_LEADERSHIP = Route(
     "POST", "/v1/leader/transfer", ensemble.Transfer, ensemble.TransferResult, _ADMIN,
     "Transfer leadership to another voter.", (OPERATION_ID,),

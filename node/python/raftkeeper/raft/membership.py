@@ -37,7 +37,11 @@ class Member:
     priority: int = 1
     """The leader preference. Higher values are preferred, but any voter can lead."""
     client_address: str = ""
-    """The advertised client address as host:port, or empty if unknown."""
+    """The advertised client address as host:port, or empty if there is none."""
+    is_client_address_assigned: bool = False
+    """Whether an administrator set the client address, so that it stays although the member configures none."""
+    moves: int = 0
+    """How often the member was found at a new address. A volume that was left behind has a lower count (ADR 35)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +136,10 @@ class Membership:
         }
         if addresses := [[m.id, m.client_address] for m in self.members if m.client_address]:
             value["client_addresses"] = addresses
+        if assigned := [m.id for m in self.members if m.is_client_address_assigned]:
+            value["assigned"] = assigned
+        if moves := [[m.id, m.moves] for m in self.members if m.moves]:
+            value["moves"] = moves
         if self.grant is not None:
             value["grant"] = astuple(self.grant)
         value["level"] = self.level
@@ -149,6 +157,7 @@ class Membership:
             value = json.loads(payload)
             version = value["version"]
             client_addresses = dict(value.get("client_addresses", ()))
+            moves = dict(value.get("moves", ()))
             membership = cls.of(
                 value["voters"],
                 value["learners"],
@@ -161,6 +170,8 @@ class Membership:
                         zone,
                         priority,
                         client_addresses.get(member_id, ""),
+                        member_id in value.get("assigned", ()),
+                        moves.get(member_id, 0),
                     )
                     for member_id, incarnation, address, zone, priority in value["members"]
                 ),

@@ -88,10 +88,12 @@ class Update:
 
 
 @dataclass(frozen=True, slots=True)
-class UpdateClientAddresses:
-    """A request to record the client addresses (host:port) that these members advertise."""
+class RecordAddresses:
+    """A request to record the addresses (host:port) that members have in their own configuration."""
 
-    addresses: tuple[tuple[MemberId, str], ...]
+    client: tuple[tuple[MemberId, str], ...] = ()
+    peer: tuple[tuple[MemberId, str], ...] = ()
+    """The members that have moved. The caller must have checked that they are not copies (ADR 35)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +121,7 @@ Change: TypeAlias = (
     | Replace
     | SetMembers
     | Update
-    | UpdateClientAddresses
+    | RecordAddresses
     | RaiseLevel
     | SetGrant
 )
@@ -196,21 +198,17 @@ def decide_change(current: Membership, change: Change) -> Membership:
                     zone=zone,
                     priority=priority,
                     client_address=member.client_address if advertise is None else advertise,
+                    is_client_address_assigned=member.is_client_address_assigned
+                    if advertise is None
+                    else bool(advertise),
                 )
                 if member.id == member_id
                 else member
                 for member in current.members
             )
             return _build(current, current.voters, current.learners, details)
-        case UpdateClientAddresses(addresses):
-            advertised = dict(addresses)
-            for member_id in advertised:
-                _check_role(current, member_id, current.member_ids)
-            details = tuple(
-                replace(member, client_address=advertised.get(member.id, member.client_address))
-                for member in current.members
-            )
-            return _build(current, current.voters, current.learners, details)
+        case RecordAddresses():
+            return _record_addresses(current, change)
         case RaiseLevel(level):
             if level <= current.level:
                 raise ChangeRejected(ChangeRejection.STALE)
@@ -225,6 +223,20 @@ def decide_change(current: Membership, change: Change) -> Membership:
 def leave_joint(joint: Membership) -> Membership:
     """Return the final membership after `joint`, without the outgoing voters."""
     return _build(joint, joint.voters, joint.learners)
+
+
+def _record_addresses(current: Membership, change: RecordAddresses) -> Membership:
+    members = {member.id: member for member in current.members}
+    for member_id, _ in (*change.client, *change.peer):
+        _check_role(current, member_id, current.member_ids)
+    for member_id, address in change.client:
+        members[member_id] = replace(
+            members[member_id], client_address=address, is_client_address_assigned=False
+        )
+    for member_id, address in change.peer:
+        member = members[member_id]
+        members[member_id] = replace(member, address=address, moves=member.moves + 1)
+    return _build(current, current.voters, current.learners, tuple(members.values()))
 
 
 def _build(

@@ -185,9 +185,7 @@ async def open_data(
         core = build_core(_build_core_config(config, identity), recovered, directory.path)
         _log_lost_tail(recovered)
     except MembershipTooNew as error:
-        held = config.ensemble.feature_level_max < FEATURE_LEVEL
-        hint = ", or unset ensemble.feature_level_max" if held else ""
-        raise NodeError(f"{error}{hint}") from error
+        raise NodeError(str(error)) from error
     except StorageError as error:
         raise _as_node_error(error) from error
     if core.last_index == 0 and identity.bootstraps:
@@ -230,7 +228,7 @@ def _build_core_config(config: Config, identity: Identity) -> RaftConfig:
         cache_bytes_max=budget.window_bytes,
         window_bytes=budget.window_bytes,
         preferred_zones=config.ensemble.preferred_zones,
-        level_max=config.ensemble.feature_level_max,
+        level_max=FEATURE_LEVEL,
         nonce=secrets.randbits(62),
     )
 

@@ -108,3 +108,9 @@ class NodeView:
     def uptime_ms(self) -> int:
         """Time since the node started."""
         return (self.clock.now_us() - self.started_us) // 1000
+
+    def client_endpoint_of(self, member_id: int) -> str:
+        """Return where tools reach a member's client port, or '' if that is unknown."""
+        if member_id == self.member_id:
+            return self.config.client_endpoint
+        return self.transport.client_endpoint_of(member_id) if self.transport else ""

@@ -106,6 +106,7 @@ class FakeEnsemble:
                 caught_up=m.id not in self.lagging,
                 active=m.id not in self.silent,
                 last_contact_ms=5,
+                feature_level=0 if m.id in self.silent else 1,
                 link_up=m.id not in self.silent,
                 ineligible=self.ineligible.get(m.id, ""),
             )

@@ -36,10 +36,19 @@ def command(ensemble: FakeEnsemble) -> ReconfigCommand:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("server.4=h:2888:3888:participant;2181", Joining(4, "h:2888", is_learner=False)),
+        (
+            "server.4=h:2888:3888:participant;2181",
+            Joining(4, "h:2888", is_learner=False, client_address="h:2181"),
+        ),
         ("server.4=h:2888:3888", Joining(4, "h:2888", is_learner=False)),
-        ("server.4=h:2888:3888:observer;0.0.0.0:2181", Joining(4, "h:2888", is_learner=True)),
-        ("server.4=h:2888:3888;2181", Joining(4, "h:2888", is_learner=False)),
+        (
+            "server.4=h:2888:3888:observer;0.0.0.0:2181",
+            Joining(4, "h:2888", is_learner=True, client_address="h:2181"),
+        ),
+        (
+            "server.4=h:2888:3888;2181",
+            Joining(4, "h:2888", is_learner=False, client_address="h:2181"),
+        ),
         ("server.4=h:44444", Joining(4, "h:44444", is_learner=False)),
         ("server.4=h:44444;learner", Joining(4, "h:44444", is_learner=True)),
         ("server.4=h:44444;participant;5", Joining(4, "h:44444", is_learner=False, priority=5)),
@@ -142,7 +151,8 @@ async def test_full_reconfig_replaces_the_voters_atomically() -> None:
     )
     assert await command(ensemble).run(body(members=members, version=10)) == 0
     assert [change.address for change in ensemble.added] == [f"10.0.0.{n}:2888" for n in (7, 8, 9)]
-    assert ensemble.done[3:] == [SetMembers(frozenset({1, 4, 5}), frozenset({6}))]
+    assert ensemble.membership.members[0].client_address == "10.0.0.1:2181"
+    assert ensemble.done[4:] == [SetMembers(frozenset({1, 4, 5}), frozenset({6}))]
     assert (ensemble.membership.voters, ensemble.membership.learners) == ({1, 4, 5}, {6})
 
 

@@ -86,7 +86,9 @@ def test_feature_level_round_trips_through_encoding() -> None:
 
 
 def test_client_address_round_trips_through_the_membership_encoding() -> None:
-    member = Member(1, b"a", "host:2888", client_address="host:2181")
+    member = Member(
+        1, b"a", "host:2888", client_address="host:2181", is_client_address_assigned=True, moves=2
+    )
     membership = Membership.initial([member])
     assert membership.members == (member,)
     assert Membership.decode(membership.encode()) == membership

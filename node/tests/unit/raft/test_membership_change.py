@@ -15,12 +15,12 @@ from raftkeeper.raft import (
     RaftConfig,
     RaftCore,
     RaiseLevel,
+    RecordAddresses,
     Remove,
     Replace,
     SetGrant,
     SetMembers,
     Update,
-    UpdateClientAddresses,
 )
 from raftkeeper.raft.membership_change import Change, decide_change, leave_joint
 
@@ -139,7 +139,7 @@ def test_invalid_change_is_rejected_with_reason(
         Replace(3, 4),
         SetMembers(frozenset({1, 4}), frozenset({2})),
         Update(2, "host:2", "east", 3),
-        UpdateClientAddresses(((2, "host:2181"),)),
+        RecordAddresses(((2, "host:2181"),)),
     ],
 )
 def test_every_change_keeps_the_feature_level(change: Change) -> None:

@@ -281,18 +281,16 @@ def test_explicit_member_id_overrides_address() -> None:
         ({"client_listen": "::", "client_address": "outside:31000"}, "outside:31000"),
     ],
 )
-def test_advertised_client_address_is_derived_from_the_settings(
-    flags: dict[str, str], expected: str
-) -> None:
+def test_client_endpoint_is_derived_from_the_settings(flags: dict[str, str], expected: str) -> None:
     if "client_tls_port" in flags:
         flags |= {"client_tls_certificate": "c.pem"}
-    assert load_with_members(peer_address="b:2888", **flags).client_address == expected
+    assert load_with_members(peer_address="b:2888", **flags).client_endpoint == expected
 
 
-def test_loopback_peer_host_is_not_advertised_to_clients() -> None:
+def test_loopback_peer_host_is_not_given_to_tools() -> None:
     for host in ("127.0.0.1", "[::1]", "localhost"):
         config = load_with_members(client_listen="0.0.0.0", peer_address=f"{host}:2888")
-        assert config.client_address == ""
+        assert config.client_endpoint == ""
 
 
 @pytest.mark.parametrize("setting", ["client-address", "peer-address"])

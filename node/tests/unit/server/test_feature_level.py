@@ -4,8 +4,8 @@ from raftkeeper.server.ensemble.feature_level import (
     FEATURE_LEVEL,
     LEVELS,
     LOWEST_LEVEL,
-    level_of_all,
     why_incompatible,
+    why_not_raise,
     why_too_low,
 )
 
@@ -31,8 +31,8 @@ def test_outdated_feature_level_error_suggests_an_upgrade() -> None:
     )
 
 
-def test_common_feature_level_is_the_lowest_among_all_members() -> None:
-    assert level_of_all(5, [5, 4]) == 4
-    assert level_of_all(5, [5, 0]) == 0
-    assert level_of_all(5, [5, 6]) == 5
-    assert level_of_all(5, []) == 5
+def test_level_can_rise_only_if_every_member_supports_it() -> None:
+    assert not why_not_raise(5, {1: 5, 2: 6})
+    assert why_not_raise(5, {1: 5, 2: 4, 3: 0}).endswith(
+        "member 2 supports only level 4, member 3 is unreachable"
+    )

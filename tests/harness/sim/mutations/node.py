@@ -5,11 +5,12 @@ The engine cannot be patched, so its bugs are emulated by altering its inputs an
 
 import struct
 
+from harness.sim import releases
 from harness.sim.mutations.core import Replace, mutation
 from harness.sim.observers import ObservedCore, ObservedEngine
 from raftkeeper.raft import Membership, PreVoteRequest, RaftCore, Ready, leader
-from raftkeeper.server.ensemble import level_in_use
 from raftkeeper.server.ensemble.digests import Digests
+from raftkeeper.server.ensemble.feature_level import why_not_raise
 from raftkeeper.server.ensemble.leases import Leases
 from raftkeeper.server.peers.authentication import Role, Transcript
 from raftkeeper.server.peers.codec import unpack
@@ -139,7 +140,10 @@ def events_after_responses(replace: Replace) -> None:
 
 @mutation("the feature level is raised without considering unreachable members", level="node")
 def level_raised_without_unreachable_members(replace: Replace) -> None:
-    replace(level_in_use, "level_of_all", lambda own, others: min([own, *filter(None, others)]))
+    def ignoring_unreachable(level: int, supported: dict[int, int]) -> str:
+        return why_not_raise(level, {member: own for member, own in supported.items() if own})
+
+    replace(releases, "why_not_raise", ignoring_unreachable)
 
 
 @mutation("leaving a joint membership resets the feature level", level="node")

@@ -74,6 +74,10 @@ def put_settings(translation: Translation, file: Path, settings: dict[str, str])
     own = own or next(iter(servers), None)
     listen = wildcard_address([line.member for line in servers])
     _put_client_ports(translation, reader, own, listen)
+    if own and own.client_port and len(servers) > 1:
+        # ZooKeeper publishes only what the server line has. Curator replaces a wildcard with the member's host.
+        host = own.member.host if own.client_host in {"", *ALL_ADDRESSES} else own.client_host
+        translation.put("client.address", format_address(host, own.client_port), "server.N")
     _put_client_limits(translation, reader)
     _put_commands(translation, reader)
     _put_storage(translation, reader, data_dir)

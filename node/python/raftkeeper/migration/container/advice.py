@@ -191,5 +191,5 @@ def _explain_unlisted(view: NodeView, listed: Collection[str]) -> Advice | None:
         f"the ensemble still has members that are unreachable and not in this member's server list: {names}",
         "a shorter list does not remove members, and voters still count toward the quorum. If they are gone for "
         f"good, run `raftkeeper member remove {gone[0].id}` for each on the leader. If there is no leader, first "
-        "start them again",
+        "start them again. If they were renamed, do not remove them, and look for peer.address_mismatch in the log",
     )

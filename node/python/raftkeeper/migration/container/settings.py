@@ -174,7 +174,6 @@ def _put_sole_member(
     translation.put("peer.port", own.port, origin)
     translation.put("peer.address", own.address, origin)
     translation.put("peer.secret_file", secret, "the peer secret")
-    translation.put("client.advertise", False, "a standalone ZooKeeper advertises no address")
     return True
 
 
@@ -212,6 +211,11 @@ def _put_ensemble(
 
 def _replace_own_address(translation: Translation, address: str) -> None:
     translation.put("peer.address", address, "this member's name")
+    host, _, port = str(translation.get("client.address") or "").rpartition(":")
+    if host.strip("[]") in ALL_ADDRESSES:
+        translation.put(
+            "client.address", f"{address.rpartition(':')[0]}:{port}", "this member's name"
+        )
     listed = translation.values["ensemble"].get("members")
     if isinstance(listed, list):
         prefix = f"{translation.get('ensemble.member')}="

@@ -111,6 +111,14 @@ class GrantRequest(GrantTarget):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class FinalizeUpgrade(Operation):
+    """A request to raise the feature level permanently."""
+
+    level: Count = 0
+    """The level, which all members must support. 0 selects the highest that any member supports."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Transfer(Operation):
     """A leadership transfer."""
 
@@ -192,6 +200,8 @@ class MemberProgress(Member):
     caught_up: bool | None
     active: bool | None
     last_contact_ms: int | None
+    feature_level: int
+    """The highest feature level that the member supports, or 0 if it is disconnected."""
     link_up: bool
     ineligible: str | None
     """Why the member should not lead, or empty if it is eligible."""

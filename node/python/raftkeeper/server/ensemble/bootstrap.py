@@ -15,7 +15,7 @@ from typing import Protocol
 
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server import limits
-from raftkeeper.server.ensemble.feature_level import level_of_all
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
@@ -126,9 +126,7 @@ async def resume_bootstrap(
     Return the membership, or None if a listed node has joined another ensemble in the meantime.
     """
     if transport is None or not config.ensemble.members:
-        return Membership.initial(
-            [describe_self(config, identity)], config.ensemble.feature_level_max
-        )
+        return Membership.initial([describe_self(config, identity)], FEATURE_LEVEL)
     never: asyncio.Future[Identity] = asyncio.get_running_loop().create_future()
     listed = parse_members(config.ensemble.members)
     return await _wait_for_members(config, listed, identity.incarnation, transport, never)
@@ -164,7 +162,7 @@ def _bootstrap_alone(
     directory.create(identity)
     log.info("node.created", cluster=identity.cluster_id.hex(), member=identity.member_id)
     members = [describe_self(config, identity)]
-    return identity, Membership.initial(members, config.ensemble.feature_level_max)
+    return identity, Membership.initial(members, FEATURE_LEVEL)
 
 
 def describe_self(config: Config, identity: Identity) -> Member:
@@ -177,7 +175,7 @@ def describe_self(config: Config, identity: Identity) -> Member:
         address,
         settings.zone,
         settings.priority,
-        config.client_address,
+        config.client.address,
     )
 
 
@@ -251,7 +249,7 @@ async def _wait_for_members(
                         if node
                     ),
                 ],
-                level_of_all(config.ensemble.feature_level_max, levels),
+                min((FEATURE_LEVEL, *levels)),
             )
         reporter.report(missing, asyncio.get_running_loop().time())
         await asyncio.wait({adopted}, timeout=limits.DISCOVERY_EVERY_S)

@@ -1,11 +1,10 @@
 """Feature levels: which log entries, snapshots and messages a release can read (ADR 10).
 
-Each new format gets a new level, and is written only after the ensemble has reached that level. `level_in_use`
-raises the ensemble's level once every member supports the new one. Members of consecutive releases can therefore
-run in one ensemble.
+Each new format gets a new level, and is written only after the ensemble has reached that level. An administrator raises
+the level by finalizing the upgrade. Until then, members of consecutive releases can run in one ensemble.
 """
 
-from collections.abc import Iterable
+from collections.abc import Mapping
 from typing import Final
 
 LEVELS: Final = {1: "all formats of the first release"}
@@ -38,6 +37,14 @@ def why_too_low(supported: int, in_use: int, who: str) -> str:
     )
 
 
-def level_of_all(own: int, others: Iterable[int]) -> int:
-    """Return the highest feature level that all members support. A disconnected member counts as level 0."""
-    return min((own, *others))
+def why_not_raise(level: int, supported: Mapping[int, int]) -> str:
+    """Return why `level` cannot be put into use, or '' if it can.
+
+    `supported` has each member's highest level by member ID, or 0 if the member is disconnected.
+    """
+    obstacles = [
+        f"member {member} " + (f"supports only level {own}" if own else "is unreachable")
+        for member, own in supported.items()
+        if own < level
+    ]
+    return f"cannot raise the feature level to {level}: {', '.join(obstacles)}" if obstacles else ""

@@ -19,8 +19,7 @@ from raftkeeper.raft import (
 )
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
-from raftkeeper.server.ensemble.client_addresses import ClientAddresses
-from raftkeeper.server.ensemble.level_in_use import LevelInUse
+from raftkeeper.server.ensemble.member_addresses import MemberAddresses
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.batchers import (
@@ -55,8 +54,7 @@ class Peering:
         record_bytes_max: int,
     ) -> None:
         self.links = links
-        self.levels = LevelInUse(core=core, writer=writer, links=links)
-        self.client_addresses = ClientAddresses(
+        self.addresses = MemberAddresses(
             core=core, writer=writer, links=links, own=settings.client_address
         )
         self.batcher: Batcher = NoBatcher()
@@ -95,6 +93,7 @@ class Peering:
         self._linked: dict[MemberId, Member] = {}
         self._joining = False
         self._logged_roles: tuple[frozenset[MemberId], frozenset[MemberId]] | None = None
+        self._logged_level = 0
         self._logged_grant: Grant | None = None
         self._departed: dict[MemberId, tuple[Member, int]] = {}
 
@@ -279,7 +278,9 @@ class Peering:
         others = membership.member_ids - {me}
         self.has_others = self._leading.has_followers = bool(others)
         self._engine.require_leases(self.has_others, self._clock.now_us())
-        self.levels.follow(membership)
+        if membership.level != self._logged_level:
+            self._logged_level, supported = membership.level, self._core.config.level_max
+            log.info("ensemble.feature_level", in_use=membership.level, supported=supported)
         roles = (membership.voters, membership.learners)
         if self._logged_roles not in {None, roles}:
             voters, learners = (", ".join(map(str, sorted(ids))) or "none" for ids in roles)
@@ -291,6 +292,7 @@ class Peering:
             else:
                 log.info("ensemble.grant_ended", member=grant.member)
         self._logged_roles, self._logged_grant = roles, membership.grant
+        self.addresses.follow()
         self._follow_links()
         self._choose_batcher()
 

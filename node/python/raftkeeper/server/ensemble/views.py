@@ -50,6 +50,8 @@ class MemberStatus:
     link_up: bool
     ineligible: str | None
     """The reason why the member should not be the leader: '' if it is eligible, or None if unknown."""
+    feature_level: int
+    """The highest feature level that the member supports, or 0 if it is disconnected."""
 
 
 def list_members(
@@ -79,6 +81,9 @@ def list_members(
                 last_contact_ms=int(view.ticks_silent * tick_s * 1000) if view else None,
                 link_up=member.id == me or links.is_up(member.id),
                 ineligible=view.ineligible if view else own_ineligible if member.id == me else None,
+                feature_level=core.config.level_max
+                if member.id == me
+                else links.level_of(member.id),
             )
         )
     return tuple(found)

@@ -9,7 +9,7 @@ between the two frames (see `authentication`).
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from raftkeeper.protocol.addresses import is_address
 from raftkeeper.raft import BASE_LEVEL
@@ -43,6 +43,7 @@ class RejectionCause(Enum):
     CLUSTER = "cluster"
     MEMBER = "member"
     INCARNATION = "incarnation"
+    ADDRESS = "address"
     PROTOCOL = "protocol"
     NAME = "name"
     SECRET = "secret"  # noqa: S105  # not a password
@@ -87,6 +88,20 @@ class LocalMember:
     admin_address: str = ""
     zones_checksum: int = 0
     capacity_bytes: int = 0
+    client_endpoint: str = ""
+    listed: tuple[str, ...] = ()
+    """The addresses in `ensemble.members`."""
+
+
+class MemberRecord(NamedTuple):
+    """What the sender of a hello knows about one member."""
+
+    id: int
+    address: int
+    """The checksum of the recorded address."""
+    moves: int
+    run: int
+    """The process to which the sender is linked, or 0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +133,12 @@ class Hello:
     """The largest state size that the sender could hold when it started, or 0 if it has no memory budget."""
     joins_as: JoinRole | None = None
     """In discovery, the role that the sender asks for, if it has found an ensemble and is joining it (ADR 24)."""
+    client_endpoint: str = ""
+    """The host:port at which tools reach the sender's client port, even if it advertises none to clients."""
+    records: tuple[MemberRecord, ...] = ()
+    """In a discovery response, the sender's membership (ADR 35)."""
+    listed: tuple[int, ...] = ()
+    """In a discovery response, the checksums of the addresses in the sender's `ensemble.members`."""
 
     @classmethod
     def of(
@@ -148,6 +169,7 @@ class Hello:
             admin_address=local.admin_address,
             zones_checksum=local.zones_checksum,
             capacity_bytes=local.capacity_bytes,
+            client_endpoint=local.client_endpoint,
         )
 
 
@@ -163,6 +185,7 @@ def encode_hello(hello: Hello) -> bytes:
     value = {name: getattr(hello, name) for name in Hello.__slots__}
     if role := value.pop("joins_as"):
         value["joins_as"] = role.value
+    value["records"] = [list(record) for record in hello.records]
     return codec.pack({**value, "purpose": hello.purpose.value})
 
 
@@ -199,11 +222,14 @@ def decode_hello(body: bytes) -> Hello | Rejection:
         zone=_zone(value),
         priority=_priority(value),
         level_in_use=_count(value, "level_in_use"),
-        client_address=_client_address(value),
-        admin_address=_admin_address(value),
+        client_address=_address(_field(value, "client_address", str)),
+        admin_address=_address(value.get("admin_address")),
         zones_checksum=_count(value, "zones_checksum"),
         capacity_bytes=_count(value, "capacity_bytes"),
         joins_as=next((role for role in JoinRole if role.value == value.get("joins_as")), None),
+        client_endpoint=_address(_field(value, "client_endpoint", str)),
+        records=tuple(map(_member_record, _array(value.get("records")))),
+        listed=_numbers(value.get("listed")),
     )
 
 
@@ -381,16 +407,29 @@ def _priority(value: Mapping[object, object]) -> int:
     return min(_count(value, "priority"), PRIORITY_MAX)
 
 
-def _client_address(value: Mapping[object, object]) -> str:
-    """Return the peer's client address, or '' if it is invalid and so must not appear in /zookeeper/config."""
-    address: str = _field(value, "client_address", str)
-    return address if is_address(address) else ""
-
-
-def _admin_address(value: Mapping[object, object]) -> str:
-    """Return the peer's admin address, or '' if it is invalid or the peer's release does not send one."""
-    address = value.get("admin_address")
+def _address(address: object) -> str:
+    """Return an address, or '' if it is invalid and so must not be passed on to clients and tools."""
     return address if isinstance(address, str) and is_address(address) else ""
+
+
+def _array(items: object) -> tuple[Any, ...]:
+    if not isinstance(items, list | tuple):
+        raise codec.CodecError("handshake field records or listed is not an array")
+    return tuple(items)
+
+
+def _numbers(items: object) -> tuple[int, ...]:
+    numbers = _array(items)
+    if any(type(number) is not int for number in numbers):
+        raise codec.CodecError("handshake field records or listed has a value that is not a number")
+    return numbers
+
+
+def _member_record(item: object) -> MemberRecord:
+    numbers = _numbers(item)
+    if len(numbers) != len(MemberRecord._fields):
+        raise codec.CodecError("handshake field records has an item of the wrong length")
+    return MemberRecord(*numbers)
 
 
 def _identifier(value: Mapping[object, object], name: str) -> bytes:

@@ -54,6 +54,15 @@ CROSSING_S: Final = HANDSHAKE_TIMEOUT_S + CONNECT_TIMEOUT_S
 If a peer dials later than this, it must have lost the existing connection.
 """
 
+SURVEY_PAUSE_S: Final = 0.5
+"""Delay between surveys of the members' addresses. It spans a slow tick, on which the leader records the result."""
+
+RENAME_RETRY_S: Final = 10.0
+"""Delay between surveys while a member's old name still works, and the other voters do not list its new one yet."""
+
+SURVEY_TIMEOUT_S: Final = RESOLVE_TIMEOUT_S + CONNECT_TIMEOUT_S
+"""How long a survey waits for an address, so that a slow resolver does not hide a running member."""
+
 ACCEPT_BACKLOG: Final = 128
 """Listen backlog, large enough for all members and snapshot connections to reconnect together."""
 

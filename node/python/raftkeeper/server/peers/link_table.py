@@ -6,7 +6,7 @@ It decides whom to dial, which of two competing connections to keep, and when to
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from raftkeeper.protocol.addresses import host_of
 from raftkeeper.raft import BASE_LEVEL, Member
@@ -28,6 +28,7 @@ from raftkeeper.server.peers.handshake import (
 )
 from raftkeeper.server.peers.link import Link, LinkContext, Loss
 from raftkeeper.server.peers.listener import RejectionLog
+from raftkeeper.server.peers.locator import Locator, Probe
 from raftkeeper.server.peers.peer_connection import (
     ConnectionClosed,
     Dialer,
@@ -67,6 +68,7 @@ class LinkTable:
         local: LocalMember,
         handler: PeerHandler,
         dial: Callable[[str, int], Awaitable[PeerConnection]],
+        probe: Probe,
         credentials: Credentials,
         metrics: PeerMetrics,
         rejections: RejectionLog,
@@ -88,6 +90,7 @@ class LinkTable:
         self._link_closed = asyncio.Event()
         self.links: dict[int, Link] = {}
         """The established links by member ID, kept in a separate dict for fast lookups when sending."""
+        self.locator = Locator(local, self.links, probe, self._update_dialers)
         self._context = LinkContext(
             own_id=local.member_id,
             handler=handler,
@@ -108,11 +111,11 @@ class LinkTable:
         for member_id, entry in tuple(self._by_id.items()):
             if member_id not in members:
                 self._remove_member(entry)
-        for member_id, member in members.items():
-            self._add_member(member_id, member)
+        self._update_dialers()
 
     async def stop(self) -> None:
         """Close all links, allowing a short time to flush them."""
+        self.locator.stop()
         self.set_members({})
         for link in self.links.values():
             link.leave()
@@ -128,7 +131,7 @@ class LinkTable:
         """Return a peer's address from the membership or else from its hello, or '' if unknown."""
         member = self._members.get(member_id)
         if member is not None:
-            return member.address
+            return self.locator.address_of(member)
         link = self.links.get(member_id)
         return link.hello.address if link is not None else ""
 
@@ -146,6 +149,10 @@ class LinkTable:
                 unsent_bytes=link.unsent_bytes if link else 0,
                 last_error=entry.last_error,
             )
+
+    def _update_dialers(self) -> None:
+        for member_id, member in self._members.items():
+            self._add_member(member_id, replace(member, address=self.locator.address_of(member)))
 
     def _add_member(self, member_id: int, member: Member) -> None:
         entry = self._by_id.setdefault(member_id, LinkEntry(member))
@@ -181,6 +188,7 @@ class LinkTable:
         """Check whether an incoming connection may become a link. Return a rejection, or None to accept it."""
         expected = self.incarnation_of(hello.member_id)
         rejection = check_dialer(hello, self._local, expected, self.level_in_use)
+        rejection = rejection or self.locator.check(hello)
         if rejection is not None:
             return rejection
         entry = self._by_id.get(hello.member_id)
@@ -288,6 +296,8 @@ class LinkTable:
                 return True
         else:
             rejection = response
+        if rejection.cause is RejectionCause.ADDRESS:
+            self.locator.verify_self()
         entry.last_error = PeerError(rejection.reason)
         self._rejections.record(_name(member.id, connection), rejection, by_us=by_us)
         return False

@@ -174,6 +174,12 @@ class DialFailed(Exception):
         super().__init__(text)
         self.refused = refused
 
+    @property
+    def is_vacant(self) -> bool:
+        """Whether nothing runs at the address. A timeout or a failure of the resolver does not show that."""
+        cause, no_such_name = self.__cause__, {socket.EAI_NONAME, socket.EAI_NODATA}
+        return self.refused or (isinstance(cause, socket.gaierror) and cause.errno in no_such_name)
+
 
 class NameNotResolved(DialFailed):
     """A connection attempt failed because the peer's host name did not resolve."""

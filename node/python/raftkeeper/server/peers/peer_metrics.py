@@ -4,7 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Literal
 
-from raftkeeper.server.peers.peer_connection import NameNotResolved
+from raftkeeper.server.peers.peer_connection import DialFailed, NameNotResolved
 
 
 @dataclass(slots=True)
@@ -41,12 +41,15 @@ class PeerError:
 
     message: str
     kind: Literal["dns", "connection"] = "connection"
+    is_vacant: bool = field(default=False, compare=False)
+    """Whether it is certain that nothing runs at the address."""
 
     @classmethod
     def from_exception(cls, error: Exception, default_message: str = "") -> "PeerError":
         """Classify the exception of a failed connection attempt."""
         is_dns = isinstance(error, NameNotResolved)
-        return cls(str(error) or default_message, "dns" if is_dns else "connection")
+        is_vacant = isinstance(error, DialFailed) and error.is_vacant
+        return cls(str(error) or default_message, "dns" if is_dns else "connection", is_vacant)
 
 
 @dataclass(frozen=True, slots=True)

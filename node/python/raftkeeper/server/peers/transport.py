@@ -18,10 +18,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from raftkeeper.raft import BASE_LEVEL, Member, MemberId, Message
+from raftkeeper.raft import BASE_LEVEL, Member, MemberId, Membership, Message
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import (
     AcceptedPeer,
     Credentials,
@@ -107,6 +108,10 @@ class PeerSettings:
     """A checksum of `ensemble.preferred_zones`, which may be too long for a hello."""
     capacity_bytes: int = 0
     """The largest state size that this node can hold."""
+    client_endpoint: str = ""
+    """The host:port of the client port, which peers pass on to tools."""
+    listed: tuple[str, ...] = ()
+    """The addresses in `ensemble.members`, at which members that have moved are looked for."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,6 +214,7 @@ class PeerTransport:
             local=local,
             handler=handler,
             dial=self._dial,
+            probe=partial(self._probe, timeout_s=link_limits.SURVEY_TIMEOUT_S),
             credentials=self._credentials,
             metrics=self.metrics,
             rejections=self._rejections,
@@ -249,6 +255,13 @@ class PeerTransport:
             self._link_table.level_in_use = level
             self._link_table.set_members(members)
 
+    def follow_addresses(self, membership: Membership, *, is_committed: bool) -> None:
+        if self._link_table is not None:
+            self._link_table.locator.follow(membership, is_committed=is_committed)
+
+    def moves(self) -> Mapping[MemberId, str]:
+        return self._link_table.locator.moves() if self._link_table else {}
+
     def is_up(self, member: MemberId) -> bool:
         return self._link_table is not None and member in self._link_table.links
 
@@ -268,6 +281,11 @@ class PeerTransport:
         """Return the admin address from a member's latest handshake, even if it is now disconnected."""
         hello = self._link_table.last_hello(member) if self._link_table else None
         return hello.admin_address if hello else ""
+
+    def client_endpoint_of(self, member: MemberId) -> str:
+        """Return where tools reach a member's client port, or '' if it has not connected since startup."""
+        hello = self._link_table.last_hello(member) if self._link_table else None
+        return hello.client_endpoint if hello else ""
 
     def send(self, message: Message) -> None:
         link = self._link_table and self._link_table.links.get(message.to)
@@ -349,6 +367,8 @@ class PeerTransport:
         """
         if self._link_table is None:
             return tuple(error for _, error in sorted(self._discovery_errors.items()) if error)
+        if why_copy := self._link_table.locator.why_copy:
+            return (PeerError(why_copy),)
         return tuple(view.last_error for view in self.views() if view.last_error)
 
     async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
@@ -358,21 +378,10 @@ class PeerTransport:
             The identity, or None if the node is unreachable within `timeout_s` or authentication
             fails.
         """
-        local = self._local or self._local_member(NO_CLUSTER, NO_MEMBER, NO_CLUSTER)
-        try:
-            async with asyncio.timeout(timeout_s):
-                result = await self._dial_and_handshake(address, self._discovery_hello(local), 0)
-        except (DialFailed, ConnectionClosed, CodecError, TimeoutError) as error:
-            log.debug("peer.discovery_failed", address=address, reason=str(error))
-            self._note_discovery(address, PeerError.from_exception(error, f"{address}: timed out"))
+        response = await self._probe(address, timeout_s)
+        if isinstance(response, PeerError):
+            self._note_discovery(address, response)
             return None
-        connection, response, by_us = result
-        connection.abort()
-        if isinstance(response, Rejection):
-            self._rejections.record(address, response, by_us=by_us)
-            self._note_discovery(address, PeerError(f"{address}: {response.reason}"))
-            return None
-        self._rejections.clear(address)
         self._note_discovery(address, None)
         return DiscoveredNode(
             response.cluster_id,
@@ -387,6 +396,22 @@ class PeerTransport:
             response.joins_as,
         )
 
+    async def _probe(self, address: str, timeout_s: float) -> Hello | PeerError:
+        local = self._local or self._local_member(NO_CLUSTER, NO_MEMBER, NO_CLUSTER)
+        try:
+            async with asyncio.timeout(timeout_s):
+                result = await self._dial_and_handshake(address, self._discovery_hello(local), 0)
+        except (DialFailed, ConnectionClosed, CodecError, TimeoutError) as error:
+            log.debug("peer.discovery_failed", address=address, reason=str(error))
+            return PeerError.from_exception(error, f"{address}: timed out")
+        connection, response, by_us = result
+        connection.abort()
+        if isinstance(response, Rejection):
+            self._rejections.record(address, response, by_us=by_us)
+            return PeerError(f"{address}: {response.reason}")
+        self._rejections.clear(address)
+        return response
+
     def _discovery_hello(self, local: LocalMember) -> Hello:
         return replace(Hello.of(local, Purpose.DISCOVERY), joins_as=self.joins_as)
 
@@ -397,11 +422,16 @@ class PeerTransport:
         if local is None:
             return Rejection(RejectionCause.NOT_READY, "this node is starting")
         self.on_hello(hello)
+        link_table, server = self._link_table, self._server
+        if link_table is not None:
+            if link_table.locator.why_copy:
+                return Rejection(RejectionCause.ADDRESS, link_table.locator.why_copy)
+            link_table.locator.notice(hello)
         if hello.purpose is Purpose.DISCOVERY:
-            peer.welcome(self._discovery_hello(local))
+            response = self._discovery_hello(local)
+            peer.welcome(link_table.locator.with_evidence(response) if link_table else response)
             peer.connection.close()
             return None
-        link_table, server = self._link_table, self._server
         if link_table is None or server is None:
             return self._respond_before_serving(local, hello)
         in_use = link_table.level_in_use
@@ -409,6 +439,7 @@ class PeerTransport:
         if hello.purpose is Purpose.SNAPSHOT:
             expected = link_table.incarnation_of(hello.member_id)
             rejection = check_dialer(hello, local, expected, in_use)
+            rejection = rejection or link_table.locator.check(hello)
             if rejection is None and server.is_busy:
                 rejection = Rejection(
                     RejectionCause.BUSY, "too many snapshot transfers in progress; try again later"
@@ -494,4 +525,6 @@ class PeerTransport:
             feature_level=self._settings.feature_level,
             zones_checksum=self._settings.zones_checksum,
             capacity_bytes=self._settings.capacity_bytes,
+            client_endpoint=self._settings.client_endpoint,
+            listed=self._settings.listed,
         )

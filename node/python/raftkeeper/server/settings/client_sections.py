@@ -26,16 +26,9 @@ class Client(Section):
     )
     address: str = Field(
         "",
-        description="host:port advertised to clients in /zookeeper/config, which Curator reads "
-        "at startup. If empty, it is built from client.listen and client.port. A node that "
-        "listens on all interfaces uses the host of peer.address instead, and a node with "
-        "client.plaintext set to false uses client.tls_port. No address is advertised if "
-        "the node listens on all interfaces and peer.address is a loopback address.",
-    )
-    advertise: bool = Field(
-        True,
-        description="Publish client.address in /zookeeper/config. If false, the node does not update its "
-        "published address, and you can set one through the admin API (`PATCH "
+        description="host:port advertised to clients in /zookeeper/config. Curator replaces its "
+        "connection string with these addresses, so all clients must be able to reach them. If "
+        "empty, the member advertises none, unless one is set through the admin API (`PATCH "
         "/v1/members/{id}`).",
     )
     plaintext: bool = Field(

@@ -349,17 +349,14 @@ class Config(Section):
         return self.peer.address or dict(self._listed()).get(self.ensemble.member, default)
 
     @property
-    def client_address(self) -> str:
-        """The address advertised to clients, or empty if it is disabled or cannot be determined."""
+    def client_endpoint(self) -> str:
+        """The address at which tools reach the client port, or empty if it cannot be determined."""
         client = self.client
-        if not client.advertise:
-            return ""
         host = client.listen
         if host in {ANY_ADDRESS, ANY_ADDRESS_V4} and self.has_peer_port:
             host = host_of(self.peer_address)
             if is_loopback(host):
-                # Do not advertise a loopback address, because a Curator client on another host
-                # would then connect to itself.
+                # On another host, a loopback address would not refer to this member.
                 return client.address
         return client.address or format_address(
             host, client.port if client.plaintext else client.tls_port

@@ -6,7 +6,6 @@ from typing import Self
 from pydantic import Field, field_validator, model_validator
 
 from raftkeeper.protocol.addresses import is_address
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, LOWEST_LEVEL
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
 from raftkeeper.server.settings.section import MIB, Port, Section
 
@@ -42,14 +41,15 @@ def parse_recovery(text: str) -> RecoverySetting | None:
 class Ensemble(Section):
     """Ensemble formation, leader preference and failure detection.
 
-    By default a node runs standalone. Once the data directory contains a membership, `members`,
-    `bootstrap` and `join` are ignored.
+    By default a node runs standalone. Once the data directory contains a membership, `bootstrap` and
+    `join` are ignored, and `members` only locates members that have moved.
     """
 
     members: tuple[str, ...] = Field(
         (),
         description="Initial members of a new ensemble, such as "
-        "`1=host-a:2888,2=host-b:2888,3=host-c:2888`. Use the same list on every member.",
+        "`1=host-a:2888,2=host-b:2888,3=host-c:2888`. Use the same list on every member. "
+        "Editing it later changes addresses (docs/operating/changing-addresses.md), but adds and removes no members.",
     )
     member: int = Field(
         0,
@@ -120,15 +120,6 @@ class Ensemble(Section):
         description="Minimum election timeout, in ticks (heartbeat intervals). Each timeout is "
         "chosen at random between this value and almost twice this value. Set the minimum "
         "above the longest pause expected under load to avoid unnecessary elections.",
-    )
-    feature_level_max: int = Field(
-        FEATURE_LEVEL,
-        ge=LOWEST_LEVEL,
-        le=FEATURE_LEVEL,
-        description="Highest feature level (version of the log and snapshot formats) that this "
-        "member allows. During an upgrade, leave it at the previous release's level so "
-        "that you can still downgrade. The ensemble's level never decreases, and a member "
-        "does not start if this setting is below the ensemble's level.",
     )
 
     @field_validator("zone")

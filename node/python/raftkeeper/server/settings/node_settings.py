@@ -5,6 +5,7 @@ from pathlib import Path
 from raftkeeper._engine import __version__, crc32c
 from raftkeeper.protocol.sasl import AuthenticationFailed
 from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.ensemble.bootstrap import parse_members
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.node_error import NodeError
@@ -41,12 +42,13 @@ def build_transport(config: Config, clock: SystemClock, scheduler: Scheduler) ->
         secret_file=secret_file,
         tickets=tickets,
         address=config.peer_address,
-        client_address=config.client_address,
+        client_address=config.client.address,
         admin_address=config.admin_address,
         zone=config.ensemble.zone,
         priority=config.ensemble.priority,
         software=f"raftkeeper {__version__}",
-        feature_level=config.ensemble.feature_level_max,
+        client_endpoint=config.client_endpoint,
+        listed=tuple(parse_members(config.ensemble.members).values()),
         zones_checksum=crc32c("\n".join(sorted(config.ensemble.preferred_zones)).encode()),
         capacity_bytes=read_budget(config).state_bytes,
     )
@@ -83,5 +85,5 @@ def build_settings(config: Config) -> EnsembleSettings:
         election_ticks=config.ensemble.election_ticks,
         catch_up_bytes_per_s=config.peer.catch_up_bytes_per_s,
         enforce_quotas=config.features.enforce_quotas,
-        client_address=config.client_address,
+        client_address=config.client.address,
     )

@@ -7,7 +7,7 @@ may block, and all callbacks run on the event loop's thread.
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple, Protocol
 
-from raftkeeper.raft import Member, MemberId, Message
+from raftkeeper.raft import Member, MemberId, Membership, Message
 from raftkeeper.storage import DataFault, SnapshotMeta
 
 # Bit flags of `Engine.pending_work`.
@@ -131,6 +131,12 @@ class PeerLinks(Protocol):
             members: All members except this one.
             level: The feature level in use. Peers that do not support it are rejected from now on.
         """
+
+    def follow_addresses(self, membership: Membership, *, is_committed: bool) -> None:
+        """Set the membership against which peers' addresses are checked. Call it before `set_members`."""
+
+    def moves(self) -> Mapping[MemberId, str]:
+        """Return the verified peer addresses of the members that have moved, which may include this one."""
 
     def is_up(self, member: MemberId) -> bool:
         """Return whether the member is connected."""
@@ -285,6 +291,12 @@ class NoLinks:
 
     def set_members(self, members: Mapping[MemberId, Member], level: int) -> None:
         pass
+
+    def follow_addresses(self, membership: Membership, *, is_committed: bool) -> None:
+        pass
+
+    def moves(self) -> Mapping[MemberId, str]:
+        return {}
 
     def is_up(self, member: MemberId) -> bool:
         return False

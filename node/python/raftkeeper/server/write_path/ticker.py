@@ -121,10 +121,7 @@ class Ticker:
             driver.consistency.tick()
         driver.memory_alarm.tick(is_current=driver.serving.is_set())
         driver.peering.drop_removed_links()
-        # Raising the feature level and updating client addresses are both membership changes, and only one can be
-        # in progress at a time. Update the addresses only if no new level was just proposed.
-        if not driver.peering.levels.tick():
-            driver.peering.client_addresses.tick()
+        driver.peering.addresses.tick()
         if driver.draining:
             # The engine stops counting a connection before its socket has finished closing. Count such connections
             # as remaining clients too.

@@ -82,6 +82,24 @@ def test_members_are_read_from_dynamic_config_file(server: ServerFiles) -> None:
     assert (observer["ensemble.join"], observer["peer.address"]) == (True, "zoo3:2782")
 
 
+@pytest.mark.parametrize(
+    ("suffix", "published"),
+    [
+        ("", ""),
+        (";2181", "zoo1:2181"),
+        (";0.0.0.0:2181", "zoo1:2181"),
+        (";front:2181", "front:2181"),
+    ],
+)
+def test_client_address_is_published_only_if_the_server_line_has_one(
+    server: ServerFiles, suffix: str, published: str
+) -> None:
+    result = server.translate(
+        f"clientPort=2181\nserver.1=zoo1:2888:3888{suffix}\nserver.2=zoo2:2888:3888\n", 1
+    )
+    assert result.values.get("client.address", "") == published
+
+
 def test_missing_dynamic_config_file_is_reported(server: ServerFiles) -> None:
     result = server.translate("clientPort=2181\ndynamicConfigFile=/nowhere/zoo.dynamic\n", 1)
     assert "cannot read the member list in /nowhere/zoo.dynamic" in result.comment

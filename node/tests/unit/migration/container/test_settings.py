@@ -252,7 +252,7 @@ def test_single_node_opens_its_peer_port_only_with_a_secret(
 ) -> None:
     config = container.load("bitnami", ZOO_SERVERS="a:2888:3888::5", RAFTKEEPER_PEER_SECRET=secret)
     assert (config.has_peer_port, config.ensemble.members) == (bool(secret), ())
-    assert not secret or (config.peer_address, config.client_address) == ("a:2888", "")
+    assert not secret or (config.peer_address, config.client.address) == ("a:2888", "")
 
 
 def test_jks_keystore_error_suggests_keytool(container: Container) -> None:
@@ -274,7 +274,7 @@ def test_peer_address_replaces_a_wildcard_member_address(
         RAFTKEEPER__PEER__ADDRESS="first:2888",
     )
     assert config.ensemble.members == ("1=first:2888", "2=zoo2:2888", "3=zoo3:2888")
-    assert config.client_address == "first:2181"
+    assert config.client.address == "first:2181"
 
 
 def test_own_host_is_inferred_from_peer_addresses() -> None:

@@ -244,6 +244,12 @@ class RecordingLinks:
     def is_up(self, member: int) -> bool:
         return member in self.up
 
+    def follow_addresses(self, membership: Membership, *, is_committed: bool) -> None:
+        pass
+
+    def moves(self) -> dict[int, str]:
+        return {}
+
     def level_of(self, member: int) -> int:
         return self.levels.get(member, 0)
 

@@ -17,6 +17,7 @@ from raftkeeper.server.ensemble.bootstrap import (
     resume_bootstrap,
     warn_on_member_config_mismatch,
 )
+from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.peers import DiscoveredNode
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
@@ -61,11 +62,11 @@ class Network:
 def config_of(member: int, *, bootstrap: bool = True, **more: Any) -> Any:
     values = {"members": MEMBERS, "join": False, "zone": "z", "priority": 2, "recovery": "", **more}
     return SimpleNamespace(
-        ensemble=SimpleNamespace(bootstrap=bootstrap, feature_level_max=2, **values),
+        ensemble=SimpleNamespace(bootstrap=bootstrap, **values),
         listed_member_id=member,
         is_founder=member == 1 and bool(values["members"]),
         peer_address=f"own{member}:1",
-        client_address=f"own{member}:2181",
+        client=SimpleNamespace(address=f"own{member}:2181"),
         has_peer_port=True,
     )
 
@@ -171,8 +172,9 @@ def test_default_zone_and_priority_are_not_logged_as_a_mismatch() -> None:
 
 @pytest.mark.parametrize("level", [1, 2, 3])
 async def test_initial_feature_level_is_the_highest_that_all_members_support(
-    directory: DataDirectory, level: int
+    directory: DataDirectory, level: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("raftkeeper.server.ensemble.bootstrap.FEATURE_LEVEL", 2)
     network = Network()
     network.identities = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
     network.levels = {"c:1": level}
@@ -263,7 +265,7 @@ async def test_standalone_node_bootstraps_immediately(directory: DataDirectory) 
     identity, membership = await find_identity(config, directory, None)
     assert (identity.member_id, identity.bootstraps) == (1, True)
     assert membership is not None
-    assert (membership.voters, membership.level) == ({1}, 2)
+    assert (membership.voters, membership.level) == ({1}, FEATURE_LEVEL)
 
 
 async def test_initialized_data_directory_keeps_its_identity(directory: DataDirectory) -> None:

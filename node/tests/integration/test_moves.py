@@ -1,0 +1,89 @@
+"""Real members that change their peer addresses, and copies of their data directories (ADR 35)."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from harness.cluster import Node
+from harness.cluster.admin import AdminEnsemble
+from harness.cluster.certificates import CertificateAuthority
+from harness.cluster.ports import HOST, free_port
+from harness.kazoo_client import kazoo_client
+from harness.polling import wait_until
+from raftkeeper.client.admin import AdminError
+from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.admin_models import ensemble as models
+
+pytestmark = pytest.mark.slow
+
+VOTERS, OBSERVER = (1, 2, 3), 4
+
+
+@pytest.fixture
+def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
+    authority = CertificateAuthority(tmp_path)
+    certificate = authority.issue("node", tmp_path / "peer.pem")
+    with AdminEnsemble(
+        tmp_path, peer_tls_certificate=certificate, peer_tls_ca=authority.file
+    ) as ensemble:
+        yield ensemble
+
+
+def move(ensemble: AdminEnsemble, ports: dict[int, int], host: str = HOST) -> None:
+    """Restart members with new peer addresses, and wait until the ensemble has recorded them."""
+    nodes = ensemble.nodes
+    for number, port in ports.items():
+        nodes[number].kill()
+        nodes[number].settings |= {"peer_port": port, "peer_address": f"{host}:{port}"}
+    listed = ",".join(f"{n}={host}:{nodes[n].settings['peer_port']}" for n in VOTERS)
+    for number in ports:
+        nodes[number].settings |= {"ensemble_members": listed, "ensemble_join": "false"}
+        nodes[number].launch()
+
+    def is_recorded() -> bool:
+        rows = ensemble.client().members()["members"]
+        recorded = {row["id"]: row["address"] for row in rows if row["active"]}
+        return all(recorded.get(number) == f"{host}:{port}" for number, port in ports.items())
+
+    wait_until(is_recorded, "the new addresses are recorded", retry_on=(AdminError,))
+    wait_until(lambda: all(node.is_ready() for node in nodes.values()), "all members serve")
+
+
+def test_sessions_survive_moves(ensemble: AdminEnsemble) -> None:
+    request = models.AddMember(address=ensemble.start_waiting(OBSERVER))
+    ensemble.client(*VOTERS).change(routes.ADD_MEMBER, request, None)
+    wait_until(ensemble.nodes[OBSERVER].is_ready, "the observer serves")
+    with kazoo_client(ensemble.hosts(*VOTERS), timeout=40) as client:
+        client.create("/lock", ephemeral=True)
+        move(ensemble, {ensemble.leader(): free_port()})
+        ports = {number: free_port() for number in ensemble.nodes}
+        move(ensemble, ports)
+        del ports[OBSERVER]
+        move(ensemble, ports, "localhost")  # the old names still work
+        wait_until(lambda: client.connected, "the client reconnects")
+        assert client.exists("/lock").ephemeralOwner == client.client_id[0]
+        assert b";" not in client.get("/zookeeper/config")[0], "no client address is configured"
+
+
+@pytest.mark.parametrize("announces_own_address", [True, False])
+def test_copy_does_not_displace_its_original(
+    ensemble: AdminEnsemble, tmp_path: Path, announces_own_address: bool
+) -> None:
+    original, port = ensemble.nodes[3], free_port()
+    shared = {k: v for k, v in original.settings.items() if k.startswith(("peer_", "ensemble_"))}
+    copy = Node(tmp_path / "copy", **shared | {"peer_port": port})
+    if announces_own_address:
+        copy.settings["peer_address"] = f"{HOST}:{port}"
+    original.kill()
+    shutil.copytree(original.directory / "data", copy.directory / "data", dirs_exist_ok=True)
+    original.start()
+    wait_until(lambda: not ensemble.status(3)["peer_errors"], "it is linked")
+    try:
+        copy.launch()
+        wait_until(lambda: copy.events("peer.copy_detected"), "the copy finds its original")
+        assert not copy.events("peer.connected")
+        assert not copy.is_ready()
+    finally:
+        copy.kill()

@@ -1,0 +1,79 @@
+"""Moved and copied members (ADR 35). The seeds combine the same scenarios at random."""
+
+from dataclasses import replace
+
+import pytest
+from tests.sim.scripted import ScriptedWorld
+
+from harness.faulty_files import Survival
+from harness.sim.failure import SimFailure
+from harness.sim.faults.moves import LINK_TIMEOUT_US, WATCH_US, Moves
+from harness.sim.full_node import FullNode
+from harness.sim.options import draw_options
+from harness.sim.world import World
+from raftkeeper.server.peers.moves import Outcome, Survey
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def world() -> World:
+    options = replace(
+        draw_options(1),
+        voters=3,
+        spares=0,
+        faults_ms=1,
+        incidents=False,
+        moves=False,
+        load_during_faults=False,
+    )
+    world = World(options, level="node")
+    ScriptedWorld.opened.append(world)
+    world.run()
+    return world
+
+
+@pytest.mark.parametrize(("count", "swap"), [(1, False), (2, True), (3, False), (3, True)])
+def test_moves_are_recorded(world: World, count: int, swap: bool) -> None:
+    Moves(world).move(world.machines[:count], swap=swap)
+
+
+@pytest.mark.parametrize("is_partitioned", [False, True])
+@pytest.mark.parametrize("count", [1, 2, 3])
+def test_copies_are_not_counted(world: World, count: int, is_partitioned: bool) -> None:
+    Moves(world).clone(world.machines[:count], is_partitioned=is_partitioned)
+
+
+def test_admitting_every_copy_is_detected(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Survey, "judge", lambda *_: Outcome.ADMIT)
+    with pytest.raises(SimFailure, match="counts the copy"):
+        Moves(world).clone(world.machines[:1], is_partitioned=True)
+
+
+def test_member_that_was_down_during_a_rename_rejoins(world: World) -> None:
+    for machine in world.machines:
+        machine.crash(Survival.KILLED, "renamed")
+        machine.address = f"new-{machine.address}"
+    for machine in world.machines:
+        machine.listed = tuple(one.address for one in world.machines)
+    for machine in world.machines[:2]:
+        machine.start()
+    world.loop.run_until(world.loop.now_us + 2 * WATCH_US)
+    assert world.leader() is not None
+    world.start_load()
+    world.require_recovery()
+
+
+def test_volume_that_was_left_behind_does_not_return(world: World) -> None:
+    moves, (machine, *others) = Moves(world), world.machines
+    left = moves.copy_of(machine)
+    left.address = machine.address
+    moves.move([machine], swap=False)
+    machine.crash(Survival.KILLED, "its successor is down")
+    world.clones = [left]
+    left.start()
+    world.loop.run_until(world.loop.now_us + LINK_TIMEOUT_US + WATCH_US)
+    for other in others:
+        assert isinstance(other.node, FullNode)
+        assert not other.node.links.is_up(machine.member)
+        assert other.node.links.metrics.rejections["address"]
