@@ -1165,8 +1165,8 @@ spec:
                   fieldPath: .minSessionTimeout
                 - rule: self.extra.all(k, !k.startsWith('admin.') && !k.startsWith('ensemble.') && !k.startsWith('http.')
                     && !k.startsWith('peer.') && !k.startsWith('client.tls_') && k != 'auth.super_digest'
-                    && k != 'client.address' && k != 'client.advertise' && k != 'client.listen' && k !=
-                    'client.plaintext' && k != 'client.port' && k != 'storage.data_dir')
+                    && k != 'client.address' && k != 'client.listen' && k != 'client.plaintext' && k !=
+                    'client.port' && k != 'storage.data_dir')
                   message: contains a setting that is managed by the operator; addresses, ports, TLS,
                     paths and membership are derived from other spec fields
                   fieldPath: .extra
@@ -1895,6 +1895,14 @@ spec:
                     description: How long to wait for a restarted member to become ready before the rollout
                       is considered stalled.
                     default: 10m
+                  soakPeriod:
+                    type: string
+                    pattern: ^(Never|(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*)$
+                    maxLength: 24
+                    description: How long all members must stay ready on a new release before the operator
+                      raises the feature level. Until then, you can return to the previous release. With
+                      Never, the level rises only when the next upgrade needs it.
+                    default: 24h
                   onFailure:
                     type: string
                     enum:
@@ -1914,6 +1922,7 @@ spec:
                   strategy: Auto
                   minHealthySeconds: 15
                   progressDeadline: 10m
+                  soakPeriod: 24h
                   onFailure: Rollback
               disruption:
                 type: object
@@ -2598,6 +2607,7 @@ spec:
                 strategy: Auto
                 minHealthySeconds: 15
                 progressDeadline: 10m
+                soakPeriod: 24h
                 onFailure: Rollback
               disruption:
                 podDisruptionBudget: true
@@ -2664,6 +2674,18 @@ spec:
                 type: integer
                 description: Active feature level, which determines the log and snapshot formats. Releases
                   that support only lower levels can no longer be used.
+              rollback:
+                type: string
+                enum:
+                - Possible
+                - SameFeatureLevelOnly
+                description: Whether the previous release can still run. Possible means that the running
+                  release's feature level is not active yet. With SameFeatureLevelOnly, an older release
+                  must support `featureLevel`.
+              soakingSince:
+                type: string
+                description: Start of the current soak period. The feature level rises spec.upgrade.soakPeriod
+                  later.
               image:
                 type: string
               revision:

@@ -40,6 +40,7 @@ def test_upgrade_restarts_the_leader_last(ensemble: Ensemble, load: Load, other_
         f"unavailable at the same time: {watch.most_unavailable}"
     )
     assert order[-1] == leader, f"the leader {leader} was not restarted last: {order}"
+    assert ensemble.status()["rollback"] == "SameFeatureLevelOnly", "both images have one level"
     assert {member.id for member in ensemble.members()} == ids
     load.wait_for_progress()
     report = load.finish(ensemble.addresses())

@@ -12,7 +12,7 @@ from tests.model.kubernetes import (
 )
 from tests.model.releases import level_of
 
-from raftkeeper_operator.observe.ensemble import NodeStatus
+from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
     DisruptionBudget,
@@ -53,7 +53,7 @@ def observe(world: "World") -> ObservedState:
         ),
         budget=_observe_budget(world),
         drifted=world.drifted,
-        ensemble=world.ensemble.view() if responds else None,
+        ensemble=_ensemble_with_levels(world) if responds else None,
         live_zones=frozenset({"", *ZONES} - kube.zones_down),
         previous=world.previous,
     )
@@ -176,3 +176,12 @@ def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
         unbound=not claim.bound,
         class_error="there is no such class" if world.kube.has_no_class(claim) else "",
     )
+
+
+def _ensemble_with_levels(world: "World") -> Ensemble | None:
+    ensemble = world.ensemble.view()
+    if ensemble is None or not world.has_releases:
+        return ensemble
+    levels = {world.member_of(pod): level_of(pod.revision) for pod in world.kube.pods.values()}
+    members = (replace(one, feature_level=levels.get(one.id, 0)) for one in ensemble.members)
+    return replace(ensemble, members=tuple(members))

@@ -33,6 +33,7 @@ from tests.model.view import observe
 from raftkeeper_operator.decide import plan as acts
 from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.finalization import soaking_since_ms
 from raftkeeper_operator.decide.version_skew import level_in_use
 from raftkeeper_operator.observe.desired_state import DesiredState, WhenScaled
 from raftkeeper_operator.observe.ensemble import Member
@@ -62,6 +63,7 @@ def first_desired(
         pod_disruption_budget=budget,
         when_scaled=WhenScaled.QUARANTINE,
         quarantine_ttl_ms=20_000,
+        soak_period_ms=5_000,
         min_healthy_ms=4_000,
         progress_deadline_ms=20_000,
         replace_after_ms=30_000,
@@ -105,7 +107,7 @@ class World:
         self.has_releases = has_releases
         """Whether the test may switch the cluster between releases that have different feature levels."""
         self.level_in_use = 0
-        """The highest feature level that all members have supported at the same time."""
+        """The feature level with which the ensemble started, or to which the operator has raised it."""
 
     def tick(self) -> None:
         """Advance the modeled Kubernetes controllers and the ensemble by one tick, without running the operator."""
@@ -150,7 +152,7 @@ class World:
                 self.ensemble.up |= {disk.member_id} - {0}
             if disk.member_id and log is not None:
                 log.written_by = disk.incarnation
-        self.level_in_use = max(self.level_in_use, self.common_level())
+        self.level_in_use = self.level_in_use or self.common_level()
 
     def common_level(self) -> int:
         """Return the highest feature level that all members support, or 0 if any member is down."""
@@ -326,6 +328,7 @@ class World:
             plan_reason=decided.reason,
             plan_since_ms=old.plan_since_ms if same else self.now_ms,
             feature_level=level_in_use(facts),
+            soaking_since_ms=soaking_since_ms(facts),
         )
 
     # Events that are outside the operator's control
@@ -377,6 +380,11 @@ class World:
                 self.ensemble.change(index, members)
             case acts.RequestGrant(member_id, removal, index):
                 self.ensemble.set_grant(index, member_id, removal=removal)
+            case acts.FinalizeUpgrade(level, index):
+                if self.common_level() < level:
+                    raise Rejected("FEATURE_LEVEL_TOO_LOW")
+                self.ensemble.change(index, list(self.ensemble.members))
+                self.level_in_use = max(self.level_in_use, level)
             case acts.RevokeGrant(member_id, index):
                 self.ensemble.set_grant(index, member_id, removal=None)
             case acts.TransferLeadership(leaving, to):

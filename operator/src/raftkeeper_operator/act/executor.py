@@ -96,6 +96,7 @@ EFFECTS: dict[type, Effect] = {
     plans.ReplaceMember: member_actions.replace,
     plans.RemoveMember: member_actions.remove,
     plans.UpdateMember: member_actions.update,
+    plans.FinalizeUpgrade: member_actions.finalize_upgrade,
     plans.SetClientAddress: member_actions.set_client_address,
     plans.RequestGrant: member_actions.request_grant,
     plans.RevokeGrant: member_actions.revoke_grant,

@@ -10,6 +10,7 @@ from raftkeeper_operator.decide.plan import (
     Action,
     AddLearner,
     DrainMember,
+    FinalizeUpgrade,
     PromoteLearner,
     RemoveMember,
     ReplaceMember,
@@ -65,6 +66,12 @@ async def update(context: ActionContext, action: UpdateMember) -> None:
     change = _change(context, action, action.config_index)
     details = {"zone": action.zone} | ({"address": action.address} if action.address else {})
     await context.clients.keeper.update(access, leader, change, action.member_id, details)
+
+
+async def finalize_upgrade(context: ActionContext, action: FinalizeUpgrade) -> None:
+    access, leader = _leader(context)
+    change = _change(context, action, action.config_index)
+    await context.clients.keeper.finalize_upgrade(access, leader, change, action.level)
 
 
 async def set_client_address(context: ActionContext, action: SetClientAddress) -> None:

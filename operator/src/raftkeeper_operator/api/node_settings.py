@@ -16,7 +16,6 @@ OWNED_SECTIONS = ("admin", "ensemble", "http", "peer")
 OWNED_KEYS = (
     "auth.super_digest",
     "client.address",
-    "client.advertise",
     "client.listen",
     "client.plaintext",
     "client.port",

@@ -41,6 +41,12 @@ class UpgradeSpec(ApiModel):
     """How long a restarted member must be ready and caught up before the next one is restarted."""
     progress_deadline_ms: Annotated[DurationMs, Field(alias="progressDeadline")] = 10 * MINUTE_MS
     """How long to wait for a restarted member to become ready before the rollout is considered stalled."""
+    soak_period_ms: Annotated[DurationMsOrNever, Field(alias="soakPeriod")] = 24 * 60 * MINUTE_MS
+    """How long all members must stay ready on a new release before the operator raises the feature level.
+
+    Until then, you can return to the previous release. With Never, the level rises only when the next
+    upgrade needs it.
+    """
     on_failure: Literal["Rollback", "Pause"] = "Rollback"
     """Action to take when the rollout stalls.
 

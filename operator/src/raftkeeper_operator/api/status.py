@@ -181,6 +181,14 @@ class ClusterStatus(ApiModel):
 
     Releases that support only lower levels can no longer be used.
     """
+    rollback: Literal["Possible", "SameFeatureLevelOnly"] | None = None
+    """Whether the previous release can still run.
+
+    Possible means that the running release's feature level is not active yet. With
+    SameFeatureLevelOnly, an older release must support `featureLevel`.
+    """
+    soaking_since: str | None = None
+    """Start of the current soak period. The feature level rises spec.upgrade.soakPeriod later."""
     image: str | None = None
     revision: str | None = None
     """Desired pod template revision."""

@@ -169,6 +169,13 @@ class KeeperClient:
             access, endpoint, "PATCH", path, body=dict(details), change=change
         )
 
+    async def finalize_upgrade(
+        self, access: KeeperAccess, endpoint: str, change: Change, level: int
+    ) -> JsonObject:
+        """Raise the feature level to `level`."""
+        path, body = "/v1/upgrade/finalize", {"level": level}
+        return await self._operate(access, endpoint, "POST", path, body=body, change=change)
+
     async def set_grant(
         self,
         access: KeeperAccess,

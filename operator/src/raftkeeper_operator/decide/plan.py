@@ -345,6 +345,14 @@ class UpdateMember:
 
 
 @dataclass(frozen=True, slots=True)
+class FinalizeUpgrade:
+    """Raise the ensemble's feature level permanently."""
+
+    level: int
+    config_index: int
+
+
+@dataclass(frozen=True, slots=True)
 class SetClientAddress:
     """Set the address that a member advertises to clients, or clear it if `address` is ''."""
 
@@ -458,6 +466,7 @@ MembershipAction: TypeAlias = (
     | ReplaceMember
     | RemoveMember
     | UpdateMember
+    | FinalizeUpgrade
     | SetClientAddress
     | RequestGrant
     | RevokeGrant

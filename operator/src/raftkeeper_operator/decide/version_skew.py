@@ -1,7 +1,7 @@
 """Version compatibility checks between members, and between a release and the data on disk.
 
 Each release has a *feature level* and reads logs and snapshots up to that level. Members whose
-levels differ by at most one can interoperate. Once all members support a higher level, the leader
+levels differ by at most one can interoperate. Once all members support a higher level, `finalization`
 activates it irreversibly. Compatibility is checked twice: against the version in the spec before
 the rollout, and against the level that the first updated pod reports.
 """
@@ -85,6 +85,17 @@ def reject_incompatible_version(facts: Facts, target: str) -> Plan | None:
             target=pod.name,
         )
     return None
+
+
+def wants_next_release(facts: Facts) -> bool:
+    """Return whether the spec asks for the minor release after the one that all pods run."""
+    wanted = _major_minor(facts.desired.version)
+    if wanted is None or any(pod.revision == facts.desired.revision for pod in facts.state.pods):
+        return False
+    running = [_major_minor(pod.node.version) for pod in facts.state.pods if pod.node]
+    return bool(running) and all(
+        one and one < wanted and _are_adjacent(one, wanted) for one in running
+    )
 
 
 def _major_minor(version: str) -> tuple[int, int] | None:

@@ -141,9 +141,8 @@ def _client(cluster: ClusterContext) -> Section:
     section: Section = {
         "listen": ALL_INTERFACES,
         "port": CLIENT_PORT,
-        # Do not let members advertise their own client addresses. The operator sets these addresses
-        # through the admin API, because a load balancer's address can change while the pod runs.
-        "advertise": False,
+        # There is no client.address. The operator sets it through the admin API, because a load
+        # balancer's address can change while the pod runs.
         "connections_max": keeper.max_connections or 0,
         # Disable the per-address connection limit, because many clients can share the
         # address of a proxy or a Kubernetes node.

@@ -80,6 +80,7 @@ class DesiredState:
     on_failure: OnFailure = OnFailure.ROLLBACK
     min_healthy_ms: int = 15_000
     progress_deadline_ms: int = 600_000
+    soak_period_ms: int | None = 24 * 3_600_000
     pod_disruption_budget: bool = True
     allow_single_node_drain: bool = True
     rebalance_clients: bool = True

@@ -47,6 +47,8 @@ class Member:
     last_contact_ms: int = 0
     ineligible: str = ""
     """Why the member should not become the leader, such as a slow disk. Empty if it is eligible."""
+    feature_level: int = 0
+    """Highest feature level that the member supports, or 0 if the leader has no link to it."""
     client_address: str = ""
     """The address advertised to clients in /zookeeper/config, or '' if there is none."""
     fault: str = ""

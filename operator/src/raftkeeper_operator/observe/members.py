@@ -239,6 +239,7 @@ def _read_member(row: Mapping[str, Any], leader_id: int, site: Names | None) -> 
         match_index=number("match_index"),
         last_contact_ms=number("last_contact_ms"),
         ineligible=text("ineligible"),
+        feature_level=number("feature_level"),
         client_address=text("client_address"),
         fault=text("fault"),
         stop=_read_ruling(row.get("stop")),

@@ -291,6 +291,7 @@ class PreviousStatus:
     plan_since_ms: int = 0
     feature_level: int = 0
     """The highest feature level that has been active."""
+    soaking_since_ms: int = 0
     completed_import: ImportRecord | None = None
     """The record of a completed import.
 

@@ -67,6 +67,7 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
         on_failure=OnFailure(upgrade.on_failure),
         min_healthy_ms=parse_seconds_ms(upgrade.min_healthy_seconds),
         progress_deadline_ms=upgrade.progress_deadline_ms,
+        soak_period_ms=upgrade.soak_period_ms,
         pod_disruption_budget=disruption.pod_disruption_budget,
         allow_single_node_drain=disruption.allow_single_node_drain,
         rebalance_clients=disruption.rebalance_clients,
@@ -122,6 +123,7 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         plan_reason=str(get_field(status, "plan", "reason") or ""),
         plan_since_ms=milliseconds(get_field(status, "plan", "since")),
         feature_level=int(status.get("featureLevel") or 0),
+        soaking_since_ms=milliseconds(status.get("soakingSince")),
         completed_import=_read_completed_import(status.get("import") or {}),
         import_failure=str(get_field(status, "import", "lastFailure") or ""),
     )

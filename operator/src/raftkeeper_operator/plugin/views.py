@@ -79,6 +79,8 @@ def show_status(body: Object, now: datetime) -> RenderableType:
     )
     if status.target_version and status.target_version != status.version:
         head.append(f" → {status.target_version}", WARNING)
+    if status.rollback == "Possible":
+        head.append("  (can be rolled back)")
     parts: list[RenderableType] = [head]
     if observed := _staleness_warning(body, status):
         parts.append(observed)

@@ -11,6 +11,7 @@ from typing import Any
 
 from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, selector
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.finalization import describe_rollback, soaking_since_ms
 from raftkeeper_operator.decide.plan import Plan, TransferLeadership
 from raftkeeper_operator.decide.recovery import gather_evidence, propose_survivor
 from raftkeeper_operator.decide.target_template import target_revision
@@ -61,6 +62,8 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "version": versions[0] if versions else before.get("version"),
         "targetVersion": cluster.target_version,
         "featureLevel": level_in_use(facts) or None,
+        "rollback": describe_rollback(facts),
+        "soakingSince": timestamp(since_ms) if (since_ms := soaking_since_ms(facts)) else None,
         "image": cluster.image,
         "revision": state.desired.revision,
         "operatorRevision": before.get("operatorRevision")

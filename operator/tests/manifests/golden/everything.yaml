@@ -24,7 +24,7 @@ imagePullSecrets:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-55bb25ae38
+  name: zoo-config-efff79fb16
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -48,7 +48,6 @@ data:
     [client]
     listen = "::"
     port = 2181
-    advertise = false
     connections_max = 0
     connections_per_address_max = 0
     linearizable_reads = true
@@ -895,7 +894,7 @@ spec:
         team: storage
         raftkeeper.io/zone: b
       annotations:
-        raftkeeper.io/revision: ddfb283a97
+        raftkeeper.io/revision: 8879923ced
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -1085,7 +1084,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-55bb25ae38
+          name: zoo-config-efff79fb16
           defaultMode: 292
       - name: admin
         secret:

@@ -22,7 +22,7 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-261682ff10
+  name: zoo-config-99e618ddd9
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -46,7 +46,6 @@ data:
     [client]
     listen = "::"
     port = 2181
-    advertise = false
     connections_max = 0
     connections_per_address_max = 0
     linearizable_reads = false
@@ -364,7 +363,7 @@ spec:
         raftkeeper.io/route-c: 'true'
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: f93041d98a
+        raftkeeper.io/revision: b6bf68ce88
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -532,7 +531,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-261682ff10
+          name: zoo-config-99e618ddd9
           defaultMode: 292
       - name: admin
         secret:

@@ -50,7 +50,7 @@ spec:
         team: storage
         raftkeeper.io/zone: observer
       annotations:
-        raftkeeper.io/revision: ddfb283a97
+        raftkeeper.io/revision: 8879923ced
         raftkeeper.io/placement: 0c712374ca
     spec:
       serviceAccountName: zoo
@@ -242,7 +242,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-55bb25ae38
+          name: zoo-config-efff79fb16
           defaultMode: 292
       - name: admin
         secret:
