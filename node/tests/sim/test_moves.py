@@ -11,7 +11,7 @@ from harness.sim.faults.moves import LINK_TIMEOUT_US, WATCH_US, Moves
 from harness.sim.full_node import FullNode
 from harness.sim.options import draw_options
 from harness.sim.world import World
-from raftkeeper.server.peers.moves import Outcome, Survey
+from raftkeeper.server.peers.moves import Admission, Survey
 
 pytestmark = pytest.mark.slow
 
@@ -45,7 +45,7 @@ def test_copies_are_not_counted(world: World, count: int, is_partitioned: bool) 
 
 
 def test_admitting_every_copy_is_detected(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Survey, "judge", lambda *_: Outcome.ADMIT)
+    monkeypatch.setattr(Survey, "judge", lambda *_: Admission.ADMIT)
     with pytest.raises(SimFailure, match="counts the copy"):
         Moves(world).clone(world.machines[:1], is_partitioned=True)
 

@@ -6,7 +6,7 @@ import pytest
 from tests.decide.states import change_member, change_node, change_pod, healthy_cluster, want
 
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.finalization import describe_rollback, finalize_upgrade
+from raftkeeper_operator.decide.finalization import describe_rollback, finalize_when_due
 from raftkeeper_operator.decide.plan import FinalizeUpgrade
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
@@ -53,7 +53,7 @@ def test_level_stays_unless_the_release_has_proved_itself() -> None:
         change_member(state, 2, active=False),
         replace(state, revisions=replace(state.revisions, good_level=1)),
     ):
-        assert finalize_upgrade(Facts(unproved)) is None
+        assert finalize_when_due(Facts(unproved)) is None
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_level_stays_unless_the_release_has_proved_itself() -> None:
 )
 def test_level_rises_before_the_next_minor_release(version: str, needs_level: bool) -> None:
     state = want(upgraded(0), revision="v2", version=version)
-    assert finalize_upgrade(Facts(state)) is None, "the rollout may still be paused or queued"
+    assert finalize_when_due(Facts(state)) is None, "the rollout may still be paused or queued"
     started = replace(
         state, stateful_sets=tuple(replace(one, revision="v2") for one in state.stateful_sets)
     )

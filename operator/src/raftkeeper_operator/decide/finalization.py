@@ -5,7 +5,7 @@ from raftkeeper_operator.decide.plan import FinalizeUpgrade, Plan, act
 from raftkeeper_operator.decide.version_skew import level_in_use, wants_next_release
 
 
-def finalize_upgrade(facts: Facts) -> Plan | None:
+def finalize_when_due(facts: Facts) -> Plan | None:
     """Raise the feature level after the soak period, or when the next upgrade needs it."""
     ensemble, state, level = facts.settled, facts.state, _pending_level(facts)
     # The revision that a failed rollout returns to must support the level.

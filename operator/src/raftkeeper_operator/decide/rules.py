@@ -52,7 +52,7 @@ from raftkeeper_operator.decide.disruptions import (
     reconcile_budget,
 )
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.finalization import finalize_upgrade
+from raftkeeper_operator.decide.finalization import finalize_when_due
 from raftkeeper_operator.decide.first_apply import delete_unbound_volumes, restart_bootstrap
 from raftkeeper_operator.decide.hibernation import hibernate, wake
 from raftkeeper_operator.decide.imports import import_data
@@ -147,7 +147,7 @@ RULES: tuple[Rule, ...] = (
     explain_pod_not_running,
     handle_rollout_restart,
     set_pod_templates,
-    finalize_upgrade,
+    finalize_when_due,
     roll_out,
     allow_eviction,
     # Revoke the disruption grant only if none of the rules above has a use for it.

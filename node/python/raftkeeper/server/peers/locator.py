@@ -16,7 +16,7 @@ from raftkeeper.server.peers.handshake import (
     RejectionCause,
 )
 from raftkeeper.server.peers.link import Link
-from raftkeeper.server.peers.moves import Outcome, Refusal, Survey, checksum
+from raftkeeper.server.peers.moves import Admission, Refusal, Survey, checksum
 from raftkeeper.server.peers.peer_metrics import PeerError
 
 log = get_logger(__name__)
@@ -237,20 +237,20 @@ class Locator:
         self._refused.pop(claim.run, None)
         if claim.run == self._local.run:
             self._apply_to_self(member, outcome)
-        elif outcome is Outcome.RECORD:
+        elif outcome is Admission.RECORD:
             self._to_record[member.id] = claim
         elif not self._has_rival(claim):
             self._admitted.pop(member.id, None)
-            if outcome is Outcome.ADMIT:
+            if outcome is Admission.ADMIT:
                 self._admitted[member.id] = claim.address
                 self._verified[member.id] = claim.run
 
-    def _apply_to_self(self, member: Member, outcome: Outcome) -> None:
+    def _apply_to_self(self, member: Member, outcome: Admission) -> None:
         # Reaching itself does not show that others can reach this node, so it records only an address that is listed.
         address = self._local.address
         is_renamed = address != member.address and address in self._local.listed
-        self._settled_moves = member.moves if outcome is Outcome.IN_PLACE else None
-        if is_renamed and outcome is not Outcome.IN_PLACE:
+        self._settled_moves = member.moves if outcome is Admission.IN_PLACE else None
+        if is_renamed and outcome is not Admission.IN_PLACE:
             self._to_record[member.id] = self._own_hello
         elif is_renamed:
             if self._retry is not None:

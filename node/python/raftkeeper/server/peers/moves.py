@@ -9,7 +9,7 @@ from raftkeeper.raft import Member, MemberId, Membership
 from raftkeeper.server.peers.handshake import Hello, MemberRecord
 
 
-class Outcome(Enum):
+class Admission(Enum):
     """What to do with a process that has a member's identity."""
 
     IN_PLACE = auto()
@@ -43,14 +43,14 @@ class Survey:
     vacant: Collection[str]
     """The addresses at which no member runs. A silent address is neither found nor vacant."""
 
-    def judge(self, member: Member, claim: Hello) -> Outcome | Refusal:
+    def judge(self, member: Member, claim: Hello) -> Admission | Refusal:
         """Decide whether the process that sent `claim` is `member`."""
         recorded, peer = self.found.get(member.address), self.found.get(claim.address)
         if peer is not None and peer.run != claim.run:
             peer = None
         if recorded is not None and recorded.run == claim.run:
             is_renamed = peer and peer.address != member.address and self._is_listed(peer.address)
-            return Outcome.RECORD if is_renamed else Outcome.IN_PLACE
+            return Admission.RECORD if is_renamed else Admission.IN_PLACE
         if self._runs(member.id) - {claim.run}:
             return _duplicate(member.id)
         if peer is None:
@@ -61,10 +61,10 @@ class Survey:
         if own.moves < member.moves or own.address == checksum(peer.address):
             return self._judge_other_record(member, peer)
         if self._is_quorum(self._in_place()):
-            return Outcome.RECORD
+            return Admission.RECORD
         return self._find_duplicate() or self._judge_without_quorum(member)
 
-    def _judge_other_record(self, member: Member, peer: Hello) -> Outcome | Refusal:
+    def _judge_other_record(self, member: Member, peer: Hello) -> Admission | Refusal:
         """Decide whether the peer's membership or the local one is outdated."""
         moves = _record(peer, member.id).moves
         agreeing = {
@@ -74,14 +74,14 @@ class Survey:
         }
         is_newer = moves > member.moves or (moves == member.moves and self._is_quorum(agreeing))
         if is_newer and not self._is_quorum(self._in_place() - agreeing):
-            return self._find_duplicate() or Outcome.ADMIT
+            return self._find_duplicate() or Admission.ADMIT
         return Refusal(
             "its data is from before a move, or from a copy of the ensemble",
             f"stop it or, if it has the member's only volume, run `raftkeeper member update {member.id} "
             f"--address {peer.address}`",
         )
 
-    def _judge_without_quorum(self, member: Member) -> Outcome | Refusal:
+    def _judge_without_quorum(self, member: Member) -> Admission | Refusal:
         """Admit a member only if the originals cannot have a quorum behind a partition."""
         voters = self.membership.voters | self.membership.outgoing
         missing = voters - {hello.member_id for hello in self.found.values()}
@@ -92,7 +92,7 @@ class Survey:
         }
         unaccounted = voters - self._in_place() - (confirmed if member.id in confirmed else set())
         if not any(self._majorities(unaccounted)):
-            return Outcome.ADMIT
+            return Admission.ADMIT
         start = f", and start the missing voters ({_format_ids(missing)})" if missing else ""
         return Refusal(
             f"a quorum (voters {_format_ids(unaccounted)}) may still run at the recorded addresses",
