@@ -186,6 +186,9 @@ def encode_hello(hello: Hello) -> bytes:
     if role := value.pop("joins_as"):
         value["joins_as"] = role.value
     value["records"] = [list(record) for record in hello.records]
+    for optional in ("client_endpoint", "records", "listed"):
+        if not value[optional]:
+            del value[optional]
     return codec.pack({**value, "purpose": hello.purpose.value})
 
 
@@ -227,9 +230,9 @@ def decode_hello(body: bytes) -> Hello | Rejection:
         zones_checksum=_count(value, "zones_checksum"),
         capacity_bytes=_count(value, "capacity_bytes"),
         joins_as=next((role for role in JoinRole if role.value == value.get("joins_as")), None),
-        client_endpoint=_address(_field(value, "client_endpoint", str)),
-        records=tuple(map(_member_record, _array(value.get("records")))),
-        listed=_numbers(value.get("listed")),
+        client_endpoint=_address(value.get("client_endpoint")),
+        records=tuple(map(_member_record, _array(value.get("records", ())))),
+        listed=_numbers(value.get("listed", ())),
     )
 
 

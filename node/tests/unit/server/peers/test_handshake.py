@@ -41,6 +41,9 @@ OPTIONAL_FIELDS = (
     "level_in_use",
     "client_address",
     "admin_address",
+    "client_endpoint",
+    "records",
+    "listed",
     "joins_as",
 )
 DISKS = {1: b"1" * 16, 2: b"2" * 16}
@@ -273,3 +276,11 @@ def test_rejection_log_is_bounded() -> None:
     for number in range(1000):
         rejections.record(str(number), Rejection(RejectionCause.MEMBER, ""), by_us=True)
     assert len(rejections._logged) <= link_limits.CAUSES_KEPT
+
+
+@pytest.mark.parametrize("evidence", [{"records": 1}, {"records": ((1, 2),)}, {"listed": ("a",)}])
+def test_malformed_survey_evidence_is_rejected(evidence: dict[str, object]) -> None:
+    fields = msgpack.unpackb(encode_hello(hello()))
+    assert isinstance(fields, dict)
+    with pytest.raises(CodecError):
+        decode_hello(msgpack.packb(fields | evidence))
