@@ -84,12 +84,12 @@ def test_high_latency_follower_serves_clients_after_restart() -> None:
     cluster.until(follower.node.driver.serving.is_set, 5)  # type: ignore[union-attr]
 
 
-def test_repeated_failovers_stay_fast_on_healthy_machines() -> None:
+def test_back_to_back_failovers_stay_fast() -> None:
     cluster = Cluster()
-    for _ in range(6):
-        cluster.current_leader.stall(1_000_000)
+    for _ in range(12):
+        cluster.current_leader.stall(600_000)
         cluster.commits_within(0.6)
-        cluster.wait(2)
+        cluster.wait(0.5)
 
 
 @pytest.mark.parametrize("all_members", [False, True])
@@ -100,20 +100,6 @@ def test_cpu_throttling_does_not_trigger_an_election(all_members: bool) -> None:
     for _ in range(20):
         cluster.commits_within(1)
     assert cluster.term == term
-
-
-def test_election_timeout_adapts_to_leader_pauses() -> None:
-    """Pause the leader 20 times. The election timeout must back off so that not every pause causes an election."""
-    cluster = Cluster()
-    term = cluster.term
-    for _ in range(20):
-        cluster.until(cluster.leader, 5)
-        cluster.current_leader.stall(480_000)
-        cluster.wait(0.6)
-    assert cluster.term - term <= 14
-    cores = [core_of(machine) for machine in cluster.machines]
-    assert any(core.backoff.factor > 1 for core in cores)
-    cluster.until(lambda: all(core.backoff.factor == 1 for core in cores), 15)
 
 
 @pytest.mark.slow

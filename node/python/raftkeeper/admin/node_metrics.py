@@ -158,7 +158,6 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "ensemble_feature_level": parts.core.membership.level,
         "disruption_grant_age_seconds": grant_age_ms(view) // 1000,
         "raft_term": parts.core.term,
-        "raft_election_backoff": parts.core.backoff.factor,
         "log_disk_slow": int(parts.driver.disk_latency.is_slow),
         "log_write_depth": parts.writer.depth,
         "peer_window_waits": parts.links.metrics.window_waits if parts.links else 0,

@@ -278,7 +278,6 @@ OWN = {
     "quota_exceeded_count": "Writes that exceeded a hard quota",
     "raft_applied_index": "Index of the last applied log entry",
     "raft_commit_index": "Index of the last committed log entry",
-    "raft_election_backoff": "Current multiplier of the election timeout; 1 unless elections failed recently",
     "raft_has_leader": "1 if this member knows the leader",
     "raft_log_first_index": "Index of the oldest retained log entry",
     "raft_log_last_index": "Index of the newest log entry",

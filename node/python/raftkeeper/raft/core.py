@@ -128,13 +128,10 @@ class RaftCore(Elections):
     def tick(self) -> None:
         """Advance the logical clock by one tick."""
         self.may_have_ready = True
-        if self.leader_id != NO_MEMBER:
-            self.backoff.tick_with_leader(self.election_ticks)
         if self.leader is None:
             self.follower.reads.tick()
             self._tick_election()
         elif not self.leader.tick():
-            self.backoff.timed_out = True
             self._become_follower(self.term, NO_MEMBER)
 
     def set_election_timeout(self, ticks: int) -> None:

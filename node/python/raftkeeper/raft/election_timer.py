@@ -2,9 +2,6 @@
 
 Priority never decides a vote. A lower-priority member only waits slightly longer before its first
 campaign, so the ensemble still elects a leader when the preferred members are down.
-
-The configured timeout is a minimum. If several terms in a row end in a timeout, the timeout is too short for this
-network or CPU. `Backoff` then increases it until a leader is stable. See ADR 14.
 """
 
 from collections.abc import Iterable
@@ -32,76 +29,17 @@ PRIORITY_DELAY_PARTS = 4
 and then transferring leadership.
 """
 
-BACKOFF_FREE_TERMS = 2
-"""Number of terms that may end in a timeout before the election timeout is increased.
-
-A leader failure followed by one split vote is normal, and should not cause a backoff.
-"""
-
-BACKOFF_FACTOR_MAX = 32
-"""Upper bound on every adaptive timeout, as a multiple of the configured election timeout.
-
-With the default election timeout, the bound is 8 seconds.
-"""
-
-BACKOFF_DECAY_TIMEOUTS = 8
-"""The backoff factor is halved after a leader has been stable for this many election timeouts (including backoff)."""
-
-
-class Backoff:
-    """The backoff factor that multiplies the election timeout after repeated failed elections.
-
-    A term counts as failed only if this member's election timer expired during the term and a new term followed.
-    Leadership transfers, closed connections and a partitioned member's repeated pre-votes do not count, so they do
-    not slow down the next failover.
-    """
-
-    __slots__ = ("_failed_terms", "_stable_ticks", "timed_out")
-
-    def __init__(self) -> None:
-        self.timed_out = False
-        self._failed_terms = 0
-        self._stable_ticks = 0
-
-    @property
-    def factor(self) -> int:
-        return 1 << max(0, self._failed_terms - BACKOFF_FREE_TERMS)
-
-    def on_new_term(self) -> None:
-        if self.timed_out:
-            self.timed_out, self._stable_ticks = False, 0
-            if self.factor < BACKOFF_FACTOR_MAX:
-                self._failed_terms += 1
-
-    def tick_with_leader(self, election_ticks: int) -> None:
-        """Count a tick with a known leader, and reduce the backoff once the leader has been stable long enough.
-
-        `election_ticks` is the current timeout, including the backoff.
-        """
-        self.timed_out = False
-        self._stable_ticks += 1
-        if self._failed_terms and self._stable_ticks >= BACKOFF_DECAY_TIMEOUTS * election_ticks:
-            self._failed_terms -= 1
-            self._stable_ticks = 0
+WAIT_TIMEOUTS_MAX = 32
+"""Upper bound, in election timeouts, on every wait that allows for a measured disk or network latency (ADR 14)."""
 
 
 class ElectionTimer:
     """Counts the ticks since the last contact with a leader, or since this member started campaigning."""
 
-    __slots__ = (
-        "_backoff",
-        "_is_shortened",
-        "_member_id",
-        "attempts",
-        "elapsed_ticks",
-        "timeout_ticks",
-    )
+    __slots__ = ("_member_id", "attempts", "elapsed_ticks", "timeout_ticks")
 
-    def __init__(self, member_id: MemberId, timeout_ticks: int, backoff: Backoff) -> None:
+    def __init__(self, member_id: MemberId, timeout_ticks: int) -> None:
         self._member_id = member_id
-        self._backoff = backoff
-        self._is_shortened = False
-        """Whether `campaign_within` shortened the current timeout. A shortened timeout does not trigger a backoff."""
         self.elapsed_ticks = 0
         self.timeout_ticks = timeout_ticks
         self.attempts = 0
@@ -120,14 +58,7 @@ class ElectionTimer:
         if membership.is_sole_voter(self._member_id):
             return role is Role.FOLLOWER
         wait_ticks = self.timeout_ticks + (0 if self.attempts else priority_delay_ticks)
-        if self.elapsed_ticks == 1:
-            # This is the first tick since the timer was restarted. A restart cancels any early campaign that
-            # `campaign_within` scheduled.
-            self._is_shortened = False
-        is_expired = self.elapsed_ticks >= wait_ticks * self._backoff.factor
-        if is_expired and not self._is_shortened:
-            self._backoff.timed_out = True
-        return is_expired
+        return self.elapsed_ticks >= wait_ticks
 
     def on_leader_contact(self) -> None:
         """Reset the timer and the campaign count after contact with the leader."""
@@ -145,9 +76,7 @@ class ElectionTimer:
 
     def campaign_within(self, ticks: int) -> None:
         """Advance the timer so that it expires within `ticks`. Used when the leader is known to be gone."""
-        timeout_ticks = self.timeout_ticks * self._backoff.factor
-        self.elapsed_ticks = max(self.elapsed_ticks, timeout_ticks - ticks)
-        self._is_shortened = True
+        self.elapsed_ticks = max(self.elapsed_ticks, self.timeout_ticks - ticks)
         self.attempts = max(self.attempts, 1)
 
 

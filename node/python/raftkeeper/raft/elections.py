@@ -178,7 +178,6 @@ class Elections(RaftState):
         self.term, self.vote = term, vote
         self._yields = 0
         self.follower.offered_index = 0
-        self.backoff.on_new_term()
 
     def _become_follower(self, term: Term, leader_id: MemberId) -> None:
         """Become a follower of `leader_id`, which may be NO_MEMBER. Entering a newer term clears the vote."""

@@ -42,9 +42,7 @@ class Follower:
 
     def __init__(self, state: RaftState) -> None:
         self._state = state
-        self.timer = ElectionTimer(
-            state.config.member_id, state.config.election_ticks, state.backoff
-        )
+        self.timer = ElectionTimer(state.config.member_id, state.config.election_ticks)
         self.reads = ForwardedReads(state, state.config.nonce)
         self.fetch: SnapshotFetch | None = None
         """The snapshot fetch in progress, or None."""

@@ -13,7 +13,7 @@ empty entry.
                         term   1  2  2  4          only once entry 4 is too
 """
 
-from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
+from raftkeeper.raft.election_timer import WAIT_TIMEOUTS_MAX
 from raftkeeper.raft.membership_change import (
     Change,
     ChangeRejected,
@@ -51,7 +51,7 @@ class Leader(Replication):
         # On a slow network, the first heartbeat replies take as long to arrive as the votes did. Delay the first
         # quorum check by the duration of the election, so that the new leader does not step down before they
         # arrive.
-        self._quorum_ticks = -min(campaign_ticks, BACKOFF_FACTOR_MAX * state.config.election_ticks)
+        self._quorum_ticks = -min(campaign_ticks, WAIT_TIMEOUTS_MAX * state.config.election_ticks)
         self.noop_index = state.append(NOOP, b"")
         """The index of the term's first entry. Until it commits, the leader's commit index may be stale."""
 
@@ -84,13 +84,13 @@ class Leader(Replication):
                 progress.allow_resend()
             self.appends_due = True
         self._quorum_ticks += 1
-        if self._quorum_ticks < state.election_ticks:
+        if self._quorum_ticks < config.election_ticks:
             return True
         self._quorum_ticks = 0
         active = [
             member
             for member, progress in self.followers.items()
-            if progress.ticks_silent <= state.election_ticks
+            if progress.ticks_silent <= config.election_ticks
         ]
         return has_quorum(state.membership, [*active, config.member_id])
 

@@ -33,7 +33,7 @@ from collections import deque
 from enum import Enum
 from typing import NamedTuple
 
-from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
+from raftkeeper.raft.election_timer import WAIT_TIMEOUTS_MAX
 from raftkeeper.raft.messages import DiskRead, Entry, Index, MemberId
 from raftkeeper.raft.state import RaftState
 
@@ -91,8 +91,8 @@ class CommitLatency:
     @property
     def catch_up_ticks(self) -> int:
         """The time in ticks that a healthy follower may need to persist all of the leader's current entries."""
-        ticks = self._state.election_ticks + CATCH_UP_COMMITS * self._last_ticks
-        return min(ticks, BACKOFF_FACTOR_MAX * self._state.config.election_ticks)
+        ticks = self._state.config.election_ticks + CATCH_UP_COMMITS * self._last_ticks
+        return min(ticks, WAIT_TIMEOUTS_MAX * self._state.config.election_ticks)
 
     def tick(self) -> None:
         state = self._state

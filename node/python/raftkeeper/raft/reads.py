@@ -24,7 +24,7 @@ from collections import deque
 from itertools import chain
 from typing import NamedTuple, TypeAlias
 
-from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
+from raftkeeper.raft.election_timer import WAIT_TIMEOUTS_MAX
 from raftkeeper.raft.messages import Index, MemberId, ReadGrant, ReadReply, ReadRequest
 from raftkeeper.raft.quorum import has_quorum
 from raftkeeper.raft.state import RaftState
@@ -196,7 +196,7 @@ class ForwardedReads:
         With a fixed timeout, reads over a slow link would never complete.
         """
         shortest = self._state.config.election_ticks
-        self._timeout_ticks = min(2 * max(shortest, waited_ticks), BACKOFF_FACTOR_MAX * shortest)
+        self._timeout_ticks = min(2 * max(shortest, waited_ticks), WAIT_TIMEOUTS_MAX * shortest)
 
     def _send_request(self, context: int) -> None:
         state = self._state

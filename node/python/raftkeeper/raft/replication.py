@@ -228,7 +228,7 @@ class Replication:
 
     def list_followers(self) -> tuple[FollowerStatus, ...]:
         """Return the replication status of each follower."""
-        election_ticks = self._state.election_ticks
+        election_ticks = self._state.config.election_ticks
         return tuple(
             FollowerStatus(
                 member=member,
@@ -248,7 +248,7 @@ class Replication:
         """Return the index of the first entry that an active follower may still need."""
         first = self._state.log.last_index + 1
         for progress in self.followers.values():
-            if progress.ticks_silent <= self._state.election_ticks:
+            if progress.ticks_silent <= self._state.config.election_ticks:
                 is_fetching = progress.state is SNAPSHOT
                 covered = progress.pending_index if is_fetching else progress.match_index
                 first = min(first, covered + 1)

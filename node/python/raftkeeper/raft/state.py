@@ -10,7 +10,6 @@ would add a call to each read.
 
 from collections import deque
 
-from raftkeeper.raft.election_timer import Backoff
 from raftkeeper.raft.errors import invariant, raise_violation
 from raftkeeper.raft.log import RaftLog
 from raftkeeper.raft.membership import Membership, MembershipHistory
@@ -46,7 +45,6 @@ class RaftState:
         "_persisting",
         "applied_index",
         "applying_index",
-        "backoff",
         "commit_index",
         "config",
         "disk_reads",
@@ -72,7 +70,6 @@ class RaftState:
         self.config = config
         self.term, self.vote = initial.hard_state
         self.durable_hard_state = initial.hard_state
-        self.backoff = Backoff()
         self.role = Role.FOLLOWER
         self.leader_id: MemberId = NO_MEMBER
         self.may_propose = False
@@ -154,11 +151,6 @@ class RaftState:
     def is_vote_durable(self) -> bool:
         """Whether the current term and vote are on disk."""
         return self.durable_hard_state == (self.term, self.vote)
-
-    @property
-    def election_ticks(self) -> int:
-        """The current minimum election timeout in ticks: the configured value multiplied by the backoff factor."""
-        return self.config.election_ticks * self.backoff.factor
 
     @property
     def has_lost_entries(self) -> bool:

@@ -116,6 +116,6 @@ class Transfer:
             progress = self._followers.get(member.id)
             if progress is None or member.id not in membership.voters:
                 continue
-            is_active = progress.ticks_silent <= self._state.election_ticks
+            is_active = progress.ticks_silent <= self._state.config.election_ticks
             if is_active and progress.state is REPLICATE:
                 yield member, progress

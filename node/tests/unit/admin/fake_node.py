@@ -127,7 +127,6 @@ def build_view(**four_letter: Any) -> NodeView:
         leader_id=1,
         config=SimpleNamespace(member_id=1),
         term=3,
-        backoff=SimpleNamespace(factor=1),
         commit_index=9,
         applied_index=9,
         first_index=1,

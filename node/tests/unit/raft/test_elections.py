@@ -23,7 +23,7 @@ from raftkeeper.raft import (
     VoteRequest,
     longest_timeout_ticks,
 )
-from raftkeeper.raft.election_timer import BACKOFF_DECAY_TIMEOUTS, STAGGER_TICKS
+from raftkeeper.raft.election_timer import STAGGER_TICKS
 from raftkeeper.raft.elections import YIELDS_MAX
 
 
@@ -241,7 +241,7 @@ def test_member_does_not_vote_in_a_term_whose_leader_it_knows() -> None:
 def test_member_that_is_persisting_its_vote_lets_no_other_election_start() -> None:
     core = leaderless(3)
     assert grants(core, VoteRequest(1, 3, 2, 1, 1, False)) == [True]
-    for _ in range(5 * core.election_ticks):
+    for _ in range(5 * core.config.election_ticks):
         core.tick()
     assert core.role is Role.FOLLOWER
     assert grants(core, PreVoteRequest(2, 3, 3, 1, 1)) == []
@@ -265,12 +265,12 @@ def test_winner_of_a_slow_election_keeps_its_leadership() -> None:
     core.campaign()
     core.step(PreVoteReply(2, 1, 2, True))
     core.persisted(core.ready().number)
-    core.set_election_timeout(10 * core.election_ticks)
-    for _ in range(3 * core.election_ticks):
+    core.set_election_timeout(10 * core.config.election_ticks)
+    for _ in range(3 * core.config.election_ticks):
         core.tick()
     core.step(VoteReply(2, 1, 2, True))
     assert grants(core, PreVoteRequest(3, 1, 3, 2, 2)) == [False]
-    for _ in range(3 * core.election_ticks):
+    for _ in range(3 * core.config.election_ticks):
         core.tick()
     assert core.role is Role.LEADER
 
@@ -311,18 +311,16 @@ def test_member_is_not_removed_before_its_removal_is_committed() -> None:
     assert not leaving.is_removed
 
 
-def test_election_timeout_grows_while_elections_time_out_and_shrinks_under_a_leader() -> None:
+def test_election_timeout_stays_the_same_while_elections_time_out() -> None:
     core = leaderless(1)
-    configured = core.election_ticks
-    for _ in range(20 * configured):
-        core.tick()
+    core.campaign()
+    core.set_election_timeout(10)
+    term = core.term
+    for _ in range(195):
         core.step(PreVoteReply(2, 1, core.term + 1, True))
         core.persisted(core.ready().number)
-    assert core.election_ticks > configured
-    for _ in range(2 * BACKOFF_DECAY_TIMEOUTS * core.election_ticks):
-        core.step(Heartbeat(2, 1, core.term, 0, 0))
         core.tick()
-    assert core.election_ticks == configured
+    assert core.term == term + 20
 
 
 def test_member_that_is_being_removed_grants_pre_votes_while_it_campaigns() -> None:

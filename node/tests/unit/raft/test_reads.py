@@ -70,7 +70,7 @@ def test_forwarded_read_fails_if_the_leader_never_responds() -> None:
     core = core_of(ensemble(), 2)
     core.read_index(7)
     core.ready()
-    for _ in range(2 * core.election_ticks):
+    for _ in range(2 * core.config.election_ticks):
         core.step(Heartbeat(1, 2, 2, 2, 0))
         core.tick()
     assert core.ready().reads_failed == (7,)

@@ -105,7 +105,7 @@ def test_leader_being_removed_does_not_select_a_preferred_leader() -> None:
 def test_leadership_is_not_transferred_to_a_learner_or_a_silent_voter() -> None:
     scenario = ensemble("nodes 3 learners=4")
     core = core_of(scenario, 1)
-    for line in ("cut 2", "cut 3", f"tick 1 {core.election_ticks + 1}", "settle"):
+    for line in ("cut 2", "cut 3", f"tick 1 {core.config.election_ticks + 1}", "settle"):
         scenario.do(line)
     with pytest.raises(TransferRejected, match="no other voter is reachable"):
         core.transfer()

@@ -29,15 +29,12 @@ class Availability(Checker):
        change in any member's health.
     2. Each keeps a client connected, unless faults have cut that member off from a quorum for about a third of the
        client's session timeout (ADR 13).
-
-    The election timeout includes the backoff that was in effect when the members' health last changed.
     """
 
     def __init__(self) -> None:
         self._available: list[Machine] = []
         self._progress_us = 0
         self._sampled_us = 0
-        self._election_us = ELECTION_US
         self._closed_us: dict[Machine, int] = {}
         """When each machine last had a reason of its own to close all connections."""
         self._outages: dict[Machine, deque[tuple[int, int]]] = {}
@@ -48,14 +45,12 @@ class Availability(Checker):
         if available != self._available:
             world.log("available", " ".join(machine.name for machine in available) or "nobody")
             self._available, self._progress_us = available, now_us
-            factors = [one.node.core.backoff.factor for one in available if one.node is not None]
-            self._election_us = ELECTION_US * max(factors, default=1)
         for machine in world.machines:
             if machine not in available:
                 outage = (now_us, now_us - self._sampled_us)
                 self._outages.setdefault(machine, deque()).append(outage)
         self._sampled_us = now_us
-        if available and now_us - self._progress_us > COMMIT_TIMEOUTS * self._election_us:
+        if available and now_us - self._progress_us > COMMIT_TIMEOUTS * ELECTION_US:
             self.fail(
                 f"{', '.join(machine.name for machine in available)} are healthy and connected, but have "
                 f"acknowledged no write for {(now_us - self._progress_us) // 1000} ms"
@@ -80,7 +75,7 @@ class Availability(Checker):
         since_us = self.world.loop.now_us - timeout_us
         outage_us = sum(us for end_us, us in self._outages.get(machine, ()) if end_us > since_us)
         patience_us = min(timeout_us // 3, self.world.options.log_stall_ms * 1000)
-        if outage_us + RECOVERY_TIMEOUTS * self._election_us < patience_us:
+        if outage_us + RECOVERY_TIMEOUTS * ELECTION_US < patience_us:
             self.fail(
                 f"{machine.name} disconnected a client with a {client.timeout_ms} ms session, although it "
                 f"lacked a healthy quorum for only {outage_us // 1000} ms: {reason}"

@@ -51,7 +51,10 @@ class Leases:
         self._links = peering.links
         self._barriers = barriers
         self._health = health
-        self._tick_us = round(settings.tick_s * 1_000_000)
+        # Leases cannot be renewed while there is no leader. Make the grace period long enough for an election, so
+        # that clients stay connected during a failover.
+        election_us = round(settings.election_ticks * settings.tick_s * 1_000_000)
+        self._grace_us = limits.LEASE_REPORT_EVERY_US + 2 * election_us
         self._reported_term = 0
         self._report_due_us = 0
         self._lapsed = False
@@ -65,10 +68,7 @@ class Leases:
         Called on every Raft tick.
         """
         core, engine = self._core, self._engine
-        # Leases cannot be renewed while there is no leader. Make the grace period long enough for an election, so
-        # that clients stay connected during a failover.
-        grace_us = limits.LEASE_REPORT_EVERY_US + 2 * core.election_ticks * self._tick_us
-        engine.check_leases(now_us, grace_us)
+        engine.check_leases(now_us, self._grace_us)
         while self._deferred and self._may_grant:
             self.on_touches(*self._deferred.popleft())
         if not self._peering.has_others or core.leader_id == NO_MEMBER:

@@ -22,7 +22,6 @@ class Member:
         self.rounds: list[int] = []
         core: Any = SimpleNamespace(
             config=SimpleNamespace(member_id=1),
-            election_ticks=10,
             leader=SimpleNamespace(noop_index=5) if leader_id == 1 else None,
             leader_id=leader_id,
             term=6,
