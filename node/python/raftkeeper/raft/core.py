@@ -7,6 +7,7 @@ each `Ready`.
 from collections.abc import Iterable
 from typing import NoReturn, assert_never
 
+from raftkeeper.raft.election_timer import STAGGER_TICKS, decide_campaign_order
 from raftkeeper.raft.elections import Elections
 from raftkeeper.raft.errors import NotLeader, TransferInProgress, invariant, raise_violation
 from raftkeeper.raft.leader import Leader
@@ -137,6 +138,17 @@ class RaftCore(Elections):
     def set_election_timeout(self, ticks: int) -> None:
         """Set the randomized election timeout. See `longest_timeout_ticks` for its range."""
         self.follower.timer.timeout_ticks = ticks
+
+    def shorten_first_timeout(self) -> None:
+        """Let a voter that has just started campaign early, so that a new or restarted ensemble serves sooner.
+
+        If there is a leader already, the pre-vote fails and disturbs nobody.
+        """
+        order = decide_campaign_order(self.membership, self.config.preferred_zones, NO_MEMBER)
+        me, timer = self.config.member_id, self.follower.timer
+        if me in order and self.leader_id == NO_MEMBER:
+            wait_ticks = (order.index(me) + 1) * STAGGER_TICKS
+            timer.elapsed_ticks = max(0, timer.timeout_ticks - wait_ticks)
 
     def campaign(self) -> None:
         """Start an election without waiting for the timeout. Does nothing on the leader."""

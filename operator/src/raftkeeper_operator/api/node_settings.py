@@ -49,7 +49,7 @@ class RaftSpec(ApiModel):
         ),
     )
 
-    heartbeat_interval_ms: Annotated[DurationMs, Field(alias="heartbeatInterval")] = 50
+    heartbeat_interval_ms: Annotated[DurationMs, Field(alias="heartbeatInterval")] = 100
     """Interval between leader heartbeats."""
     election_timeout_ms: Annotated[DurationMs, Field(alias="electionTimeout")] = 1_000
     """Time without contact from the leader after which members start an election.

@@ -107,6 +107,7 @@ class Peering:
         """Initialize the engine and the peer connections from the Raft core's state. Call it before the first tick."""
         self._engine.set_quota_enforcement(enabled=self._settings.enforce_quotas)
         self._reset_election_timeout()
+        self._core.shorten_first_timeout()
         self._follow_membership(self._core.membership)
         if not self.is_alone:
             self._engine.set_leader(False, self._clock.now_us())

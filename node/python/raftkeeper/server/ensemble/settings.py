@@ -10,11 +10,11 @@ from raftkeeper.server import limits
 class EnsembleSettings:
     """Timeouts and limits derived from the configuration. The defaults are used in tests."""
 
-    tick_s: float = 0.025
+    tick_s: float = 0.1
     """Duration of a Raft tick, which determines how quickly a hung leader is detected."""
 
     election_ticks: int = 10
-    """Minimum election timeout in ticks. The default of 250 ms exceeds typical pauses on a loaded machine."""
+    """Minimum election timeout in ticks. The default of 1 s exceeds typical pauses on a loaded machine."""
 
     pending_bytes_max: int = 4 * 1024 * 1024
     """Maximum total size of this member's write batches in flight. At the limit, further client writes wait."""

@@ -106,7 +106,7 @@ class Ensemble(Section):
         "only if that member has the same list, so leadership does not flap during a rolling change.",
     )
     tick_ms: int = Field(
-        25,
+        100,
         ge=5,
         le=1_000,
         description="Heartbeat interval, which determines how quickly an unresponsive leader is detected. "

@@ -63,7 +63,10 @@ class Ticker:
         # the tick closest to its due time.
         is_slow = now_us + driver.settings.tick_s * 500_000 >= self._slow_due_us
         if is_slow:
-            self._slow_due_us = now_us + int(limits.SLOW_TICK_S * 1_000_000)
+            # Count from the due time, because stalls are measured in slow ticks, and rounding must not add up.
+            interval_us = int(limits.SLOW_TICK_S * 1_000_000)
+            is_missed = now_us - self._slow_due_us >= interval_us
+            self._slow_due_us = (now_us if is_missed else self._slow_due_us) + interval_us
             self._on_slow_tick(now_us)
         if driver.peering.has_others:
             self._place_leader(is_slow=is_slow)
