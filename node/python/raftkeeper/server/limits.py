@@ -168,6 +168,9 @@ DRAIN_TIMEOUT_S: Final = 10.0
 CLOSE_TIMEOUT_S: Final = 2.0
 """How long a shutdown waits for clients to read their last responses."""
 
+ABANDONED_SESSIONS_TIMEOUT_S: Final = 5.0
+"""How long a shutdown waits for ClickHouse's sessions to be closed: the engine's RESUME_WAIT_US and a slow commit."""
+
 SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
 """How long a shutdown waits for its final snapshot (snapshot.on_exit).
 

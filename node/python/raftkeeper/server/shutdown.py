@@ -75,8 +75,8 @@ class StopRequest:
 async def drain(parts: NodeParts, *, snapshot: bool) -> None:
     """Prepare the node for shutdown.
 
-    Transfer leadership, finish the requests in flight, close client connections and optionally take
-    a snapshot.
+    Transfer leadership, finish the requests in flight, close client connections and the sessions that
+    will not be resumed, and optionally take a snapshot.
     """
     await _transfer_leadership(parts)
     parts.clients.stop_reading()
@@ -91,9 +91,27 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
         pass
     if not driver.is_idle:
         log.warning("node.drain_timeout", effect="unfinished writes were not acknowledged")
-    await parts.clients.close_all()
+    await _release_clients(parts)
     if snapshot and not await parts.snapshotter.take(limits.SHUTDOWN_SNAPSHOT_TIMEOUT_S):
         log.warning("snapshot.skipped", effect="the next start replays the log")
+
+
+async def _release_clients(parts: NodeParts) -> None:
+    """Close all connections, and then the sessions of ClickHouse clients, which frees their locks."""
+    driver, engine = parts.driver, parts.engine
+    is_committing = driver.is_idle
+    engine.drain(0)
+    await parts.clients.close_all()
+    if not (is_committing and driver.peering.may_serve):
+        return
+    try:
+        await wait_until(
+            driver,
+            lambda: (not engine.drain(0) and driver.is_idle) or not is_quorum_connected(driver),
+            limits.ABANDONED_SESSIONS_TIMEOUT_S,
+        )
+    except TimeoutError:
+        log.warning("node.drain_timeout", effect="ClickHouse's sessions remain until they expire")
 
 
 async def _transfer_leadership(parts: NodeParts) -> None:

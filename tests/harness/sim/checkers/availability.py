@@ -20,6 +20,8 @@ room for two split votes.
 """
 RECOVERY_TIMEOUTS = 4
 """The number of election timeouts that a recovery may take from the time for which a member keeps its clients."""
+UNRENEWED_US_MAX = 2_000_000
+"""How long a member keeps its clients without a lease, beyond the grace period. See `front/limits.rs`."""
 
 
 class Availability(Checker):
@@ -28,7 +30,7 @@ class Availability(Checker):
     1. One of them acknowledges a write within `COMMIT_TIMEOUTS` election timeouts of the previous write, or of the last
        change in any member's health.
     2. Each keeps a client connected, unless faults have cut that member off from a quorum for about a third of the
-       client's session timeout (ADR 13).
+       client's session timeout, or for `UNRENEWED_US_MAX` (ADR 13).
     """
 
     def __init__(self) -> None:
@@ -74,7 +76,7 @@ class Availability(Checker):
             return
         since_us = self.world.loop.now_us - timeout_us
         outage_us = sum(us for end_us, us in self._outages.get(machine, ()) if end_us > since_us)
-        patience_us = min(timeout_us // 3, self.world.options.log_stall_ms * 1000)
+        patience_us = min(timeout_us // 3, UNRENEWED_US_MAX, self.world.options.log_stall_ms * 1000)
         if outage_us + RECOVERY_TIMEOUTS * ELECTION_US < patience_us:
             self.fail(
                 f"{machine.name} disconnected a client with a {client.timeout_ms} ms session, although it "

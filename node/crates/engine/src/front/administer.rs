@@ -17,6 +17,19 @@ impl Front {
     ///
     /// Returns an error message if this member cannot currently accept writes.
     pub fn close_session(&mut self, session: i64) -> Result<bool, String> {
+        self.propose_close(session, &[])
+    }
+
+    /// Queues writes that close the abandoned sessions that are due. Such a write names the drained connection, and has
+    /// no effect if the session has been resumed by the time that it is applied.
+    pub(super) fn close_abandoned_sessions(&mut self) {
+        while let Some((session, id)) = self.abandoned.next_due(self.turn.now_us()) {
+            // If this member cannot write, the session expires as it would after a crash.
+            self.propose_close(session, &id.to_be_bytes()).ok();
+        }
+    }
+
+    fn propose_close(&mut self, session: i64, body: &[u8]) -> Result<bool, String> {
         if self.machine.session(session).is_none() {
             return Ok(false);
         }
@@ -41,7 +54,7 @@ impl Front {
             auth: NO_IDENTITIES,
             is_clickhouse: false,
         };
-        self.proposals.push(self.auth.sets_mut(), header, &[]);
+        self.proposals.push(self.auth.sets_mut(), header, body);
         Ok(true)
     }
 

@@ -41,6 +41,7 @@ impl Front {
         while let Some(id) = self.connections.next_late_handshake(clock_us) {
             self.close(id, Action::Close, "timed out waiting for the handshake");
         }
+        self.close_abandoned_sessions();
         self.expire_sessions();
     }
 
@@ -441,13 +442,16 @@ impl Front {
     }
 
     /// Stops accepting new clients, and starts gracefully closing up to `count` more connections. Each closes
-    /// once its requests are complete. Returns the number of connections that are still open.
+    /// once its requests are complete. Returns the number of connections that are still open, plus the number of
+    /// abandoned sessions that were still to be closed (`session/abandoned.rs`).
     pub fn drain(&mut self, count: usize) -> usize {
         let (idle, remaining) = self.connections.drain(count);
         for id in idle {
             self.close(id, Action::Close, self.connections.closing_reason());
         }
-        remaining
+        let abandoned = self.abandoned.count();
+        self.close_abandoned_sessions();
+        remaining + abandoned
     }
 
     /// Closes up to `count` connections to move their clients to other members. Each connection closes once its

@@ -17,6 +17,7 @@ use super::opcode::{Class, class_of, disabled, reads_tree};
 use super::proposal::batch::WriteHeader;
 use super::read::Header;
 use super::read::clickhouse::is_extension;
+use super::session::abandoned::Resumption;
 use super::session::is_local;
 use super::{Action, Front};
 use crate::error::ErrorCode;
@@ -59,6 +60,9 @@ impl Front {
             connection.has_read_only = request.has_read_only;
             connection.xid_width = request.xid_width;
             connection.is_clickhouse_client = request.xid_width == XidWidth::Wide;
+            if request.session != 0 {
+                connection.resumption = Resumption::Expected;
+            }
         }
         if self.read_only() {
             if !self.serve_read_only(id, &request) {
@@ -263,10 +267,9 @@ impl Front {
         {
             return self.close(id, Action::Close, HELD);
         }
-        if is_extension(op)
-            && let Some(connection) = self.connections.get_mut(id)
-        {
-            connection.is_clickhouse_client = true;
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.is_clickhouse_client |= is_extension(op);
+            connection.resumption = connection.resumption.after(op, body, connection.xid_width);
         }
         if frame.length > self.config.frame_bytes_max
             && frame.length > self.proposals.request_bytes_max(op, &self.config)

@@ -283,6 +283,9 @@ impl Front {
         self.watches.disconnect(id);
         self.sessions.disconnect(&connection, self.proposals.is_leading());
         self.auth.disconnect(&connection);
+        if self.connections.is_draining() {
+            self.abandoned.add(&connection, self.sessions.has_other_members(), self.turn.now_us());
+        }
         if self.connections.stopped().len() <= STOPPED_CHECKED_MAX {
             self.resume_stopped();
         } else {

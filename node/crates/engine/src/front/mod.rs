@@ -74,6 +74,7 @@ use proposal::Proposals;
 use read::ReadExecutor;
 use read::barriers::Barriers;
 use session::Sessions;
+use session::abandoned::AbandonedSessions;
 use session::new_sessions::NewSessions;
 use throttle::Throttles;
 use turn::CurrentTurn;
@@ -99,6 +100,7 @@ pub struct Front {
     connections: Connections,
     sessions: Sessions,
     new_sessions: NewSessions,
+    abandoned: AbandonedSessions,
     watches: Watches,
     auth: Authenticator,
     proposals: Proposals,
@@ -125,6 +127,7 @@ impl Front {
             machine: Machine::new(config.origin),
             connections: Connections::default(),
             new_sessions: NewSessions::default(),
+            abandoned: AbandonedSessions::default(),
             sessions: Sessions::new(hash),
             watches: Watches::new(hash, config.memory_bytes_max / WATCH_SHARE),
             auth: Authenticator::new(hash),

@@ -394,7 +394,15 @@ impl Machine {
             ops::ATTACH_SESSION => {
                 self.sessions.attach(request.session, request.body, owner, effects)?;
             }
-            ops::CLOSE_SESSION => self.sessions.close(request.session, effects),
+            ops::CLOSE_SESSION => {
+                // A draining member closes a session only if it still belongs to the connection in the body.
+                let drained = Reader::new(request.body).u64().ok().filter(|_| request.conn == 0);
+                let owns =
+                    |conn| self.sessions.check(request.session, (request.origin, conn)).is_ok();
+                if drained.is_none_or(owns) {
+                    self.sessions.close(request.session, effects);
+                }
+            }
             ops::EXPIRE_SESSIONS => self.sessions.expire(request.body, effects)?,
             ops::COLLECT => ttl::collect(tree, request.body, self.zxid, self.time_ms, effects)?,
             ops::SET_CAPACITIES => self.capacities = Capacity::decode(body)?,

@@ -21,6 +21,7 @@ use super::budget::Charge;
 use super::limits::{HANDSHAKE_US_MAX, IDLE_QUEUE_SLOTS_MAX, THROTTLED_BYTES_MAX};
 use super::metrics::ConnectionMetrics;
 use super::read::suspended::Suspended;
+use super::session::abandoned::Resumption;
 use super::session::lease::SessionLease;
 use super::watch::fan_out::EventCount;
 use crate::entry::Request;
@@ -175,6 +176,7 @@ pub struct Connection {
     pub must_reconnect: bool,
     /// Whether the client has identified itself as ClickHouse. See `read::clickhouse`.
     pub is_clickhouse_client: bool,
+    pub resumption: Resumption,
     /// Whether the connection is served in read-only mode, where it cannot write and needs no lease.
     pub read_only: bool,
     pub session: i64,
@@ -348,6 +350,7 @@ impl Connections {
             xid_width: XidWidth::Narrow,
             must_reconnect: false,
             is_clickhouse_client: false,
+            resumption: Resumption::Unknown,
             read_only: false,
             session: 0,
             timeout_ms: 0,

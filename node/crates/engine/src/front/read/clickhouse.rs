@@ -87,6 +87,13 @@ pub const fn is_extension(op: i32) -> bool {
     matches!(op, ops::FILTERED_LIST..=ops::LIST_WITH_OPTIONS)
 }
 
+/// Returns whether this is the request with which ClickHouse begins a session: a read of the server's features.
+pub fn is_feature_request(op: i32, body: &[u8]) -> bool {
+    let path = Reader::new(body).buf();
+    op == ops::GET_DATA
+        && matches!(path, Ok(Some(b"/keeper/feature_flags" | b"/keeper/api_version")))
+}
+
 /// Returns whether ClickHouse Keeper allows `op` in a multiRead and ZooKeeper does not.
 pub const fn is_extension_in_multi_read(op: i32) -> bool {
     matches!(

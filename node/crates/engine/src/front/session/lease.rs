@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! safety deadline       = latest acknowledged activity + session timeout - margin
-//! availability deadline = arrival of the latest grant + grace + session timeout / 3
+//! availability deadline = arrival of the latest grant + grace + min(session timeout / 3, 2 s)
 //! ```
 //!
 //! The margin allows for clock drift between members, and the grace period for a leader election.
@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use super::Sessions;
 use crate::front::config::Config;
 use crate::front::connection::{Connection, Connections, State};
-use crate::front::limits::{LEASE_MARGIN_PARTS, UNRENEWED_PARTS};
+use crate::front::limits::{LEASE_MARGIN_PARTS, UNRENEWED_PARTS, UNRENEWED_US_MAX};
 
 /// The lease state that all connections of this member share.
 #[derive(Debug, Default)]
@@ -61,7 +61,8 @@ impl MemberLease {
         if self.suspended {
             return i64::MIN;
         }
-        self.renewed_us + self.grace_us + i64::from(timeout_ms) * 1000 / UNRENEWED_PARTS
+        let patience_us = i64::from(timeout_ms) * 1000 / UNRENEWED_PARTS;
+        self.renewed_us + self.grace_us + patience_us.min(UNRENEWED_US_MAX)
     }
 
     /// Returns the time at which the connection's session lease ends and this member must stop responding to
@@ -112,6 +113,11 @@ impl Sessions {
             }
         }
         self.check_all_leases(connections);
+    }
+
+    /// Returns whether the ensemble has another member.
+    pub const fn has_other_members(&self) -> bool {
+        self.lease.required
     }
 
     /// Stops or resumes serving sessions. While serving is suspended, `check_leases` closes the connections that have a

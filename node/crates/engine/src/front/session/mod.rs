@@ -2,6 +2,7 @@
 //!
 //! The set of existing sessions is replicated, and is stored in the state machine instead.
 
+pub mod abandoned;
 pub mod creators;
 pub mod lease;
 pub mod new_sessions;

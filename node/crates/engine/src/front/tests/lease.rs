@@ -219,3 +219,17 @@ fn lease_checks_do_not_scan_idle_connections_on_every_tick() {
     }
     assert_eq!(examined, clients.len(), "once per third of the timeout");
 }
+
+#[test]
+fn isolated_member_releases_long_sessions_as_soon_as_short_ones() {
+    for timeout_ms in [6_000, 30_000, 90_000] {
+        let (mut leader, mut follower, client) = leased(timeout_ms);
+        let grant = report(&mut follower, &mut leader);
+        renew(&mut follower, &grant);
+        follower.front.check_leases(follower.now_us, 2_500_000);
+        follower.now_us += 4_400_000;
+        assert!(responds(&mut follower, client));
+        follower.now_us += 100_000;
+        assert!(!responds(&mut follower, client));
+    }
+}

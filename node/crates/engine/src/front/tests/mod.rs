@@ -1,5 +1,6 @@
 //! Tests of the engine's client-facing `Front` as a whole, with a fake log that commits on demand.
 
+mod abandoned;
 mod activity;
 mod administer;
 mod audit;
