@@ -14,15 +14,16 @@ def describe_grant(status: Status) -> GrantStatus | None:
     return GrantStatus(member_id=grant.member, holder=grant.holder, granted_ms=grant.granted_ms)
 
 
-def standing_of(member: MemberView) -> Standing:
-    """Return a member's health. It is meaningful only on the leader."""
+def standing_of(member: MemberView, config_index: int = 0) -> Standing:
+    """Return a member's health, and whether it has stored `config_index`. This is meaningful only on the leader."""
     fault = ""
     if not (member.link_up and member.active and member.caught_up):
         fault = "is not in sync with the leader"
     elif member.ineligible not in {"", DRAINED, SLOW_DISK}:
         fault = f"reports a fault ({member.ineligible})"
     votes = member.role != "learner"
-    return Standing(member.id, votes, bool(member.active), fault, member.ineligible == DRAINED)
+    is_drained, has_stored = member.ineligible == DRAINED, (member.match_index or 0) >= config_index
+    return Standing(member.id, votes, bool(member.active), fault, is_drained, has_stored)
 
 
 def judge_disruption(
@@ -34,7 +35,7 @@ def judge_disruption(
     is_uncommitted = status.is_joint or status.config_index > status.commit_index
     return check_disruption(
         standing_of(member),
-        [standing_of(one) for one in members],
+        [standing_of(one, status.config_index) for one in members],
         describe_grant(status),
         removal=removal,
         is_changing=is_uncommitted or bool(status.transferring),

@@ -5,6 +5,7 @@ the change, the leader reports success, even if an earlier leader made the chang
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -24,7 +25,7 @@ from raftkeeper.admin.node_access import (
     Views,
 )
 from raftkeeper.protocol.addresses import is_address
-from raftkeeper.protocol.disruption import explain_grant, tally_voters
+from raftkeeper.protocol.disruption import explain_grant, tally_voters, why_grant_is_unproven
 from raftkeeper.raft import (
     AddLearner,
     Change,
@@ -212,7 +213,8 @@ class MembershipChanges:
         """Record the disruption grant if its member may be stopped, or removed, now.
 
         A learner gets no grant, and the result says so. A voter gets it even while it is out of contact, because it
-        may be back by the time that the holder stops it.
+        may be back by the time that the holder stops it. A grant succeeds only once a quorum of the remaining voters has
+        stored it.
         """
         status, member = self._require_leader(), self._known_member(grant.member)
         verdict = judge_disruption(member, self._views.members(), status, removal=removal)
@@ -225,17 +227,34 @@ class MembershipChanges:
         if not reason and held and not is_repeated and (votes or held.member == member.id):
             reason = explain_grant(held.member, held.holder)
         if reason:
-            raise AdminApiError(
-                Code.DISRUPTION_REFUSED,
-                f"member {member.id} may not be {'removed' if removal else 'stopped'} now: {reason}",
-                "retry when the other members are healthy and no other grant is held",
-            )
+            raise _refuse_disruption(member.id, reason, removal=removal)
         if is_repeated or not votes:
             note = {} if is_repeated else {"note": f"no grant is needed: {verdict.reason}"}
             return await self._already_done("grant", member.id, timeout_s) | note
         await self._commit_change(SetGrant(grant), config_index, timeout_s)
         self._check_committed(committed=self._views.status().grant == grant)
+        await self._prove_grant(grant, removal=removal, timeout_s=timeout_s / 2)
         return self._done("grant", member.id)
+
+    async def _prove_grant(self, grant: Grant, *, removal: bool, timeout_s: float) -> None:
+        """Wait until a quorum of the remaining voters has stored a committed grant, or revoke it and raise."""
+        views, before = self._views, self._views.status()
+
+        def is_current() -> bool:
+            status = views.status()
+            return status.leader_id == status.member_id and status.grant == grant
+
+        def why_unproven() -> str:
+            members = [standing_of(one, before.config_index) for one in views.members()]
+            return why_grant_is_unproven(grant.member, members, removal=removal)
+
+        with suppress(TimeoutError):
+            await self._operations.wait(lambda: not (is_current() and why_unproven()), timeout_s)
+        self._check_committed(committed=is_current())
+        if reason := why_unproven():
+            # A grant that cannot be used would block the restart of the member whose disk hangs.
+            await self._commit_change(SetGrant(None), views.status().config_index, timeout_s)
+            raise _refuse_disruption(grant.member, reason, removal=removal)
 
     async def revoke_grant(
         self, member: MemberId, config_index: int, *, timeout_s: float
@@ -452,6 +471,14 @@ class MembershipChanges:
     def _address(self, member: MemberId) -> str:
         found = self._member(member) if member else None
         return found.address if found is not None else ""
+
+
+def _refuse_disruption(member: MemberId, reason: str, *, removal: bool) -> AdminApiError:
+    return AdminApiError(
+        Code.DISRUPTION_REFUSED,
+        f"member {member} may not be {'removed' if removal else 'stopped'} now: {reason}",
+        "retry when the other members are healthy and no other grant is held",
+    )
 
 
 def _check_memory(problem: str) -> None:

@@ -4,7 +4,7 @@ Tests implement the protocols with fakes. All methods run on the event loop, and
 deadline. While a node is loading its data or waiting to be added, most calls raise NOT_SERVING.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from raftkeeper._engine import Inspector
@@ -128,6 +128,9 @@ class Operations(Protocol):
 
     async def barrier(self, *, timeout_s: float) -> None:
         """Wait until everything committed before this call is visible. May raise NotLeader."""
+
+    async def wait(self, done: Callable[[], bool], timeout_s: float) -> None:
+        """Wait until `done` returns True, checking whenever Raft makes progress."""
 
     async def drain(self, *, leadership: bool, timeout_s: float) -> int:
         """Disconnect clients and reject new ones. Return the number still connected.

@@ -5,7 +5,7 @@ voluntary disruption is never added to a failure, or to another disruption.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 GRANT_STUCK_MS: Final = 15 * 60_000
@@ -44,6 +44,8 @@ class Standing:
     fault: str = ""
     """Why the member cannot be relied on, as a phrase that follows its name. Empty if it is healthy."""
     drained: bool = False
+    has_membership: bool = True
+    """Whether the current membership, which holds the grant, is on the member's disk."""
 
 
 def explain_grant(member_id: int, holder: str) -> str:
@@ -68,6 +70,21 @@ def tally_voters(
         f"{healthy} of {total} voter{'s' * (total != 1)} would remain healthy, and the quorum is {quorum}"
         + "".join(f"; member {voter} {fault}" for voter, fault in faults.items())
     )
+
+
+def why_grant_is_unproven(member_id: int, members: Sequence[Standing], *, removal: bool) -> str:
+    """Return why the voters that remain without `member_id` may be unable to commit, or '' if a quorum has the grant.
+
+    Heartbeats need no disk, so on a quiet ensemble a member with a hung disk looks healthy. The grant is a write, and
+    serves as the test. Its commit proves too little, because the departing member may have supplied a vote.
+    """
+    voters = [
+        replace(one, fault="" if one.has_membership else "has not stored the grant")
+        for one in members
+        if one.votes and not (removal and one.id == member_id)
+    ]
+    is_stored, tally = tally_voters(voters, None, member_id)
+    return "" if is_stored else tally
 
 
 def check_disruption(
@@ -111,6 +128,8 @@ def check_disruption(
         return verdict(explain_grant(granted, grant.holder))
     if member.votes and not keeps_quorum:
         return verdict(tally)
+    if needs_grant and grant and (why := why_grant_is_unproven(granted, members, removal=removal)):
+        return verdict(why)
     # Restarting an unhealthy voter may be what repairs it. Removing one that still votes repairs nothing.
     if needs_grant and faults and (removal or not member.fault):
         return verdict(f"another voter is unhealthy{faults}")

@@ -1,5 +1,6 @@
 """A fake ensemble that applies Raft's real membership rules, without a log or network."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any
@@ -44,6 +45,8 @@ class FakeEnsemble:
     config_index: int = 10
     silent: set[int] = field(default_factory=set)
     lagging: set[int] = field(default_factory=set)
+    hung_disks: set[int] = field(default_factory=set)
+    """The members that look healthy, but store nothing."""
     done: list[Change] = field(default_factory=list)
     transfers: list[int] = field(default_factory=list)
     leader_confirmed: bool = True
@@ -101,7 +104,7 @@ class FakeEnsemble:
                 priority=m.priority,
                 client_address=m.client_address,
                 incarnation=m.incarnation,
-                match_index=self.config_index,
+                match_index=0 if m.id in self.hung_disks else self.config_index,
                 state="replicate",
                 caught_up=m.id not in self.lagging,
                 active=m.id not in self.silent,
@@ -156,6 +159,10 @@ class FakeEnsemble:
     async def barrier(self, *, timeout_s: float) -> None:
         if not self.leader_confirmed:
             raise NotLeader(0)
+
+    async def wait(self, done: Callable[[], bool], timeout_s: float) -> None:
+        if not done():
+            raise TimeoutError
 
     async def drain(self, *, leadership: bool, timeout_s: float) -> int:
         self.drained = leadership

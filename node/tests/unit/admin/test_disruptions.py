@@ -176,3 +176,13 @@ async def test_change_is_retried_while_the_quorum_waits_for_a_new_leader_or_a_le
 
 async def test_grant_that_a_new_leader_overwrote_is_not_reported() -> None:
     assert await code_of(request(FakeEnsemble(loses=True), 2)) == "NOT_LEADER"
+
+
+async def test_recorded_grant_is_unusable_until_the_remaining_voters_have_stored_it() -> None:
+    ensemble = ensemble_of(3, 1)
+    await request(ensemble, 2)
+    ensemble.hung_disks = {3}
+    assert allowed(ensemble) == allowed(ensemble, removal=True) == [4]
+    assert await code_of(request(ensemble, 2)) == "DISRUPTION_REFUSED"
+    ensemble.hung_disks = {2, 4}
+    assert allowed(ensemble) == allowed(ensemble, removal=True) == [2, 4]

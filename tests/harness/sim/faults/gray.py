@@ -7,6 +7,7 @@ peers.
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from harness.sim.faults.grants import request_grant
 from harness.sim.sessions import SessionClients
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ class GrayFaults:
     def __init__(self, world: "World") -> None:
         self._world = world
         self.rng = world.rng.stream("gray faults")
+        self._grant_rng = world.rng.stream("grants")
 
     def enabled(self) -> list[tuple[int, Callable[[], None]]]:
         """Return the gray failures enabled for this seed, as (mean interval in ms, injector) pairs."""
@@ -82,3 +84,7 @@ class GrayFaults:
         is_shared = self.rng.happens(150)
         for machine in machines if is_shared else [self.rng.pick(machines)]:
             self.hang_disk(machine, duration_us)
+        # Ask for a grant now, while the leader cannot have noticed the fault.
+        if self._world.level == "node" and (leader := self._world.leader()):
+            rng = self._grant_rng
+            request_grant(leader, rng.pick(machines).member, removal=rng.happens(300))

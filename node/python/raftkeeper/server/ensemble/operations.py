@@ -62,7 +62,7 @@ class Operations:
             is_final = not core.membership.is_joint
             return is_lost() or (is_final and core.commit_index >= max(index, core.config_index))
 
-        await self._wait(done, timeout_s)
+        await self.wait(done, timeout_s)
         if is_lost():
             raise NotLeader(core.leader_id)
         return core.config_index
@@ -86,7 +86,7 @@ class Operations:
         core.transfer(to)
         self._driver.runner.schedule()
         me = core.config.member_id
-        await self._wait(lambda: core.leader_id not in {me, NO_MEMBER}, timeout_s)
+        await self.wait(lambda: core.leader_id not in {me, NO_MEMBER}, timeout_s)
         return core.leader_id
 
     async def barrier(self, *, timeout_s: float) -> None:
@@ -124,7 +124,7 @@ class Operations:
         driver.clients_left = driver.engine.drain(0)
         driver.runner.schedule()
         try:
-            await self._wait(lambda: driver.clients_left == 0, timeout_s)
+            await self.wait(lambda: driver.clients_left == 0, timeout_s)
         except TimeoutError:
             pass  # draining continues in the background
         return driver.clients_left
@@ -154,7 +154,8 @@ class Operations:
         now_us = self._driver.clock.now_us()
         return [replace(done, age_ms=(now_us - at_us) // 1000) for at_us, done in self._shed_rounds]
 
-    async def _wait(self, done: Callable[[], bool], timeout_s: float) -> None:
+    async def wait(self, done: Callable[[], bool], timeout_s: float) -> None:
+        """Wait until `done` returns True. Raise TimeoutError on timeout."""
         await wait_until(self._driver, done, timeout_s)
 
 
