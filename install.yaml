@@ -994,7 +994,7 @@ spec:
                     pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
                     maxLength: 24
                     description: Interval between leader heartbeats.
-                    default: 50ms
+                    default: 100ms
                   electionTimeout:
                     type: string
                     pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
@@ -1024,7 +1024,7 @@ spec:
                     late heartbeat could trigger an election
                   fieldPath: .electionTimeout
                 default:
-                  heartbeatInterval: 50ms
+                  heartbeatInterval: 100ms
                   electionTimeout: 1s
               snapshots:
                 type: object
@@ -2550,7 +2550,7 @@ spec:
                   nodeSelector: {}
                   tolerations: []
               raft:
-                heartbeatInterval: 50ms
+                heartbeatInterval: 100ms
                 electionTimeout: 1s
               snapshots:
                 everyLogBytes: 256Mi

@@ -405,7 +405,7 @@ class Engine:
         """Reject new clients, close up to `count` existing connections, and return how many connections remain.
 
         Outstanding requests complete first. Sessions survive, so clients can reconnect to another
-        member.
+        member. ClickHouse never does that, so its sessions are closed, and count as connections until then.
         """
 
     def shed(self, count: int) -> int:

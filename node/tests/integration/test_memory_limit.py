@@ -42,9 +42,7 @@ def fill(client: KazooClient) -> None:
 def test_memory_limit_rejects_writes_until_data_is_deleted(
     tmp_path: Path,
 ) -> None:
-    with Ensemble(
-        tmp_path, memory_limit_bytes=LIMIT_BYTES, ensemble_election_ticks=100
-    ) as ensemble:
+    with Ensemble(tmp_path, memory_limit_bytes=LIMIT_BYTES, ensemble_election_ticks=25) as ensemble:
         number = ensemble.leader()
         leader, follower = ensemble.nodes[number], ensemble.nodes[number % 3 + 1]
         with kazoo_client(ensemble.hosts(number), timeout=40) as client:

@@ -83,7 +83,6 @@ def following_a_leader_without_a_quorum(directory: Path) -> Iterator[Node]:
     ensemble = AdminEnsemble(directory, size=4)
     # This leader keeps sending heartbeats for 15 s before it steps down.
     ensemble.nodes[4].settings |= {"ensemble_tick_ms": 150, "ensemble_election_ticks": 100}
-    ensemble.nodes[2].settings |= {"ensemble_election_ticks": 40}
     with ensemble:
         wait_until(lambda: ensemble.client().transfer(4), retry_on=(AdminError,))
         ensemble.nodes[1].freeze()

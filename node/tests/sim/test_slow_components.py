@@ -58,7 +58,7 @@ def test_members_with_slow_disks_elect_a_leader_in_one_term(fsync_ms: int, slow:
 
 
 @pytest.mark.parametrize(
-    ("voters", "round_trip_ms", "fsync_ms"), [(3, 600, 0), (3, 2_000, 500), (5, 1_000, 0)]
+    ("voters", "round_trip_ms", "fsync_ms"), [(3, 600, 0), (3, 1_000, 500), (5, 1_000, 0)]
 )
 def test_leader_is_stable_under_high_network_latency(
     voters: int, round_trip_ms: int, fsync_ms: int

@@ -15,6 +15,7 @@ from raftkeeper.server import limits
 from raftkeeper.storage import StorageOptions
 
 TICK_US = 25_000
+"""A quarter of the default, so that short faults cause elections."""
 ELECTION_TICKS = 10
 ELECTION_US = ELECTION_TICKS * TICK_US
 SHORT_LOG_STALL_MS = 1_000

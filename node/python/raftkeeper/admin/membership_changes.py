@@ -213,8 +213,8 @@ class MembershipChanges:
         """Record the disruption grant if its member may be stopped, or removed, now.
 
         A learner gets no grant, and the result says so. A voter gets it even while it is out of contact, because it
-        may be back by the time that the holder stops it. A grant succeeds only once a quorum of the remaining voters has
-        stored it.
+        may be back by the time that the holder stops it. A grant succeeds only once a quorum of the remaining voters
+        has stored it.
         """
         status, member = self._require_leader(), self._known_member(grant.member)
         verdict = judge_disruption(member, self._views.members(), status, removal=removal)

@@ -32,7 +32,9 @@ def explain_end(
     if ended.cause == "closed":
         sentences = ["The client closed the session."]
     elif ended.cause == "closed_by_admin":
-        sentences = ["An administrator closed the session through the admin API."]
+        sentences = [
+            "An administrator closed the session, or drained or stopped the member of a ClickHouse client."
+        ]
     else:
         timeout = f" of {duration(ended.timeout_ms)}" if ended.timeout_ms else ""
         sentences = [

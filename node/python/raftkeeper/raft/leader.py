@@ -78,6 +78,8 @@ class Leader(Replication):
         self._heartbeat_ticks += 1
         if self._heartbeat_ticks >= config.heartbeat_ticks:
             self._heartbeat_ticks = 0
+            if self.reads.waiting and self.has_committed_in_term:
+                self._begin_round()  # saves a separate round of heartbeats
             self._send_heartbeats()
             # Any message may be lost, so allow unanswered appends to be resent once per heartbeat interval.
             for progress in self.followers.values():
@@ -96,8 +98,7 @@ class Leader(Replication):
 
     def begin_reads(self) -> None:
         """Start a round of heartbeats that confirms leadership for the waiting linearizable reads."""
-        self.sequence += 1
-        self.reads.begin_round(self.sequence, self.offered_index)
+        self._begin_round()
         if self.reads.rounds:
             self._send_heartbeats()
 
@@ -196,6 +197,10 @@ class Leader(Replication):
         state = self._state
         _, successor = max((self.match.get(voter, 0), -voter) for voter in state.membership.voters)
         state.messages.append(TimeoutNow(state.config.member_id, -successor, state.term))
+
+    def _begin_round(self) -> None:
+        self.sequence += 1
+        self.reads.begin_round(self.sequence, self.offered_index)
 
     def _send_heartbeats(self) -> None:
         state, me = self._state, self._state.config.member_id

@@ -49,13 +49,21 @@ class EventFile:
 
     async def run(self, may_write: Callable[[], bool]) -> None:
         """Save new events until canceled, and once more then. Write nothing while `may_write` returns false."""
-        delay_s = SAVE_EVERY_S
-        while True:
-            try:
-                await asyncio.sleep(delay_s)
-            finally:
-                if may_write():
-                    delay_s = SAVE_EVERY_S if await self.save() else RETRY_S
+        delay_s, recorded = SAVE_EVERY_S, asyncio.Event()
+        loop = asyncio.get_running_loop()
+        self._history.on_unsaved = partial(loop.call_soon_threadsafe, recorded.set)
+        try:
+            while True:
+                try:
+                    recorded.clear()
+                    if self._appended_bytes is not None and not self._history.unsaved:
+                        await recorded.wait()
+                    await asyncio.sleep(delay_s)
+                finally:
+                    if may_write():
+                        delay_s = SAVE_EVERY_S if await self.save() else RETRY_S
+        finally:
+            self._history.on_unsaved = lambda: None
 
     async def save(self) -> bool:
         """Write the events that the file lacks, and return whether that succeeded."""

@@ -107,6 +107,8 @@ class EventHistory:
     def __init__(self, wall_ms: Callable[[], int]) -> None:
         self._wall_ms = wall_ms
         self._sequence = count(1)
+        self.on_unsaved: Callable[[], object] = lambda: None
+        """Called after each new event, in the thread that logged it."""
         self.unsaved: deque[RecordedEvent] = deque(maxlen=limits.EVENTS_KEPT)
         """The latest events that `event_file` has not taken yet. If it is full, some may have been dropped."""
         self._rings: dict[str, deque[RecordedEvent]] = {
@@ -126,6 +128,7 @@ class EventHistory:
         event = RecordedEvent(next(self._sequence), self._wall_ms(), name, level, kept)
         self._rings[name].append(event)
         self.unsaved.append(event)
+        self.on_unsaved()
 
     def restore(self, earlier: Iterable[RecordedEvent]) -> None:
         """Insert the events of earlier runs, oldest first, before those of this run. Unknown names are skipped."""

@@ -221,6 +221,9 @@ INTERNAL_BARRIERS_MAX: Final = 1_000
 SLOW_TICK_S: Final = 0.25
 """Interval of the maintenance timer (the slow tick), which handles session expiry and other periodic work."""
 
+REPEAT_REPORTS_US: Final = 2_000_000
+"""Interval at which a follower repeats an unchanged report of eligibility or memory capacity, in case it was lost."""
+
 RECONFIG_TIMEOUT_S: Final = 3.0
 """How long a follower waits for the result of a reconfig request that it forwarded to the leader.
 
@@ -262,10 +265,10 @@ HELD_RESPONSES_MAX: Final = 4096
 Beyond this limit the oldest replies are dropped, which Raft tolerates.
 """
 
-LEASE_REPORT_EVERY_US: Final = 250_000
+LEASE_REPORT_EVERY_US: Final = 500_000
 """Interval at which a member reports its clients' activity to the leader, to renew their session leases.
 
-A member reports sooner if a lease is about to expire. Each report costs one round of heartbeats.
+A member reports sooner if a lease is about to expire. A report that lists sessions costs one round of heartbeats.
 """
 
 LEASE_REPORTS_DEFERRED_MAX: Final = 64

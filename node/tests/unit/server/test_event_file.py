@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.polling import async_wait_until
 from raftkeeper.server import event_file, limits
 from raftkeeper.server.event_file import EventFile
 from raftkeeper.server.event_history import EventHistory
@@ -84,3 +85,14 @@ async def test_last_events_are_saved_at_shutdown_unless_the_directory_must_stay_
     saving.cancel()
     await asyncio.wait([saving])
     assert Run(tmp_path).terms() == ([1] if may_write else [])
+
+
+async def test_event_from_another_thread_is_saved_after_an_idle_period(tmp_path: Path) -> None:
+    run = Run(tmp_path)
+    await run.file.save()
+    saving = asyncio.create_task(run.file.run(lambda: True))
+    await asyncio.sleep(0)
+    await asyncio.to_thread(run.elect, 1)
+    await async_wait_until(lambda: Run(tmp_path).terms() == [1])
+    saving.cancel()
+    await asyncio.wait([saving])

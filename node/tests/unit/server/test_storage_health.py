@@ -18,13 +18,13 @@ class Log:
 
 
 def test_hung_disk_handling_escalates_over_time() -> None:
-    """Leadership moves after 1 s, clients are disconnected after 5 s, and liveness fails after 20 s."""
+    """Leadership moves after 4 s, clients are disconnected after 5 s, and liveness fails after 20 s."""
     health, states = StorageHealth(EnsembleSettings()), []
     for _ in range(81):
         health.on_grant(LeaseGrant(b"", 2, log_stalled=False))
         health.sample(Log(1, 1, 1, 2), write=7)
         states.append(sum(map(bool, (health.why_not_lead, health.behind, health.why_restart))))
-    assert [states.index(count) for count in (1, 2, 3)] == [4, 20, 80]
+    assert [states.index(count) for count in (1, 2, 3)] == [16, 20, 80]
     health.sample(Log(2, 2, 2, 2), write=8)
     assert not any((health.why_not_lead, health.stalled, health.why_restart))
 

@@ -22,7 +22,7 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-261682ff10
+  name: zoo-config-5ea8e4fce6
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -65,8 +65,8 @@ data:
     retain = 3
 
     [ensemble]
-    tick_ms = 50
-    election_ticks = 20
+    tick_ms = 100
+    election_ticks = 10
     preferred_zones = []
 
     [peer]
@@ -364,7 +364,7 @@ spec:
         raftkeeper.io/route-c: 'true'
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: f93041d98a
+        raftkeeper.io/revision: 4a30c2ff8d
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -532,7 +532,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-261682ff10
+          name: zoo-config-5ea8e4fce6
           defaultMode: 292
       - name: admin
         secret:

@@ -49,7 +49,7 @@ spec:
         raftkeeper.io/route-c: 'true'
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: f93041d98a
+        raftkeeper.io/revision: 4a30c2ff8d
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -217,7 +217,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-261682ff10
+          name: zoo-config-5ea8e4fce6
           defaultMode: 292
       - name: admin
         secret:

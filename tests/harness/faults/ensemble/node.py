@@ -18,6 +18,8 @@ CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
 ADMIN_TIMEOUT_S = 1.5
 STOP_TIMEOUT_S = 20.0
 FAULT_TEST_SETTINGS: Mapping[str, object] = {
+    # A quarter of the default timing, so that faults of a second or two cause elections and end leases.
+    "ensemble_tick_ms": 25,
     # Take snapshots often. This forces members to catch up from a snapshot after an outage, and makes some kills
     # land during a snapshot.
     "snapshot_every_entries": 3_000,

@@ -26,6 +26,9 @@ from raftkeeper.server.write_path.storage_health import StorageHealth
 
 log = get_logger(__name__)
 
+EMPTY_REPORT_BYTES = 8
+"""The size of an activity report that lists no session (`front/session/touches.rs`)."""
+
 
 class Leases:
     """Renews session leases: reports client activity to the leader and, as the leader, acknowledges such reports.
@@ -55,6 +58,8 @@ class Leases:
         # that clients stay connected during a failover.
         election_us = round(settings.election_ticks * settings.tick_s * 1_000_000)
         self._grace_us = limits.LEASE_REPORT_EVERY_US + 2 * election_us
+        # Reports are sent on ticks. Choose the closest one, and not the first one that is late.
+        self._report_every_us = limits.LEASE_REPORT_EVERY_US - round(settings.tick_s * 500_000)
         self._reported_term = 0
         self._report_due_us = 0
         self._lapsed = False
@@ -70,7 +75,7 @@ class Leases:
         core, engine = self._core, self._engine
         engine.check_leases(now_us, self._grace_us)
         while self._deferred and self._may_grant:
-            self.on_touches(*self._deferred.popleft())
+            self._acknowledge(*self._deferred.popleft())
         if not self._peering.has_others or core.leader_id == NO_MEMBER:
             return
         is_due = now_us >= self._report_due_us or core.term != self._reported_term
@@ -99,8 +104,18 @@ class Leases:
     def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
         """Extend the sessions in an activity report, and renew their leases once a quorum confirms leadership.
 
-        Does nothing unless this member is the leader of `term`.
+        Does nothing unless this member is the leader of `term`. The report of an idle member is not urgent, so it
+        waits for the next tick, and shares that tick's heartbeats.
         """
+        if (
+            len(touches) == EMPTY_REPORT_BYTES
+            and len(self._deferred) < limits.LEASE_REPORTS_DEFERRED_MAX
+        ):
+            self._deferred.append((sender, term, touches))
+        else:
+            self._acknowledge(sender, term, touches)
+
+    def _acknowledge(self, sender: MemberId, term: int, touches: bytes) -> None:
         if self._core.leader is None or term != self._core.term:
             return
         try:
@@ -135,13 +150,13 @@ class Leases:
     def _report(self, now_us: int) -> None:
         core = self._core
         if core.leader is not None:
-            self.on_touches(core.leader_id, core.term, self._engine.take_touches(now_us))
+            self._acknowledge(core.leader_id, core.term, self._engine.take_touches(now_us))
         elif self._links.is_up(core.leader_id):
             self._links.send_touches(core.leader_id, core.term, self._engine.take_touches(now_us))
         else:
             return
         self._reported_term = core.term
-        self._report_due_us = now_us + limits.LEASE_REPORT_EVERY_US
+        self._report_due_us = now_us + self._report_every_us
 
     def _grant(self, to: MemberId, data: bytes, confirmed: bool) -> None:  # noqa: FBT001  called positionally
         if not confirmed:

@@ -91,6 +91,7 @@ class Peering:
         self.entry_interval = self._leading.interval
         self._followed: tuple[Role, MemberId, int] | None = None
         self._reported = (0, "")
+        self._repeat_at_us = 0
         self._leaderless_ticks = 0
         self._linked: dict[MemberId, Member] = {}
         self._joining = False
@@ -188,14 +189,14 @@ class Peering:
                 "ensemble.no_leader", effect="writes are unavailable until a leader is elected"
             )
 
-    def send_eligibility(self, ineligible: str, *, repeat: bool) -> None:
+    def send_eligibility(self, ineligible: str) -> None:
         """Tell the leader whether this member is eligible for leadership, if the answer or the term has changed.
 
-        `repeat` sends the report regardless, because messages can be lost.
+        An unchanged report is repeated now and then, because messages can be lost.
         """
-        report = (self._core.term, ineligible)
-        if (repeat or report != self._reported) and self._is_linked_to_leader:
-            self._reported = report
+        report, now_us = (self._core.term, ineligible), self._clock.now_us()
+        if (report != self._reported or now_us >= self._repeat_at_us) and self._is_linked_to_leader:
+            self._reported, self._repeat_at_us = report, now_us + limits.REPEAT_REPORTS_US
             self.links.send_eligibility(self._core.leader_id, *report)
 
     def connect_new_members(self) -> None:
@@ -240,6 +241,7 @@ class Peering:
     def link_up(self, member: MemberId) -> None:
         """Handle a new connection to a member. If that member is the leader, resend all pending write batches."""
         self._engine.discard_queued_batches(member)
+        self._repeat_at_us = 0
         if self.batcher is not self._leading:
             self._following.count_reconnect(member)
         if member == self._core.leader_id and self.batcher is self._following:

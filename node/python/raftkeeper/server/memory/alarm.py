@@ -12,6 +12,7 @@ from typing import Final, Literal
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore, Role
+from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.memory.budget import MIB, WARNING_PERCENT
 from raftkeeper.server.write_path.interfaces import Capacity, Demand, PeerLinks
@@ -62,6 +63,8 @@ class MemoryAlarm:
         """Each member's last report in the current term, as (memory capacity, under memory pressure, time)."""
         self._proposed: list[tuple[int, int, bool]] = []
         self._retry_at_us = 0
+        self._sent: Capacity | None = None
+        self._repeat_at_us = 0
 
     def tick(self, *, is_current: bool) -> None:
         """Report this member's capacity and, on the leader, propose the voters' capacities if any changed.
@@ -74,7 +77,11 @@ class MemoryAlarm:
             return
         report = Capacity(core.term, self.capacity_bytes, self.under_pressure)
         if core.role is not Role.LEADER:
-            self._links.send_capacity(core.leader_id, report)
+            # A member that does not vote needs the leader's responses to protect itself, so it always reports.
+            now_us, votes = self._clock.now_us(), core.membership.may_vote(core.config.member_id)
+            if report != self._sent or now_us >= self._repeat_at_us or not votes:
+                self._sent, self._repeat_at_us = report, now_us + limits.REPEAT_REPORTS_US
+                self._links.send_capacity(core.leader_id, report)
         elif is_current and core.term_at(self._engine.applied_index) == core.term:
             self.on_report(core.config.member_id, report)
             self._propose_if_changed()

@@ -19,7 +19,13 @@ from raftkeeper.server.memory.budget import MIB, PRESSURE_PERCENT, RELIEF_PERCEN
 log = get_logger(__name__)
 
 SAMPLE_INTERVAL_S: Final = 0.25
-"""Interval between memory measurements. It matches the interval at which members report their memory capacity."""
+"""Interval between memory measurements. It matches the interval at which members can report a change."""
+
+IDLE_SAMPLE_INTERVAL_S: Final = 1.0
+"""Interval between memory measurements while no entry is applied and less than half of the memory is used."""
+
+LIMIT_INTERVAL_US: Final = 10_000_000
+"""Interval at which an idle node reads its memory limit again, which takes several cgroup files."""
 
 COMPACTION_PAUSE_S: Final = 0.002
 """Pause after each millisecond spent compacting the engine's memory.
@@ -55,6 +61,7 @@ class MemoryMonitor:
         self._level = "ok"
         self._tree_peak_bytes = 0
         self._release_at_us = 0
+        self._read_limit_at_us = 0
 
     def log_budget(self) -> None:
         """Log the memory limit and how it is divided, and warn if too little is left for the znode tree."""
@@ -78,19 +85,22 @@ class MemoryMonitor:
         self, engine: Engine, alarm: MemoryAlarm, on_fatal: Callable[[BaseException], None]
     ) -> None:
         """Measure memory use and compact the engine's memory until canceled. Pass unexpected errors to `on_fatal`."""
-        sample_at_us = 0
+        sample_at_us, index = 0, -1
         try:
             while True:
                 is_compacting = engine.compact()
+                previous, index = index, engine.applied_index
+                is_idle = index == previous and 2 * self.used_bytes < self.limit.limit_bytes
                 if self._is_release_due(engine.state_size()[1]):
                     system.release_free_memory()
                 if not is_compacting or self._clock.now_us() >= sample_at_us:
                     sample_at_us = self._clock.now_us() + int(SAMPLE_INTERVAL_S * 1_000_000)
-                    self._sample()
+                    self._sample(is_idle=is_idle)
                     alarm.capacity_bytes = self.budget.state_bytes
                     alarm.under_pressure = self.under_pressure
                     self._log_level(engine)
-                await asyncio.sleep(COMPACTION_PAUSE_S if is_compacting else SAMPLE_INTERVAL_S)
+                interval_s = IDLE_SAMPLE_INTERVAL_S if is_idle else SAMPLE_INTERVAL_S
+                await asyncio.sleep(COMPACTION_PAUSE_S if is_compacting else interval_s)
         except Exception as error:  # noqa: BLE001  top-level handler
             on_fatal(error)
 
@@ -105,13 +115,16 @@ class MemoryMonitor:
         percent = RELIEF_PERCENT if self.under_pressure else PRESSURE_PERCENT
         self.under_pressure = used_bytes * 100 >= limit.limit_bytes * percent
 
-    def _sample(self) -> None:
+    def _sample(self, *, is_idle: bool) -> None:
         if self.used_bytes * 100 >= self.limit.limit_bytes * RELIEF_PERCENT:
             # Free heap pages count as used memory and could trigger or prolong the memory alarm. When usage is
             # high, return them to the operating system before measuring.
             system.release_free_memory()
         try:
-            limit = system.read_limit(self._configured_bytes, self._limit_files)
+            limit, now_us = self.limit, self._clock.now_us()
+            if not is_idle or now_us >= self._read_limit_at_us:
+                limit = system.read_limit(self._configured_bytes, self._limit_files)
+                self._read_limit_at_us = now_us + LIMIT_INTERVAL_US
             cgroup_bytes = system.read_cgroup_bytes(limit.cgroup) if limit.cgroup else 0
             self.record(limit, cgroup_bytes or system.read_process_bytes())
         except OSError as error:

@@ -51,13 +51,13 @@ class Ticker:
 
     def _on_tick(self, now_us: int) -> None:
         driver = self._driver
+        driver.leases.tick(now_us)  # first, so that this tick's heartbeats confirm the leases
         driver.core.tick()
         driver.peering.tick()
         driver.serving_gate.check_removal()
         driver.non_voter_memory.check()
         driver.barriers.retry_failed()
         driver.reconfigs.tick()
-        driver.leases.tick(now_us)
         driver.advance()
         # `_on_slow_tick` can only run on a Raft tick. Allow it to run up to half a tick early, so that it runs on
         # the tick closest to its due time.
@@ -90,7 +90,7 @@ class Ticker:
             driver.advance()
         catching_up = "" if driver.peering.may_serve else self._why_not_serving()
         report = placement.report(catching_up, draining=driver.draining)
-        driver.peering.send_eligibility(report, repeat=is_slow)
+        driver.peering.send_eligibility(report)
 
     def _why_not_serving(self) -> str:
         closed = self._driver.serving_gate.why_closed()

@@ -202,6 +202,9 @@ class FakeCore:
     def transfer(self, to: int) -> None:
         self.transfers.append(to)
 
+    def shorten_first_timeout(self) -> None:
+        pass
+
     def set_election_timeout(self, ticks: int) -> None:
         self.timeouts.append(ticks)
 

@@ -374,14 +374,15 @@ def test_member_is_leaderless_only_after_election_timeout(fixture: Fixture) -> N
 
 def test_follower_reports_its_leadership_eligibility_to_the_leader(fixture: Fixture) -> None:
     fixture.core.follow(2, term=3)
-    for repeat in (False, False, True):
-        fixture.peering.send_eligibility("it is being drained", repeat=repeat)
+    for waited_us in (0, 1, limits.REPEAT_REPORTS_US):
+        fixture.clock.us += waited_us
+        fixture.peering.send_eligibility("it is being drained")
     fixture.links.up = {3}
-    fixture.peering.send_eligibility("", repeat=True)
+    fixture.peering.send_eligibility("")
     fixture.links.up = {2}
-    fixture.peering.send_eligibility("", repeat=False)
+    fixture.peering.send_eligibility("")
     fixture.core.lead(term=4)
-    fixture.peering.send_eligibility("no space", repeat=True)
+    fixture.peering.send_eligibility("no space")
     assert fixture.links.eligibility == [(2, 3, "it is being drained")] * 2 + [(2, 3, "")]
 
 
@@ -492,7 +493,7 @@ def test_invalid_message_drops_link(fixture: Fixture, monkeypatch: pytest.Monkey
 
 
 @pytest.mark.parametrize(
-    ("sender", "waited_s", "abandoned"), [(3, 0.25, 1), (3, 0.2, 0), (2, 60.0, 0)]
+    ("sender", "waited_s", "abandoned"), [(3, 1.0, 1), (3, 0.9, 0), (2, 60.0, 0)]
 )
 def test_snapshot_fetch_is_abandoned_only_if_a_former_leader_is_silent(
     fixture: Fixture, sender: int, waited_s: float, abandoned: int

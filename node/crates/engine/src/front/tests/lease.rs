@@ -217,7 +217,7 @@ fn lease_checks_do_not_scan_idle_connections_on_every_tick() {
         renew(follower, &leader.front.merge_touches(&touches, leader.now_us).unwrap_or_default());
         examined += follower.front.check_leases(follower.now_us, 0);
     }
-    assert_eq!(examined, clients.len(), "once per third of the timeout");
+    assert_eq!(examined, 2 * clients.len(), "once per UNRENEWED_US_MAX");
 }
 
 #[test]

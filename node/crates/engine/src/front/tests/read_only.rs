@@ -29,18 +29,15 @@ fn isolated_member_closes_connections_before_sessions_expire() {
     node.feed_raw(long_timeout, &connect_request(0, [0; 16], 40_000));
     node.commit_raw();
     node.feed(client.conn, &create(1, "/waits", b""));
-    lose_leader(&mut node, 33);
+    lose_leader(&mut node, 19);
     assert_eq!(node.actions(), []);
     node.front.require_leases(true, node.now_us);
     node.tick(1);
     assert_eq!(
         node.actions(),
-        [(client.conn, Action::Abort)],
+        [(client.conn, Action::Abort), (long_timeout, Action::Abort)],
         "repeating require_leases does not renew"
     );
-    assert_eq!(statuses(&node.feed(long_timeout, &get(1, "/a"))), [(1, ErrorCode::NO_NODE.0)]);
-    node.tick(100);
-    assert_eq!(node.actions(), [(long_timeout, Action::Abort)]);
     assert_eq!(node.front.connections.outstanding(), 0);
 }
 
@@ -48,7 +45,7 @@ fn isolated_member_closes_connections_before_sessions_expire() {
 fn connections_stay_open_if_the_lease_is_renewed_in_time() {
     let mut node = read_only_node();
     let client = node.client();
-    lose_leader(&mut node, 33);
+    lose_leader(&mut node, 19);
     for _ in 0..60 {
         node.renew();
         node.tick(1);
