@@ -10,10 +10,6 @@ SPEC = ClusterSpec()
 _SECTIONS = node_settings(
     ClusterContext("zoo", "default", "", SPEC, OperatorContext(namespace="default", version=""))
 )
-RAFT_TIMING = {
-    f"ensemble_{name}": _SECTIONS["ensemble"][name] for name in ("tick_ms", "election_ticks")
-}
-"""The heartbeat interval and the election timeout, as settings of a harness node."""
 
 
 def render_config() -> str:

@@ -10,7 +10,6 @@ import argparse
 import asyncio
 import sys
 from pathlib import Path
-from typing import Any
 
 import machine
 from pages import MEASUREMENTS, write_section
@@ -42,7 +41,7 @@ async def measure(systems: list[System], arguments: argparse.Namespace) -> dict[
     for begin in range(0, max(arguments.kills, 1), BLOCK):
         for system, own in results.items():
             _log(system.title)
-            with _create_ensemble(system) as ensemble:
+            with Ensemble(server=SERVERS[system.kind]) as ensemble:
                 count = min(BLOCK, arguments.kills - begin)
                 _add(own.kills, await measure_kills(ensemble, count, _log))
                 if begin == 0:
@@ -50,14 +49,6 @@ async def measure(systems: list[System], arguments: argparse.Namespace) -> dict[
                 if begin == 0 and system.kind == "raftkeeper":
                     own.transfers = await measure_transfers(ensemble, arguments.transfers, _log)
     return results
-
-
-def _create_ensemble(system: System) -> Ensemble[Any]:
-    ensemble: Ensemble[Any] = Ensemble(server=SERVERS[system.kind])
-    if system.settings:
-        for member in ensemble.members:
-            member.settings |= system.settings
-    return ensemble
 
 
 def _add(total: Gaps, more: Gaps) -> None:
@@ -80,7 +71,7 @@ def main() -> int:
     results, failed = asyncio.run(measure(systems, arguments)), False
     for system in (system for system in systems if system.kind == "raftkeeper"):
         try:
-            results[system].partitions = measure_partitions(arguments.partitions, system.settings)
+            results[system].partitions = measure_partitions(arguments.partitions)
         except MeasurementError as error:
             failed = True
             print(f"partition measurement failed: {error}", file=sys.stderr)

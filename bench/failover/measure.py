@@ -10,10 +10,8 @@ import asyncio
 import os
 import re
 import signal
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-
-from operator_defaults import RAFT_TIMING
 
 from harness.cluster import Ensemble, ProcessError, Server
 from harness.polling import async_wait_until
@@ -29,16 +27,14 @@ BETWEEN_TRANSFERS_S = 0.3
 
 @dataclass(frozen=True, slots=True)
 class System:
-    """A server type, with one of the configurations that users get without changing anything."""
+    """A server type, with its default settings."""
 
     title: str
     kind: str
-    settings: Mapping[str, object] = field(default_factory=dict, compare=False)
 
 
-STANDALONE = System("RaftKeeper", "raftkeeper")
-OPERATED = System("RaftKeeper with the operator's timing", "raftkeeper", RAFT_TIMING)
-SYSTEMS = (STANDALONE, OPERATED, System("ZooKeeper", "zookeeper"))
+RAFTKEEPER = System("RaftKeeper", "raftkeeper")
+SYSTEMS = (RAFTKEEPER, System("ZooKeeper", "zookeeper"))
 
 
 @dataclass(slots=True)

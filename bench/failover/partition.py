@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Mapping
 from dataclasses import asdict
 from pathlib import Path
 
@@ -24,7 +23,7 @@ TURN_DEADLINE_S = 180.0
 """The time limit for one partition and the recovery from it."""
 
 
-def measure_partitions(times: int, settings: Mapping[str, object]) -> Gaps:
+def measure_partitions(times: int) -> Gaps:
     """Partition the leader `times` times in a subprocess, and return how long writes were unavailable each time.
 
     The result is empty if this machine cannot run the fault-injection testbed.
@@ -33,17 +32,15 @@ def measure_partitions(times: int, settings: Mapping[str, object]) -> Gaps:
         return Gaps()
     try:
         timeout_s = times * TURN_DEADLINE_S
-        return Gaps(**run_on_testbed(_measure, timeout_s, times=times, settings=settings))
+        return Gaps(**run_on_testbed(_measure, timeout_s, times=times))
     except UnsupportedError as error:
         print(f"skipping partitions, which this machine does not support: {error}", file=sys.stderr)
         return Gaps()
 
 
-async def _measure(
-    directory: Path, times: int, settings: Mapping[str, object]
-) -> dict[str, list[float]]:
+async def _measure(directory: Path, times: int) -> dict[str, list[float]]:
     result = Gaps()
-    async with running_ensemble(directory, settings) as ensemble:
+    async with running_ensemble(directory, {}) as ensemble:
         for turn in range(times):
             await _partition(ensemble, turn, result)
             print(

@@ -6,7 +6,6 @@ import statistics
 from collections.abc import Iterator, Mapping
 
 import machine
-from operator_defaults import SPEC
 from pages import table
 
 from raftkeeper.server.settings.config import Config
@@ -26,8 +25,8 @@ def render(results: Mapping[System, Results], provenance: str) -> str:
 {provenance}
 Three RaftKeeper nodes and three ZooKeeper {machine.ZOOKEEPER_VERSION} servers took turns on one machine, with fsync.
 
-RaftKeeper's election timeout is {ensemble.election_ticks * ensemble.tick_ms:,} ms by default. The operator sets it to
-{SPEC.raft.election_timeout_ms:,} ms. ZooKeeper has the timeouts of its sample configuration (`tickTime=2000`,
+RaftKeeper's election timeout is {ensemble.election_ticks * ensemble.tick_ms:,} ms, its default.
+ZooKeeper has the timeouts of its sample configuration (`tickTime=2000`,
 `syncLimit=5`), and notices a silent leader sooner if you lower them.
 
 ### Loss of the leader
@@ -40,10 +39,10 @@ connected to a surviving member. The leader's own clients wait longer: see the
 {table(HEADER, _fault_rows(results))}
 The followers notice a killed leader at once, because the kernel resets its connections. They notice a frozen or
 partitioned leader only after a random time between one and two election timeouts. The faults follow each other
-without a pause, which can [lengthen the timeout](../adr/0014-slow-disks-and-links.md).
+without a pause.
 
 Partitions drop all packets between the leader and its followers. They need the testbed of the
-[fault tests](faults.md), which does not support ZooKeeper. Their gap is the longest interval between
+[fault tests](faults.md), and are measured only for RaftKeeper. Their gap is the longest interval between
 acknowledgements around the fault.
 
 ### Leadership transfers

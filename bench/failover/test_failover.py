@@ -8,21 +8,24 @@ import pytest
 from pages import MEASUREMENTS, write_section
 
 from .clients import Write, Writes
-from .measure import OPERATED, STANDALONE, Gaps, Results, Transfers
+from .measure import RAFTKEEPER, Gaps, Results, Transfers
 from .partition import measure_partitions
 from .report import render
 
 
 def test_report_shows_the_median_and_the_worst_case_of_what_was_measured() -> None:
     results = {
-        STANDALONE: Results(partitions=Gaps([5.0, 1007.0, 6.0], [7.0, 9.0, 8.0])),
-        OPERATED: Results(kills=Gaps([1.0], [2.0]), transfers=Transfers([3.0], 1, 2000)),
+        RAFTKEEPER: Results(
+            partitions=Gaps([5.0, 1007.0, 6.0], [7.0, 9.0, 8.0]),
+            kills=Gaps([1.0], [2.0]),
+            transfers=Transfers([3.0], 1, 2000),
+        ),
     }
     rows = [line for line in render(results, "").splitlines() if "| RaftKeeper" in line]
     assert rows == [
-        f"| killed (SIGKILL) | {OPERATED.title} | 1 | 1 / 1 ms | 2 / 2 ms |",
+        "| killed (SIGKILL) | RaftKeeper | 1 | 1 / 1 ms | 2 / 2 ms |",
         "| partitioned | RaftKeeper | 3 | 6 / 1,007 ms | 8 / 9 ms |",
-        f"| {OPERATED.title} | 1 | 3 / 3 ms | 2,000 | 1 |",
+        "| RaftKeeper | 1 | 3 / 3 ms | 2,000 | 1 |",
     ]
 
 
@@ -42,7 +45,7 @@ def test_partition_benchmark_is_skipped_when_tools_are_missing(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert measure_partitions(1, {}) == Gaps()
+    assert measure_partitions(1) == Gaps()
     stderr = capfd.readouterr().err
     assert stderr.startswith("skipping partitions, which this machine does not support:")
     assert stderr.count("\n") == 1

@@ -71,13 +71,13 @@ def run_on_testbed(
 
 @contextlib.asynccontextmanager
 async def running_ensemble(
-    directory: Path, settings: Mapping[str, object]
+    directory: Path, settings: Mapping[str, object], spares: tuple[int, ...] = ()
 ) -> AsyncIterator[Ensemble]:
     """Set up the testbed and yield a healthy three-member ensemble.
 
-    `settings` are passed to each node as command-line flags.
+    `settings` are passed to each node as command-line flags. `spares` are the slots of nodes that may join later.
     """
-    bed = testbed.Testbed(directory, MEMBERS)
+    bed = testbed.Testbed(directory, MEMBERS + spares)
     bed.build()
     async with aiohttp.ClientSession() as http:
         ensemble = Ensemble(bed, Recorder(), http, settings)

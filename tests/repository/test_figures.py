@@ -100,10 +100,9 @@ def test_failover_table_has_every_result_of_the_failover_page() -> None:
 
 def test_failover_summary_has_the_medians_of_the_failover_page() -> None:
     median = {key: f"{to_number(gap):,.0f} ms" for key, gap in recorded_gaps().items()}
-    on_kubernetes = median["frozen", "RaftKeeper with the operator's timing"]
     assert_stated(
         f"{median['killed', 'RaftKeeper']} after the leader is killed",
-        f"{median['frozen', 'RaftKeeper']} if it hangs ({on_kubernetes} with the operator's timing)",
+        f"{median['frozen', 'RaftKeeper']} if it hangs",
         f"ZooKeeper took {median['killed', 'ZooKeeper']} and {median['frozen', 'ZooKeeper']}",
     )
 
@@ -112,7 +111,7 @@ def test_downtime_is_the_worst_total_of_the_availability_budget() -> None:
     budget = section(MEASUREMENTS, "Availability budget")
     (totals,) = re.findall(r"^\| \*\*Total\*\*.*", budget, re.MULTILINE)
     worst_s = max(map(int, re.findall(r"(\d+) s", totals)))
-    assert_stated(f"at most {worst_s} of the 315 seconds")
+    assert_stated(f"up to {worst_s} seconds, and five nines allow 315")
 
 
 def test_throughput_range_covers_the_closed_loop_rows_on_a_local_disk() -> None:

@@ -30,8 +30,6 @@ class Event:
 
     title: str
     run: Callable[[Ensemble, Sequence[Client]], Awaitable[None]]
-    per_year: int
-    """How often the event occurs in the report's example year."""
 
 
 async def wait_until_served(clients: Sequence[Client], *, avoiding: int = 0) -> None:
@@ -99,21 +97,13 @@ async def _on_follower(fault: Fault, ensemble: Ensemble, clients: Sequence[Clien
     await fault(ensemble, clients, random.choice(await ensemble.followers()))
 
 
-_DISRUPTIONS = {
-    "upgrade": Event("Rolling upgrade", _upgrade, 12),
-    "follower-crash": Event("Crash of a follower", partial(_on_follower, _crash), 4),
-    "leader-crash": Event("Crash of the leader", partial(_on_leader, _crash), 2),
-    "follower-zone": Event("Loss of a follower's zone", partial(_on_follower, _lose_zone), 1),
-    "leader-zone": Event("Loss of the leader's zone", partial(_on_leader, _lose_zone), 1),
-    "follower-disk": Event("Hung disk on a follower", partial(_on_follower, _hang_disk), 1),
-    "leader-disk": Event("Hung disk on the leader", partial(_on_leader, _hang_disk), 1),
-}
-EVENTS = _DISRUPTIONS | {
-    # A member loses its clients in every disruption, and they do not return on their own. Assume that each
-    # disruption is followed by one rebalancing.
-    "rebalance": Event(
-        "Rebalancing of clients",
-        partial(_on_follower, _rebalance),
-        sum(event.per_year for event in _DISRUPTIONS.values()),
-    )
+EVENTS = {
+    "upgrade": Event("Rolling upgrade", _upgrade),
+    "follower-crash": Event("Crash of a follower", partial(_on_follower, _crash)),
+    "leader-crash": Event("Crash of the leader", partial(_on_leader, _crash)),
+    "follower-zone": Event("Loss of a follower's zone", partial(_on_follower, _lose_zone)),
+    "leader-zone": Event("Loss of the leader's zone", partial(_on_leader, _lose_zone)),
+    "follower-disk": Event("Hung disk on a follower", partial(_on_follower, _hang_disk)),
+    "leader-disk": Event("Hung disk on the leader", partial(_on_leader, _hang_disk)),
+    "rebalance": Event("Rebalancing of clients", partial(_on_follower, _rebalance)),
 }

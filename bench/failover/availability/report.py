@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import math
 import statistics
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -17,26 +16,18 @@ from .clients import OPERATIONS, SESSION_TIMEOUTS_S, Operation
 from .events import EVENTS
 from .measure import ENSEMBLES, Repetition
 
-YEAR_S = 365 * 24 * 3600
-BUDGET_S = YEAR_S // 100_000
-"""The downtime per year that an availability of 99.999% allows."""
 TEMPLATE = Path(__file__).with_name("page.md.in")
 
 Results = Mapping[str, Sequence[Repetition]]
 Statistic = Callable[[list[float]], float]
 
 CLIENT_STATISTICS: dict[str, Statistic] = {"worst": max, "average": statistics.mean}
-BUDGET_COLUMNS = list(itertools.product(SESSION_TIMEOUTS_S, CLIENT_STATISTICS))
-BUDGET_TITLES = [f"{timeout_s} s session, {client} client" for timeout_s, client in BUDGET_COLUMNS]
 
 
 def render(results: Results, provenance: str) -> str:
     """Return the page. `provenance` is a sentence that states the date, commit and machine."""
     return Template(TEMPLATE.read_text()).substitute(
         provenance=provenance,
-        budget_s=BUDGET_S,
-        events_per_year=_events_per_year(results).rstrip(),
-        example_year=_example_year(results).rstrip(),
         interruptions=_interruptions(results).rstrip(),
         repetitions=min(map(len, results.values())),
         ensembles=ENSEMBLES,
@@ -47,17 +38,6 @@ def render(results: Results, provenance: str) -> str:
         stale_after_s=f"{clients.STALE_AFTER_S:g}",
         reconnect_min_s=clients.CLOSE_DELAY_S,
         reconnect_max_s=clients.CLOSE_DELAY_S + clients.RECONNECT_JITTER_S,
-    )
-
-
-def _cost_s(repetitions: Sequence[Repetition], timeout_s: float, statistic: Statistic) -> float:
-    """Return the downtime that one event is charged in the availability budget.
-
-    This is the worst value of `statistic` over all repetitions, for either reads or writes.
-    """
-    return max(
-        max(_per_repetition(repetitions, timeout_s, operation, statistic))
-        for operation in OPERATIONS
     )
 
 
@@ -78,42 +58,6 @@ def _per_repetition(
         )
         for repetition in repetitions
     ]
-
-
-def _budget_costs_s(repetitions: Sequence[Repetition]) -> list[float]:
-    return [
-        _cost_s(repetitions, timeout_s, CLIENT_STATISTICS[client])
-        for timeout_s, client in BUDGET_COLUMNS
-    ]
-
-
-def _events_per_year(results: Results) -> str:
-    rows = [
-        [EVENTS[name].title, *map(_describe_fit, _budget_costs_s(repetitions))]
-        for name, repetitions in results.items()
-    ]
-    return table(["Event", *BUDGET_TITLES], rows)
-
-
-def _describe_fit(event_s: float) -> str:
-    if not event_s:
-        return "no interruption"
-    return f"**{math.floor(BUDGET_S / event_s):,}** ({event_s:.1f} s each)"
-
-
-def _example_year(results: Results) -> str:
-    rows, yearly_s = [], []
-    for name, repetitions in results.items():
-        event = EVENTS[name]
-        yearly_s.append([event.per_year * cost for cost in _budget_costs_s(repetitions)])
-        rows.append([event.title, str(event.per_year), *(f"{cost:.1f} s" for cost in yearly_s[-1])])
-    totals_s = [sum(column) for column in zip(*yearly_s, strict=True)]
-    rows += [
-        ["**Total**", "", *(f"**{total:.0f} s**" for total in totals_s)],
-        ["Share of the budget", "", *(f"{total / BUDGET_S:.0%}" for total in totals_s)],
-        ["Availability", "", *(f"{1 - total / YEAR_S:.5%}" for total in totals_s)],
-    ]
-    return table(["Event", "Count", *BUDGET_TITLES], rows)
 
 
 def _interruptions(results: Results) -> str:

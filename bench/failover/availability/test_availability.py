@@ -11,6 +11,7 @@ from harness.cluster import Node
 from harness.cluster.ports import HOST
 from harness.polling import async_wait_until
 from harness.tcp_proxy import TcpProxy
+from raftkeeper.server.settings.config import Config
 
 from . import clients
 from .clients import AcknowledgedWrites, Address, Client, create_znode, interrupted_s, running
@@ -48,26 +49,21 @@ def _repetition(*writes_s: float, read_s: float = 0.0, lost: int = 0) -> Repetit
     ]
 
 
-def test_budget_uses_the_worst_repetition_of_writes_or_reads() -> None:
+def test_report_shows_the_median_and_the_worst_repetition() -> None:
     upgrades = [_repetition(1, 3), _repetition(2, 10), _repetition(0, 2, lost=1)]
     page = render({"upgrade": upgrades, "leader-crash": [_repetition(1, 1, read_s=4)]}, "")
-    assert (
-        "| Rolling upgrade | **31** (10.0 s each) | **52** (6.0 s each) | no interruption |" in page
-    )
-    assert "| Crash of the leader | **78** (4.0 s each) |" in page
     assert (
         "| Rolling upgrade | 10 s | 3.0 / 10.0 | 2.0 / 6.0 | 0.0 / 0.0 | 0.0 / 0.0 | 1 of 9 |"
         in page
     )
-    # The totals assume a year with 12 rolling upgrades and 2 leader crashes.
-    assert "| **Total** |  | **128 s** | **80 s** | **0 s** | **0 s** |" in page
-    assert "| Availability |  | 99.99959% |" in page
 
 
-def test_rendered_configuration_has_the_operator_timing_and_no_tls() -> None:
+def test_rendered_configuration_has_the_default_timing_of_the_node_and_no_tls() -> None:
     config = tomllib.loads(render_config())
     ensemble = config["ensemble"]
     assert ensemble["tick_ms"] * ensemble["election_ticks"] == SPEC.raft.election_timeout_ms
+    assert ensemble["tick_ms"] == Config().ensemble.tick_ms
+    assert ensemble["election_ticks"] == Config().ensemble.election_ticks
     assert "tls_certificate" not in config["peer"]
 
 

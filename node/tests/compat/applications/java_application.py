@@ -1,4 +1,4 @@
-"""Runs HBase or Kafka in one JVM, which accepts the commands defined in that application's `Commands.java`."""
+"""Runs HBase, Kafka or Curator in one JVM, which accepts the commands defined in that application's `Commands.java`."""
 
 from __future__ import annotations
 
@@ -15,6 +15,12 @@ HERE = Path(__file__).resolve().parent
 DEADLINE_S = InteractiveProcess.timeout_s
 
 
+def application_jars(name: str) -> Path:
+    """Return the directory with an application's jars, downloading them if needed."""
+    suite = "java" if name == "curator" else "sasl"
+    return fetch_jars(HERE.parent / suite / name / "pom.xml", name)
+
+
 class JavaApplication(InteractiveProcess):
     """A Java application whose data persists in `directory`, so that it can be restarted against another ensemble."""
 
@@ -24,7 +30,7 @@ class JavaApplication(InteractiveProcess):
         self._connection_string = connection_string
 
     def command(self) -> Sequence[str]:
-        jars = fetch_jars(HERE.parent / "sasl" / self.kind / "pom.xml", self.kind)
+        jars = application_jars(self.kind)
         classes = self.directory / "classes"
         if not classes.exists():
             compile_into(classes, HERE / self.kind, jars)

@@ -20,7 +20,7 @@ HERE = Path(__file__).parent
 CONFIGURATION = """
 <clickhouse>
   <logger><level>{log_level}</level><console>1</console></logger>
-  <zookeeper>{nodes}<session_timeout_ms>15000</session_timeout_ms>{settings}</zookeeper>
+  <zookeeper>{nodes}<session_timeout_ms>{timeout_ms}</session_timeout_ms>{settings}</zookeeper>
   <keeper_map_path_prefix>/keeper_map</keeper_map_path_prefix>
   <allow_experimental_transactions>1</allow_experimental_transactions>
 </clickhouse>
@@ -29,12 +29,19 @@ KEEPER_ERROR = re.compile(r"Coordination::Exception|KEEPER_EXCEPTION|Finalizing 
 NODE = "<node><host>{host}</host><port>{port}</port></node>"
 
 
+def engine_python() -> Path:
+    """Return an interpreter that has chDB, installing it if needed."""
+    return environment("clickhouse", HERE / "requirements.txt") / "bin" / "python"
+
+
 class Engine(InteractiveProcess):
     """An embedded ClickHouse in a child process. Use it as a context manager and call `query`."""
 
     kind = "chdb"
     timeout_s = 1800.0
     log_level = "information"
+    session_timeout_ms = 15_000
+    keeper_hosts: Sequence[str] = (HOST,)
 
     def __init__(self, directory: Path, keeper_ports: Sequence[int], settings: str = "") -> None:
         """Configure the engine. `settings` is XML that is added to its <zookeeper> section."""
@@ -50,13 +57,21 @@ class Engine(InteractiveProcess):
     def command(self) -> Sequence[str]:
         self.log_path.unlink(missing_ok=True)  # so that `keeper_errors` sees only this run's errors
         configuration = self.directory / "config.xml"
-        nodes = "".join(NODE.format(host=HOST, port=port) for port in self._keeper_ports)
-        configuration.write_text(
-            CONFIGURATION.format(nodes=nodes, settings=self._settings, log_level=self.log_level)
+        nodes = "".join(
+            NODE.format(host=host, port=port)
+            for host in self.keeper_hosts
+            for port in self._keeper_ports
         )
-        python = environment("clickhouse", HERE / "requirements.txt") / "bin" / "python"
+        configuration.write_text(
+            CONFIGURATION.format(
+                nodes=nodes,
+                settings=self._settings,
+                log_level=self.log_level,
+                timeout_ms=self.session_timeout_ms,
+            )
+        )
         arguments = [self.directory / "data", configuration, free_port()]
-        return [str(word) for word in (python, HERE / "engine_process.py", *arguments)]
+        return [str(word) for word in (engine_python(), HERE / "engine_process.py", *arguments)]
 
     def query(self, text: str) -> list[list[str]]:
         """Run a query and return its rows. Raises QueryError with ClickHouse's message."""

@@ -20,15 +20,22 @@ from pathlib import Path
 OFFSET = 0x156D8E80
 PROLOGUE = bytes.fromhex("4156534883ec48")
 
+SERVER_PATCHES = {0x1239C9C6: "02", 0x1239CA03: "02", 0x15840D00: "b001c3"}
+"""Code, by offset, with which this build accepts Replicated databases and has system.zookeeper, as a server does."""
+
 PAGE_BYTES = 4096
 READ_WRITE_EXECUTE = 7
 
 
+def patch_server_checks() -> None:
+    """Apply `SERVER_PATCHES`. Call it after `patch_interserver_address`, which checks the build."""
+    for offset, code in SERVER_PATCHES.items():
+        _write_code(_library_address() + offset, bytes.fromhex(code))
+
+
 def patch_interserver_address(port: int) -> None:
     """Patch Context::getInterserverIOAddress to return ("127.0.0.1", port)."""
-    maps = Path("/proc/self/maps").read_text().splitlines()
-    base = min(int(line.split("-")[0], 16) for line in maps if "_chdb.abi3.so" in line)
-    at = base + OFFSET
+    at = _library_address() + OFFSET
     if ctypes.string_at(at, len(PROLOGUE)) != PROLOGUE:
         raise SystemExit("unexpected chdb-core build: update OFFSET and PROLOGUE for this version")
     # Build the return value: a libc++ short string (23 bytes of text and a length byte), followed by the port.
@@ -39,6 +46,15 @@ def patch_interserver_address(port: int) -> None:
         code += b"\x48\x89\x47" + bytes([offset])  # mov [rdi + offset], rax
     code += b"\x66\xc7\x47\x18" + struct.pack("<H", port)  # mov word [rdi + 24], port
     code += b"\x48\x89\xf8\xc3"  # mov rax, rdi; ret
+    _write_code(at, code)
+
+
+def _library_address() -> int:
+    maps = Path("/proc/self/maps").read_text().splitlines()
+    return min(int(line.split("-")[0], 16) for line in maps if "_chdb.abi3.so" in line)
+
+
+def _write_code(at: int, code: bytes) -> None:
     libc = ctypes.CDLL(None, use_errno=True)
     page = at - at % PAGE_BYTES
     if libc.mprotect(ctypes.c_void_p(page), ctypes.c_size_t(2 * PAGE_BYTES), READ_WRITE_EXECUTE):
@@ -50,6 +66,8 @@ def main(directory: str, configuration: str, port: str) -> None:
     from chdb import session  # The library must be loaded before it is patched.
 
     patch_interserver_address(int(port))
+    if os.environ.get("CHDB_AS_SERVER"):
+        patch_server_checks()
     engine = session.Session(f"{directory}?config-file={configuration}")
     for line in sys.stdin:
         try:

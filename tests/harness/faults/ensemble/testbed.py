@@ -186,6 +186,12 @@ class Testbed:
         """Drop all packets to and from one node, including those of its clients, as if its zone had lost power."""
         self._add_rules_atomically(slot, ["-A INPUT -j DROP", "-A OUTPUT -j DROP"])
 
+    def reject_clients(self, slot: int, port: int) -> None:
+        """Reset the connections to one node's client port, and refuse new ones."""
+        reset = ("-j", "REJECT", "--reject-with", "tcp-reset")
+        self._iptables(slot, "-A", "INPUT", "-p", "tcp", "--dport", str(port), *reset)
+        run(*self.inside(slot), "ss", "--kill", "--tcp", "sport", "=", str(port))
+
     def heal(self) -> None:
         """Remove all packet filters."""
         for slot in self.slots:

@@ -1,14 +1,17 @@
 package raftkeeper.compat;
 
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.List;
 import java.util.UUID;
 import java.util.stream.Collectors;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.hbase.HBaseConfiguration;
 import org.apache.hadoop.hbase.LocalHBaseCluster;
+import org.apache.hadoop.hbase.ServerName;
 import org.apache.hadoop.hbase.TableName;
 import org.apache.hadoop.hbase.client.Admin;
 import org.apache.hadoop.hbase.client.ColumnFamilyDescriptorBuilder;
@@ -53,13 +56,13 @@ public final class Commands {
         try (Connection connection = ConnectionFactory.createConnection(settings);
                 Admin admin = connection.getAdmin()) {
             for (String line; (line = input.readLine()) != null; ) {
-                System.out.println(execute(admin, line.split(" ")));
+                System.out.println(execute(cluster, admin, line.split(" ")));
             }
         }
         cluster.shutdown();
     }
 
-    private static String execute(Admin admin, String[] words) throws Exception {
+    private static String execute(LocalHBaseCluster cluster, Admin admin, String[] words) throws Exception {
         switch (words[0]) {
             case "create" -> admin.createTable(TableDescriptorBuilder.newBuilder(TableName.valueOf(words[1]))
                     .setColumnFamily(ColumnFamilyDescriptorBuilder.of(words[2])).build());
@@ -86,6 +89,23 @@ public final class Commands {
             case "add-peer" -> admin.addReplicationPeer(words[1], ReplicationPeerConfig.newBuilder()
                     .setReplicationEndpointImpl(Discard.class.getName()).build(), false);
             case "enable-peer" -> admin.enableReplicationPeer(words[1]);
+            case "recommission" -> {
+                ServerName server = cluster.getRegionServer(0).getServerName();
+                admin.decommissionRegionServers(List.of(server), false);
+                admin.recommissionRegionServer(server, List.of());
+            }
+            case "sessions" -> {
+                return cluster.getMaster(0).getZooKeeper().getRecoverableZooKeeper().getSessionId() + " "
+                        + cluster.getRegionServer(0).getZooKeeper().getRecoverableZooKeeper().getSessionId();
+            }
+            case "try" -> {
+                try {
+                    return execute(cluster, admin, Arrays.copyOfRange(words, 1, words.length));
+                } catch (IOException error) {
+                    error.printStackTrace();
+                    return "failed";
+                }
+            }
             case "peers" -> {
                 return admin.listReplicationPeers().stream()
                         .map(peer -> peer.getPeerId() + (peer.isEnabled() ? ":enabled" : ":disabled"))
