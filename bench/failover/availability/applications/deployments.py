@@ -89,9 +89,6 @@ class _SlotZooKeeper(ZooKeeper):
         super().__init__(profile, directory=directory, membership=Membership(slot, (ports,) * slot))
         self.host = address_of(slot)
         self.command_prefix = testbed.inside(slot)
-        self.data_directory = testbed.disk(slot) / "data"
-        # Each start preallocates a log file, and a few of the default size would fill the disk image.
-        self.environment["JAVA_TOOL_OPTIONS"] = "-Dzookeeper.preAllocSize=4096"
         self._members = sorted(members)
 
     def _configuration(self) -> str:
@@ -119,7 +116,6 @@ class _ZooKeeperDeployment(Deployment):
         self.members.remove(slot)
         server = self._servers.pop(slot)
         await asyncio.to_thread(server.stop)
-        shutil.rmtree(server.data_directory)
         shutil.rmtree(server.directory)
 
     async def _reconfigure(self, joining: str | None = None, leaving: str | None = None) -> None:
@@ -159,7 +155,6 @@ async def _deploy_zookeeper(directory: Path) -> AsyncIterator[Deployment]:
     finally:
         for server in deployment.servers.values():
             server.kill()
-        testbed.close()
 
 
 SYSTEMS = {"RaftKeeper": _deploy_raftkeeper, "ZooKeeper": _deploy_zookeeper}

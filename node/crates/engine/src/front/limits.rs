@@ -92,7 +92,7 @@ pub const LEASE_CHECKS_MAX: usize = 8192;
 /// Maximum number of connections in one activity report: about 2 ms of work.
 pub const REPORT_SESSIONS_MAX: usize = 8192;
 /// Maximum number of unacknowledged activity reports. Beyond this, the oldest is considered lost. At one
-/// report per default tick, this covers six seconds.
+/// report per default tick, this covers 25 seconds.
 pub const REPORTS_IN_FLIGHT_MAX: usize = 256;
 /// Maximum total number of connections in unacknowledged activity reports (8 MiB of memory). Further connections
 /// stay queued until the leader acknowledges a report.
