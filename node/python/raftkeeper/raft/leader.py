@@ -13,7 +13,7 @@ empty entry.
                         term   1  2  2  4          only once entry 4 is too
 """
 
-from raftkeeper.raft.election_timer import BACKOFF_FACTOR_MAX
+from raftkeeper.raft.election_timer import WAIT_TIMEOUTS_MAX
 from raftkeeper.raft.membership_change import (
     Change,
     ChangeRejected,
@@ -51,7 +51,7 @@ class Leader(Replication):
         # On a slow network, the first heartbeat replies take as long to arrive as the votes did. Delay the first
         # quorum check by the duration of the election, so that the new leader does not step down before they
         # arrive.
-        self._quorum_ticks = -min(campaign_ticks, BACKOFF_FACTOR_MAX * state.config.election_ticks)
+        self._quorum_ticks = -min(campaign_ticks, WAIT_TIMEOUTS_MAX * state.config.election_ticks)
         self.noop_index = state.append(NOOP, b"")
         """The index of the term's first entry. Until it commits, the leader's commit index may be stale."""
 
@@ -78,26 +78,27 @@ class Leader(Replication):
         self._heartbeat_ticks += 1
         if self._heartbeat_ticks >= config.heartbeat_ticks:
             self._heartbeat_ticks = 0
+            if self.reads.waiting and self.has_committed_in_term:
+                self._begin_round()  # saves a separate round of heartbeats
             self._send_heartbeats()
             # Any message may be lost, so allow unanswered appends to be resent once per heartbeat interval.
             for progress in self.followers.values():
                 progress.allow_resend()
             self.appends_due = True
         self._quorum_ticks += 1
-        if self._quorum_ticks < state.election_ticks:
+        if self._quorum_ticks < config.election_ticks:
             return True
         self._quorum_ticks = 0
         active = [
             member
             for member, progress in self.followers.items()
-            if progress.ticks_silent <= state.election_ticks
+            if progress.ticks_silent <= config.election_ticks
         ]
         return has_quorum(state.membership, [*active, config.member_id])
 
     def begin_reads(self) -> None:
         """Start a round of heartbeats that confirms leadership for the waiting linearizable reads."""
-        self.sequence += 1
-        self.reads.begin_round(self.sequence, self.offered_index)
+        self._begin_round()
         if self.reads.rounds:
             self._send_heartbeats()
 
@@ -196,6 +197,10 @@ class Leader(Replication):
         state = self._state
         _, successor = max((self.match.get(voter, 0), -voter) for voter in state.membership.voters)
         state.messages.append(TimeoutNow(state.config.member_id, -successor, state.term))
+
+    def _begin_round(self) -> None:
+        self.sequence += 1
+        self.reads.begin_round(self.sequence, self.offered_index)
 
     def _send_heartbeats(self) -> None:
         state, me = self._state, self._state.config.member_id
