@@ -60,7 +60,7 @@ class ClickHouseReplica:
 
     def __init__(self, directory: Path, hosts: Sequence[str], number: int) -> None:
         # Embedded engines all have the same server UUID, so under one path they would end each other's sessions.
-        settings = f"<sessions_path>/clickhouse/sessions{number}</sessions_path>"
+        settings = f"<sessions_path>/clickhouse/sessions/{number}</sessions_path>"
         self.process = Engine(directory / f"clickhouse{number}", [CLIENT_PORT], settings)
         self.process.keeper_hosts = hosts
         self.process.session_timeout_ms = SESSION_TIMEOUTS_S[self.name] * 1000

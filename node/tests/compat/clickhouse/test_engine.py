@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from tests.compat.clickhouse.engine import Engine
 
-from harness.cluster import Ensemble, RaftKeeper, Server, make
+from harness.cluster import Ensemble, Node, RaftKeeper, Server, make
 from harness.cluster.admin import AdminEnsemble
 from harness.command import run_command
 from harness.kazoo_client import kazoo_client
@@ -199,3 +199,16 @@ def test_clickhouse_transactions_and_unique_keys_work_on_raftkeeper(
         for text in ("a", "b"):
             engine.query(f"INSERT INTO keyed VALUES (1, '{text}')")
         assert engine.query("SELECT s FROM keyed") == [["b"]]
+
+
+def test_planned_stop_closes_the_session_of_clickhouse(tmp_path: Path) -> None:
+    """A standalone node closes a session only if it has recognized ClickHouse beyond doubt."""
+    with Node(tmp_path / "node", session_min_timeout_ms=40_000) as node:
+        with Engine(tmp_path / "engine", [node.port]) as engine:
+            engine.query(
+                "CREATE TABLE t (n UInt8) ENGINE = ReplicatedMergeTree('/t', 'r') ORDER BY n"
+            )
+            engine.query("INSERT INTO t VALUES (1)")
+            assert "/t/replicas/r/is_active" in node.four_letter("dump")
+            node.stop()
+        assert "/t/replicas/r/is_active" not in node.start().four_letter("dump")

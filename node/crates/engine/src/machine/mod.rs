@@ -394,15 +394,7 @@ impl Machine {
             ops::ATTACH_SESSION => {
                 self.sessions.attach(request.session, request.body, owner, effects)?;
             }
-            ops::CLOSE_SESSION => {
-                // A draining member closes a session only if it still belongs to the connection in the body.
-                let drained = Reader::new(request.body).u64().ok().filter(|_| request.conn == 0);
-                let owns =
-                    |conn| self.sessions.check(request.session, (request.origin, conn)).is_ok();
-                if drained.is_none_or(owns) {
-                    self.sessions.close(request.session, effects);
-                }
-            }
+            ops::CLOSE_SESSION => self.close_session(request, effects),
             ops::EXPIRE_SESSIONS => self.sessions.expire(request.body, effects)?,
             ops::COLLECT => ttl::collect(tree, request.body, self.zxid, self.time_ms, effects)?,
             ops::SET_CAPACITIES => self.capacities = Capacity::decode(body)?,
@@ -410,6 +402,15 @@ impl Machine {
             _ => return Err(ErrorCode::UNIMPLEMENTED),
         }
         Ok(true)
+    }
+
+    /// Closes a session. A draining member names a connection in the body, which must still own the session.
+    fn close_session(&mut self, request: &Request<'_>, effects: &mut Effects) {
+        let drained = Reader::new(request.body).u64().ok().filter(|_| request.conn == 0);
+        let owns = |conn| self.sessions.check(request.session, (request.origin, conn)).is_ok();
+        if drained.is_none_or(owns) {
+            self.sessions.close(request.session, effects);
+        }
     }
 
     /// Continues the current import request. Returns whether it is finished.

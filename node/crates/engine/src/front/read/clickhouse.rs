@@ -94,6 +94,12 @@ pub fn is_feature_request(op: i32, body: &[u8]) -> bool {
         && matches!(path, Ok(Some(b"/keeper/feature_flags" | b"/keeper/api_version")))
 }
 
+/// Returns whether this is the write with which ClickHouse registers a new session, and fences its previous one.
+pub fn is_session_registration(op: i32, body: &[u8]) -> bool {
+    op == ops::SET_DATA
+        && matches!(Reader::new(body).buf(), Ok(Some(path)) if path.starts_with(b"/clickhouse/sessions/"))
+}
+
 /// Returns whether ClickHouse Keeper allows `op` in a multiRead and ZooKeeper does not.
 pub const fn is_extension_in_multi_read(op: i32) -> bool {
     matches!(

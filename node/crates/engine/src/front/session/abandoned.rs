@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use crate::front::connection::Connection;
 use crate::front::connection::framing::XidWidth;
 use crate::front::limits::RESUME_WAIT_US;
-use crate::front::read::clickhouse::{is_extension, is_feature_request};
+use crate::front::read::clickhouse::{is_extension, is_feature_request, is_session_registration};
 use crate::ops;
 
 /// Whether a client will resume its session after a disconnect, judging by its requests.
@@ -22,7 +22,7 @@ pub enum Resumption {
     Expected,
     /// The session's first request asked for the server's features, as ClickHouse's does.
     Unlikely,
-    /// The client has also used a part of the protocol that ZooKeeper's clients lack.
+    /// The client has also registered as a ClickHouse server, or used an extension that ZooKeeper's clients lack.
     Never,
 }
 
@@ -34,7 +34,7 @@ impl Resumption {
             Self::Unknown if !is_feature_request(op, body) => Self::Expected,
             Self::Unknown if xid_width == XidWidth::Wide => Self::Never,
             Self::Unknown => Self::Unlikely,
-            Self::Unlikely if is_extension(op) => Self::Never,
+            Self::Unlikely if is_extension(op) || is_session_registration(op, body) => Self::Never,
             _ => self,
         }
     }

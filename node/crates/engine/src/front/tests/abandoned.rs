@@ -15,6 +15,7 @@ fn connected(requests: &[Vec<u8>], has_others: bool) -> (Node, Client) {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &requests.concat());
+    node.commit_raw();
     node.front.require_leases(has_others, node.now_us);
     (node, client)
 }
@@ -40,6 +41,8 @@ fn drain_closes_only_sessions_that_began_as_clickhouse_does() {
     for (requests, in_ensemble, alone) in [
         (vec![features(), filtered_list()], Some(1), Some(1)),
         (vec![auth("digest", b"a:b"), features(), filtered_list()], Some(1), Some(1)),
+        (vec![features(), set(2, "/clickhouse/sessions/zookeeper/0", b"")], Some(1), Some(1)),
+        (vec![features(), set(2, "/clickhouse/tables", b"")], Some(23), None),
         (vec![features()], Some(23), None),
         (vec![get(1, "/keeper/api_version")], Some(23), None),
         (vec![get(1, "/"), features(), filtered_list()], None, None),
