@@ -16,15 +16,20 @@ from raftkeeper.server.settings.config import Config
 def world(monkeypatch: pytest.MonkeyPatch) -> ScriptedWorld:
     """Return an ensemble with the default timing, one election timeout after its start."""
     monkeypatch.setattr(full_node, "TICK_US", Config().ensemble.tick_ms * SECOND_US // 1000)
+    monkeypatch.setattr("harness.sim.world.RESET_PER_MILLE", 1000)  # no crash is silent
     return ScriptedWorld()
 
 
 def test_start_and_exit_of_the_leader_do_not_wait_for_the_election_timeout(
     world: ScriptedWorld,
 ) -> None:
-    world.current_leader.crash(Survival.KILLED, "test")
-    world.wait(0.3)
-    assert world.leader()
+    for _ in range(8):
+        leader = world.current_leader
+        leader.crash(Survival.KILLED, "test")
+        world.wait(0.3)
+        assert world.leader()
+        leader.start()
+        world.wait(0.73)
 
 
 def test_early_campaign_of_a_restarted_member_does_not_disturb_the_leader(
