@@ -25,7 +25,8 @@ SEEDS  ?= 10000
 NAME   :=
 HELM   ?= helm
 DOCKER ?= docker
-REGISTRY ?= raftkeeper
+# No image can be pulled from this name, so a node never runs someone else's image by mistake.
+REGISTRY ?= localhost
 # The Python version of the image's base, which may differ from the one in .venv.
 WHEELS_PYTHON ?= 3.11
 ARCHES ?= amd64 arm64
@@ -49,7 +50,7 @@ ASSETS := $(addprefix node/python/raftkeeper/console/static/vendor/,htmx.min.js 
 
 # The tag of both images.
 VERSION := $(shell sed -n 's/^appVersion: //p' charts/raftkeeper-operator/Chart.yaml)
-IMAGE_ARGS := --build-arg WHEELS=prebuilt $(if $(BASE),--build-arg BASE=$(BASE))
+IMAGE_ARGS := $(if $(BASE),--build-arg BASE=$(BASE))
 
 RUST_SOURCES := $(shell find node/crates -name '*.rs' -o -name Cargo.toml) node/Cargo.toml node/Cargo.lock rust-toolchain.toml
 PYTHON_SOURCES := $(shell find node/python operator/src docs/runbook -name __pycache__ -prune -o -type f ! -name '*.so' -print) \
@@ -144,8 +145,8 @@ $(WHEELS_READY): $(ASSETS) requirements/runtime.txt requirements/operator.txt $(
 
 # The default names match install.yaml and the charts. No images are published.
 .PHONY: images
-images: need-docker wheels ## Build the images of the node, its variants and the operator
-#: REGISTRY=raftkeeper BASE=debian:bookworm-slim
+images: need-docker ## Build the images of the node, its variants and the operator
+#: REGISTRY=localhost BASE=debian:bookworm-slim
 	$(DOCKER) build $(IMAGE_ARGS) --target node --tag $(REGISTRY)/raftkeeper:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target operator --tag $(REGISTRY)/raftkeeper-operator:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target zookeeper --tag $(REGISTRY)/raftkeeper:$(VERSION)-zookeeper .

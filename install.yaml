@@ -3361,7 +3361,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: operator
-        image: "raftkeeper/raftkeeper-operator:0.1.0"
+        image: "localhost/raftkeeper-operator:0.1.0"
         imagePullPolicy: IfNotPresent
         env:
         - name: POD_NAME
@@ -3377,7 +3377,7 @@ spec:
         - name: RAFTKEEPER_OPERATOR_NAMESPACES
           value: ""
         - name: RAFTKEEPER_OPERATOR_NODE_IMAGE
-          value: "raftkeeper/raftkeeper"
+          value: "localhost/raftkeeper"
         - name: RAFTKEEPER_OPERATOR_CLUSTER_DOMAIN
           value: "cluster.local"
         - name: RAFTKEEPER_OPERATOR_USER_IDS

@@ -158,7 +158,7 @@ OTHERS = (
         (
             f"{WHEEL} test T=tests/images",
             "sh -c 'docker info >/dev/null || exit 3'",
-            "docker build .",
+            "make images",
         ),
         FOR_IMAGES,
     ),

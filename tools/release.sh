@@ -40,7 +40,7 @@ build_packages() {
 
 # Writes the charts and install.yaml, with the image names in REGISTRY.
 build_manifests() {
-  local rename="s#raftkeeper/raftkeeper#$REGISTRY/raftkeeper#"
+  local rename="s#localhost/raftkeeper#$REGISTRY/raftkeeper#"
   rm -rf "$WORK/charts"
   cp -RL charts "$WORK/charts"
   sed -i -E "/^ *(repository|nodeImage):/$rename" "$WORK/charts/raftkeeper-operator/values.yaml"

@@ -2,7 +2,7 @@
 # resources.
 
 image:
-  repository: raftkeeper/raftkeeper-operator
+  repository: localhost/raftkeeper-operator
   # Default: the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
@@ -10,7 +10,7 @@ image:
 
 # Default image repository for RaftKeeper nodes. The tag is the cluster's spec.version, or else the
 # operator's version.
-nodeImage: raftkeeper/raftkeeper
+nodeImage: localhost/raftkeeper
 
 # Number of operator replicas. One is elected leader, and a standby takes over within seconds if it
 # fails.

@@ -120,7 +120,7 @@ status:
   observedGeneration: 2
   ready: 3/3
   targetVersion: 0.1.0
-  image: raftkeeper/raftkeeper:0.1.0
+  image: localhost/raftkeeper:0.1.0
   revision: 1c3c0945e7
   operatorRevision: 620a231997
   selector: app.kubernetes.io/component=member,raftkeeper.io/cluster=zoo
@@ -373,7 +373,7 @@ data:
     {"key": "join", "name": "zoo-bootstrap"}}}, {"name": "RAFTKEEPER__ENSEMBLE__HOLD", "valueFrom": {"configMapKeyRef":
     {"key": "hold", "name": "zoo-bootstrap", "optional": true}}}, {"name": "RAFTKEEPER__ENSEMBLE__RECOVERY",
     "valueFrom": {"configMapKeyRef": {"key": "recovery", "name": "zoo-bootstrap", "optional": true}}}],
-    "image": "raftkeeper/raftkeeper:0.1.0", "imagePullPolicy": "IfNotPresent", "livenessProbe": {"failureThreshold":
+    "image": "localhost/raftkeeper:0.1.0", "imagePullPolicy": "IfNotPresent", "livenessProbe": {"failureThreshold":
     6, "httpGet": {"path": "/health/live", "port": "http", "scheme": "HTTP"}, "periodSeconds": 10, "successThreshold":
     1, "timeoutSeconds": 5}, "name": "raftkeeper", "ports": [{"containerPort": 2181, "name": "client",
     "protocol": "TCP"}, {"containerPort": 2888, "name": "peer", "protocol": "TCP"}, {"containerPort":

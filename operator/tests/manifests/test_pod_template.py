@@ -181,15 +181,15 @@ def test_user_provided_tls_secrets_are_mounted() -> None:
 @pytest.mark.parametrize(
     ("spec", "image", "target"),
     [
-        ({}, "raftkeeper/raftkeeper:0.1.0", "0.1.0"),
-        ({"version": "0.2.0"}, "raftkeeper/raftkeeper:0.2.0", "0.2.0"),
+        ({}, "localhost/raftkeeper:0.1.0", "0.1.0"),
+        ({"version": "0.2.0"}, "localhost/raftkeeper:0.2.0", "0.2.0"),
         ({"image": {"repository": "r.test/x", "tag": "dev"}}, "r.test/x:dev", None),
-        ({"version": "0.2.0", "image": {"tag": "dev"}}, "raftkeeper/raftkeeper:dev", "0.2.0"),
-        ({"image": {"tag": "v1.2.3-slim"}}, "raftkeeper/raftkeeper:v1.2.3-slim", "1.2.3"),
-        ({"image": {"tag": "1.2"}}, "raftkeeper/raftkeeper:1.2", None),
+        ({"version": "0.2.0", "image": {"tag": "dev"}}, "localhost/raftkeeper:dev", "0.2.0"),
+        ({"image": {"tag": "v1.2.3-slim"}}, "localhost/raftkeeper:v1.2.3-slim", "1.2.3"),
+        ({"image": {"tag": "1.2"}}, "localhost/raftkeeper:1.2", None),
         (
             {"image": {"digest": "sha256:" + "0" * 64}},
-            "raftkeeper/raftkeeper@sha256:" + "0" * 64,
+            "localhost/raftkeeper@sha256:" + "0" * 64,
             None,
         ),
     ],

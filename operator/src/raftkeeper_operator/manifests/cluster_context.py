@@ -34,7 +34,7 @@ class OperatorContext:
     """The namespace where the operator runs."""
     version: str
     """The operator's version, which is also the default node version."""
-    repository: str = "raftkeeper/raftkeeper"
+    repository: str = "localhost/raftkeeper"
     """Default image repository for nodes."""
     domain: str = "cluster.local"
     """The Kubernetes cluster's DNS domain."""

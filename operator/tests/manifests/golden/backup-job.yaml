@@ -69,7 +69,7 @@ spec:
           claimName: backups
       containers:
       - name: backup
-        image: raftkeeper/raftkeeper:0.1.0
+        image: localhost/raftkeeper:0.1.0
         imagePullPolicy: IfNotPresent
         resources:
           requests:

@@ -407,7 +407,7 @@ spec:
         nodeTaintsPolicy: Honor
       containers:
       - name: raftkeeper
-        image: raftkeeper/raftkeeper:0.1.0
+        image: localhost/raftkeeper:0.1.0
         imagePullPolicy: IfNotPresent
         args:
         - server

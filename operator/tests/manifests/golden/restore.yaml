@@ -92,7 +92,7 @@ spec:
         nodeTaintsPolicy: Honor
       containers:
       - name: raftkeeper
-        image: raftkeeper/raftkeeper:0.1.0
+        image: localhost/raftkeeper:0.1.0
         imagePullPolicy: IfNotPresent
         args:
         - server
@@ -229,7 +229,7 @@ spec:
           defaultMode: 288
       initContainers:
       - name: restore
-        image: raftkeeper/raftkeeper:0.1.0
+        image: localhost/raftkeeper:0.1.0
         imagePullPolicy: IfNotPresent
         resources:
           requests:
