@@ -83,6 +83,8 @@ def test_backup_taken_under_write_load_can_be_restored(tmp_path: Path, client_of
         assert backup["sha256"]
         assert backup["znodes"] > 200
         assert backup["location"] == f"{backups.as_uri()}/{backup['name']}.snap"
+        repeat = ("backup", "create", backup["location"], "--if-absent", "--endpoints")
+        assert run(*repeat, endpoints)[0] == backup | {"existed": True}
 
     peer_port = free_port()
     restored, _ = run(
@@ -106,6 +108,7 @@ def test_backup_taken_under_write_load_can_be_restored(tmp_path: Path, client_of
         pairs = client.get_children("/pairs")
         assert {n[2:] for n in pairs if n[0] == "a"} == {n[2:] for n in pairs if n[0] == "b"}
         client.create("/after", b"new")
+        assert "already exists" in str(run(*repeat, f"127.0.0.1:{admin_port}", code=1))
         admin = LeaderClient(Access((f"127.0.0.1:{admin_port}",), TOKEN))
         second.launch()
         try:

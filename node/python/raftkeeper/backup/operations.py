@@ -125,6 +125,27 @@ def create_backup(
     return record
 
 
+def reuse_backup(
+    client: AdminClient, repository: Repository, name: str, *, path: str, work_dir: Path | None
+) -> BackupRecord | None:
+    """Verify and return the backup `name`. Return None unless it exists, and is of this ensemble and `path`.
+
+    Raises:
+        BackupError: The backup is unreadable or corrupt.
+    """
+    record = repository.record(name)
+    if record is None or record.path != path:
+        return None
+    statuses = [
+        one for one in probe(client.access, routes.STATUS).values() if isinstance(one, dict)
+    ]
+    if record.cluster_id not in {status["identity"]["cluster_id"] for status in statuses}:
+        return None
+    with TemporaryDirectory(prefix="raftkeeper-backup-", dir=work_dir) as directory:
+        fetch_backup(repository, name, Path(directory) / "snapshot", no_progress)
+    return record
+
+
 def prepare_backup(
     file: Path, path: str, name: str, *, taken_ms: int | None = None, sha256: str = ""
 ) -> tuple[Path, BackupRecord]:

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from raftkeeper.backup.operations import create_backup
+from raftkeeper.backup.operations import create_backup, reuse_backup
 from raftkeeper.backup.repository import (
     BackupError,
     check_name,
@@ -55,6 +55,13 @@ def create(
             help="Backup name. By default, it is generated from the time, log index and term."
         ),
     ] = None,
+    if_absent: Annotated[
+        bool,
+        typer.Option(
+            "--if-absent",
+            help="If this ensemble already has a backup of this name, verify and report that one.",
+        ),
+    ] = False,
     path: Annotated[str, typer.Option(help="Back up only the subtree at this path.")] = "/",
     work_dir: Annotated[
         Path | None, typer.Option(help="Directory for the temporary copy of the snapshot.")
@@ -71,8 +78,11 @@ def create(
     """
     repository, name_in_url = open_repository(location)
     name = name or name_in_url
+    old = None
+    if if_absent and name:
+        old = reuse_backup(client, repository, check_name(name), path=path, work_dir=work_dir)
     with progress_bar() as progress:
-        record = create_backup(
+        record = old or create_backup(
             client,
             repository,
             name=check_name(name) if name else "",
@@ -81,8 +91,8 @@ def create(
             progress=progress,
         )
     url = f"{repository.url}/{record.name}.snap"
-    text = f"Created {url} ({record.znodes:,} znodes, {format_size(record.file_bytes)})"
-    result = {**record.as_json(), "location": url}
+    text = f"{'Found' if old else 'Created'} {url} ({record.znodes:,} znodes, {format_size(record.file_bytes)})"
+    result = {**record.as_json(), "location": url, "existed": old is not None}
     print_result(result, text, as_json=as_json, result_file=result_file)
 
 
