@@ -270,6 +270,8 @@ spec:
                     observedGeneration:
                       type: integer
                       minimum: 0
+            default:
+              observedGeneration: -1
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -552,6 +554,8 @@ spec:
                     observedGeneration:
                       type: integer
                       minimum: 0
+            default:
+              observedGeneration: -1
     subresources:
       status: {}
     additionalPrinterColumns:
@@ -700,7 +704,20 @@ spec:
                       x-kubernetes-int-or-string: true
                     default:
                       memory: 1Gi
-                default: {}
+                x-kubernetes-validations:
+                - rule: 'self.requests.all(k, !(k in self.limits) || (type(self.requests[k]) == int ?
+                    quantity(''0'').add(int(self.requests[k])) : quantity(self.requests[k])).compareTo((type(self.limits[k])
+                    == int ? quantity(''0'').add(int(self.limits[k])) : quantity(self.limits[k]))) <=
+                    0)'
+                  message: a request must not exceed its limit, so set both. By default, the requests
+                    are 250m of CPU and 512Mi of memory, and the limit is 1Gi of memory
+                  fieldPath: .requests
+                default:
+                  requests:
+                    cpu: 250m
+                    memory: 512Mi
+                  limits:
+                    memory: 1Gi
               storage:
                 type: object
                 description: Volumes of the members.
@@ -1920,8 +1937,8 @@ spec:
                   podDisruptionBudget:
                     type: boolean
                     description: Create a PodDisruptionBudget. Node drains then evict one member at a
-                      time, and none while another member is down. The operator allows an eviction after
-                      the node is cordoned, so a drain needs a running operator.
+                      time, and none while another member is down. With `multiSite`, the operator allows
+                      an eviction only after the node is cordoned.
                     default: true
                   allowSingleNodeDrain:
                     type: boolean
@@ -2040,8 +2057,8 @@ spec:
               paused:
                 type: boolean
                 description: Pause reconciliation. The operator still updates the status and protects
-                  retained volumes and the quorum, but makes no other changes. It allows no node drain
-                  to evict a voter.
+                  retained volumes and the quorum, but makes no other changes. With `multiSite`, it allows
+                  no node drain to evict a voter.
                 default: false
               bootstrap:
                 type: object
@@ -2990,6 +3007,8 @@ spec:
                     observedGeneration:
                       type: integer
                       minimum: 0
+            default:
+              observedGeneration: -1
         x-kubernetes-validations:
         - rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') && size(self.metadata.name)
             <= 40
@@ -3032,7 +3051,7 @@ spec:
             || !has(oldSelf.spec.bootstrap.__import__) || (has(self.status.__import__) && self.status.__import__.phase
             == ''Completed''))'
           message: import cannot be removed before it has completed, because clients would see partial
-            data. To abandon it, delete the cluster and its volume claims
+            data. To abandon it, see docs/runbook/import-failed.md
           fieldPath: .spec.bootstrap
         - rule: '!has(self.status) || !has(self.status.clusterId) || (!has(self.spec.version) || !has(oldSelf.spec.version)
             || ((int(self.spec.version.split(''.'')[0]) == int(oldSelf.spec.version.split(''.'')[0]) &&
@@ -3150,10 +3169,10 @@ rules:
 - apiGroups: [raftkeeper.io]
   resources: [raftkeeperclusters]
   verbs: [get, list, watch, patch]
-# The operator creates and prunes scheduled backups.
+# The operator creates and prunes scheduled backups, and records each result in an annotation.
 - apiGroups: [raftkeeper.io]
   resources: [raftkeeperbackups]
-  verbs: [get, list, watch, create, delete]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [raftkeeper.io]
   resources: [raftkeeperbackupschedules]
   verbs: [list, watch]
@@ -3166,7 +3185,7 @@ rules:
   verbs: [update]
 - apiGroups: [apps]
   resources: [statefulsets]
-  verbs: [get, list, watch, create, update, delete]
+  verbs: [get, list, watch, create, update, patch, delete]
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, patch, delete]
@@ -3176,21 +3195,14 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
-# Server-side apply of a new object requires both create and patch. No delete is needed, because
-# these objects are garbage-collected with the cluster.
+# Server-side apply of a new object requires both create and patch. The operator deletes no ServiceAccount or
+# Secret, but some API servers require that permission to add an owner reference.
 - apiGroups: [""]
-  resources: [serviceaccounts]
-  verbs: [get, list, watch, create, patch]
-# A member's own Service is deleted when the member is removed.
-- apiGroups: [""]
-  resources: [services]
+  resources: [serviceaccounts, services]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
-  resources: [configmaps]
+  resources: [configmaps, secrets]
   verbs: [get, list, watch, create, update, patch, delete]
-- apiGroups: [""]
-  resources: [secrets]
-  verbs: [get, list, watch, create, update]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]

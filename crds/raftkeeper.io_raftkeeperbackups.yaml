@@ -261,6 +261,8 @@ spec:
                     observedGeneration:
                       type: integer
                       minimum: 0
+            default:
+              observedGeneration: -1
     subresources:
       status: {}
     additionalPrinterColumns:

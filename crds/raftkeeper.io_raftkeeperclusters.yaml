@@ -123,7 +123,20 @@ spec:
                       x-kubernetes-int-or-string: true
                     default:
                       memory: 1Gi
-                default: {}
+                x-kubernetes-validations:
+                - rule: 'self.requests.all(k, !(k in self.limits) || (type(self.requests[k]) == int ?
+                    quantity(''0'').add(int(self.requests[k])) : quantity(self.requests[k])).compareTo((type(self.limits[k])
+                    == int ? quantity(''0'').add(int(self.limits[k])) : quantity(self.limits[k]))) <=
+                    0)'
+                  message: a request must not exceed its limit, so set both. By default, the requests
+                    are 250m of CPU and 512Mi of memory, and the limit is 1Gi of memory
+                  fieldPath: .requests
+                default:
+                  requests:
+                    cpu: 250m
+                    memory: 512Mi
+                  limits:
+                    memory: 1Gi
               storage:
                 type: object
                 description: Volumes of the members.
@@ -1343,8 +1356,8 @@ spec:
                   podDisruptionBudget:
                     type: boolean
                     description: Create a PodDisruptionBudget. Node drains then evict one member at a
-                      time, and none while another member is down. The operator allows an eviction after
-                      the node is cordoned, so a drain needs a running operator.
+                      time, and none while another member is down. With `multiSite`, the operator allows
+                      an eviction only after the node is cordoned.
                     default: true
                   allowSingleNodeDrain:
                     type: boolean
@@ -1463,8 +1476,8 @@ spec:
               paused:
                 type: boolean
                 description: Pause reconciliation. The operator still updates the status and protects
-                  retained volumes and the quorum, but makes no other changes. It allows no node drain
-                  to evict a voter.
+                  retained volumes and the quorum, but makes no other changes. With `multiSite`, it allows
+                  no node drain to evict a voter.
                 default: false
               bootstrap:
                 type: object
@@ -2413,6 +2426,8 @@ spec:
                     observedGeneration:
                       type: integer
                       minimum: 0
+            default:
+              observedGeneration: -1
         x-kubernetes-validations:
         - rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$') && size(self.metadata.name)
             <= 40
@@ -2455,7 +2470,7 @@ spec:
             || !has(oldSelf.spec.bootstrap.__import__) || (has(self.status.__import__) && self.status.__import__.phase
             == ''Completed''))'
           message: import cannot be removed before it has completed, because clients would see partial
-            data. To abandon it, delete the cluster and its volume claims
+            data. To abandon it, see docs/runbook/import-failed.md
           fieldPath: .spec.bootstrap
         - rule: '!has(self.status) || !has(self.status.clusterId) || (!has(self.spec.version) || !has(oldSelf.spec.version)
             || ((int(self.spec.version.split(''.'')[0]) == int(oldSelf.spec.version.split(''.'')[0]) &&

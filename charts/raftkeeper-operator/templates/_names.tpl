@@ -21,10 +21,10 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - apiGroups: [raftkeeper.io]
   resources: [raftkeeperclusters]
   verbs: [get, list, watch, patch]
-# The operator creates and prunes scheduled backups.
+# The operator creates and prunes scheduled backups, and records each result in an annotation.
 - apiGroups: [raftkeeper.io]
   resources: [raftkeeperbackups]
-  verbs: [get, list, watch, create, delete]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [raftkeeper.io]
   resources: [raftkeeperbackupschedules]
   verbs: [list, watch]
@@ -37,7 +37,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
   verbs: [update]
 - apiGroups: [apps]
   resources: [statefulsets]
-  verbs: [get, list, watch, create, update, delete]
+  verbs: [get, list, watch, create, update, patch, delete]
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, patch, delete]
@@ -47,21 +47,14 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
-# Server-side apply of a new object requires both create and patch. No delete is needed, because
-# these objects are garbage-collected with the cluster.
+# Server-side apply of a new object requires both create and patch. The operator deletes no ServiceAccount or
+# Secret, but some API servers require that permission to add an owner reference.
 - apiGroups: [""]
-  resources: [serviceaccounts]
-  verbs: [get, list, watch, create, patch]
-# A member's own Service is deleted when the member is removed.
-- apiGroups: [""]
-  resources: [services]
+  resources: [serviceaccounts, services]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
-  resources: [configmaps]
+  resources: [configmaps, secrets]
   verbs: [get, list, watch, create, update, patch, delete]
-- apiGroups: [""]
-  resources: [secrets]
-  verbs: [get, list, watch, create, update]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]

@@ -153,17 +153,23 @@ async def test_name_conflict_with_an_unrelated_object_is_reported(
     name, action = {
         "StatefulSet": ("zoo", plans.CreateStatefulSet("zoo", "", 3, revision, 1)),
         "ConfigMap": ("zoo-bootstrap", plans.CreateBootstrapConfig(((1, "a:1"),))),
-        "PodDisruptionBudget": ("zoo", plans.SetDisruptionBudget("")),
+        "PodDisruptionBudget": ("zoo", plans.SetDisruptionBudget(2)),
     }[kind]
     for cluster, result, foreign in (("other", REJECTED, True), ("zoo", STALE, False)):
-        object_labels = {labels.CLUSTER: cluster, labels.CLUSTER_UID: "another"}
-        meta = {"namespace": SPACE, "name": name, "labels": object_labels}
+        object_labels = {labels.CLUSTER: cluster, labels.MANAGED_BY: labels.MANAGER}
+        meta = {
+            "namespace": SPACE,
+            "name": name,
+            "labels": object_labels,
+            "ownerReferences": [{"uid": "former", "controller": True}],
+        }
         theirs = empty.api.put({"kind": kind, "metadata": meta, "spec": {}})
         theirs["metadata"]["labels"] = object_labels
         report = await empty.act(action)
         assert (report.result, report.foreign) == (result, foreign)
         problem = "exists and does not belong" if foreign else "belongs to a previous cluster"
         assert f"{kind} {name} {problem}" in report.message
+        assert "delete" not in report.message, "the object may own volumes"
 
 
 async def test_object_that_the_spec_does_not_require_is_not_written(empty: Harness) -> None:
@@ -446,8 +452,13 @@ async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) 
 
     The ConfigMap is about to be garbage-collected, so anything written to it would be lost.
     """
-    object_labels = {labels.CLUSTER: "zoo", labels.CLUSTER_UID: "former"}
-    meta = {"namespace": SPACE, "name": "zoo-revisions", "labels": object_labels}
+    object_labels = {labels.CLUSTER: "zoo", labels.MANAGED_BY: labels.MANAGER}
+    meta = {
+        "namespace": SPACE,
+        "name": "zoo-revisions",
+        "labels": object_labels,
+        "ownerReferences": [{"uid": "former", "controller": True}],
+    }
     empty.api.put({"kind": "ConfigMap", "metadata": meta, "data": {"good": "theirs"}})
     observed = await empty.observe()
     revision = observed.template.revision
@@ -480,18 +491,18 @@ async def test_disruption_budget_update_is_rejected_with_a_stale_resource_versio
     """A PodDisruptionBudget computed from stale state could allow two voters to be evicted."""
     version = env.version("poddisruptionbudgets", "zoo")
     for stale, reason in (
-        (plans.SetDisruptionBudget("zoo-0", ""), "changed since it was observed"),
-        (plans.SetDisruptionBudget("zoo-0", "1"), "changed since it was observed"),
+        (plans.SetDisruptionBudget(3, ""), "changed since it was observed"),
+        (plans.SetDisruptionBudget(3, "1"), "changed since it was observed"),
         (plans.DeleteDisruptionBudget("1"), "resourceVersion is"),
     ):
         await assert_stale(env, stale, reason)
-    assert "zoo-0" not in str(env.get("poddisruptionbudgets", "zoo")["spec"])
-    assert (await env.act(plans.SetDisruptionBudget("zoo-0", version))).result is DONE
-    assert "zoo-0" in str(env.get("poddisruptionbudgets", "zoo")["spec"])
-    await assert_stale(env, plans.SetDisruptionBudget("", version), "changed since it was observed")
+    assert env.get("poddisruptionbudgets", "zoo")["spec"]["minAvailable"] == 2
+    assert (await env.act(plans.SetDisruptionBudget(3, version))).result is DONE
+    assert env.get("poddisruptionbudgets", "zoo")["spec"]["minAvailable"] == 3
+    await assert_stale(env, plans.SetDisruptionBudget(2, version), "changed since it was observed")
     version = env.version("poddisruptionbudgets", "zoo")
     assert (await env.act(plans.DeleteDisruptionBudget(version))).result is DONE
-    assert (await env.act(plans.SetDisruptionBudget(""))).result is DONE
+    assert (await env.act(plans.SetDisruptionBudget(2))).result is DONE
 
 
 async def test_disruption_budget_that_changes_after_the_check_is_not_overwritten(
@@ -502,9 +513,7 @@ async def test_disruption_budget_that_changes_after_the_check_is_not_overwritten
             env.api.objects.touch(("poddisruptionbudgets", SPACE, "zoo"))
 
     env.api.faults.append(race)
-    report = await env.act(
-        plans.SetDisruptionBudget("zoo-0", env.version("poddisruptionbudgets", "zoo"))
-    )
+    report = await env.act(plans.SetDisruptionBudget(3, env.version("poddisruptionbudgets", "zoo")))
     assert (report.result, "has been modified" in report.message) == (STALE, True)
 
 
@@ -538,7 +547,6 @@ async def test_deleting_a_stateful_set_keeps_the_volumes_it_owns(env: Harness) -
 
 
 async def test_pod_deletion_and_eviction_require_a_matching_uid(env: Harness) -> None:
-    await env.act(plans.SetDisruptionBudget("zoo-0", env.version("poddisruptionbudgets", "zoo")))
     await assert_stale(env, plans.DeletePod("zoo-0", "another"), "the uid is")
     await assert_stale(env, plans.EvictPod("zoo-0", "another"), "the uid is")
     assert env.get("pods", "zoo-0")
@@ -548,6 +556,7 @@ async def test_pod_deletion_and_eviction_require_a_matching_uid(env: Harness) ->
 
 
 async def test_eviction_is_rejected_by_the_disruption_budget(env: Harness) -> None:
+    assert (await env.act(plans.EvictPod("zoo-1", env.uid("pods", "zoo-1")))).result is DONE
     report = await env.act(plans.EvictPod("zoo-0", env.uid("pods", "zoo-0")))
     assert (report.result, "budget" in report.message) == (REJECTED, True)
 

@@ -10,6 +10,7 @@ from tests.decide.states import healthy_cluster, leaderless
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 
+from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
 from raftkeeper_operator.app.backup_reconciler import reconcile_backups, report_orphans
 from raftkeeper_operator.clients.kube import Kube
@@ -310,3 +311,54 @@ async def test_cluster_status_reports_the_latest_backup(api: FakeApi, kube: Kube
         "b succeeded",
     )
     assert last_backup(None, {"lastBackup": {"name": "b"}}) == {"lastBackup": {"name": "b"}}
+
+
+async def lose_status(api: FakeApi, kube: Kube, result: Object, name: str = "b") -> Object:
+    """Finish the backup `b`, and create it again as `name` without its status. Return that status."""
+    await start_job(api, kube)
+    await end_job(api, kube, "b-backup", json.dumps(result))
+    await reconcile_backups(kube, observation())
+    old = api.objects.delete(("raftkeeperbackups", "default", "b"), {})
+    put_backup(api, name, annotations=old["metadata"]["annotations"])
+    return dict(old["status"])
+
+
+@pytest.mark.parametrize(("result", "true"), [(RESULT, "Complete"), ({"error": "full"}, "Stalled")])
+async def test_finished_backup_does_not_run_again_after_losing_its_status(
+    api: FakeApi, kube: Kube, result: Object, true: str
+) -> None:
+    before = await lose_status(api, kube, result)
+    await reconcile_backups(kube, observation())
+    assert await status(kube) == before
+    assert [one["type"] for one in before["conditions"] if one["status"] == "True"] == [true]
+    assert await kube.list_objects(JOBS, "default") == []
+
+
+async def test_backup_without_status_or_cluster_can_be_restored(api: FakeApi, kube: Kube) -> None:
+    before = await lose_status(api, kube, RESULT)
+    cluster = make_cluster({"bootstrap": {"restore": {"backupName": "b"}}})
+    assert (await find_restore(kube, cluster, Objects()))[1] == ""
+    await report_orphans(kube, (), set())
+    assert (await status(kube))["sha256"] == before["sha256"]
+
+
+async def test_renamed_copy_of_a_finished_backup_runs(api: FakeApi, kube: Kube) -> None:
+    await lose_status(api, kube, RESULT, "copy")
+    await reconcile_backups(kube, observation())
+    found = await status(kube, "copy")
+    assert (found["phase"], found["conditions"][1]["status"]) == ("Running", "True")
+
+
+@pytest.mark.parametrize(("origin", "schedule"), [("default", "nightly"), ("other", "")])
+async def test_restored_backup_keeps_its_age_and_is_pruned_only_in_its_own_namespace(
+    api: FakeApi, kube: Kube, origin: str, schedule: str
+) -> None:
+    await lose_status(api, kube, RESULT | {"existed": True, "taken_at": "1970-01-01T00:00:07Z"})
+    metadata = api.objects.get(("raftkeeperbackups", "default", "b"))["metadata"]
+    metadata["labels"] = {labels.SCHEDULE: "nightly"}
+    notes = metadata["annotations"]
+    notes[labels.RESULT] = json.dumps(json.loads(notes[labels.RESULT]) | {"namespace": origin})
+    observed, _ = await reconcile_backups(kube, observation())
+    assert observed.backups is not None
+    (backup,) = observed.backups.backups
+    assert (backup.phase, backup.created_ms, backup.schedule) == ("Succeeded", 7_000, schedule)

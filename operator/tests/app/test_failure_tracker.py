@@ -16,7 +16,7 @@ from raftkeeper_operator.decide.plan import (
 )
 
 KEY = ("ns", "zoo")
-BUDGET = Plan(SetDisruptionBudget("x-2", "7"), "UpdatingDisruptionBudget", "…")
+BUDGET = Plan(SetDisruptionBudget(2, "7"), "UpdatingDisruptionBudget", "…")
 OTHER = Plan(DeletePod("zoo-0", "uid"), "ReplacingBrokenPod", "…", target="zoo-0")
 DONE = Report(Result.DONE)
 FOREIGN = Report(Result.REJECTED, "it is theirs", foreign=True)
@@ -125,9 +125,9 @@ def test_failure_count_resets_after_a_spec_change_or_a_quiet_period() -> None:
 
 def test_action_key_ignores_the_resource_version() -> None:
     assert (
-        key_of(SetDisruptionBudget("x-2", "7"))
-        == key_of(SetDisruptionBudget("x-2", "8"))
-        != key_of(SetDisruptionBudget("x-3", "7"))
+        key_of(SetDisruptionBudget(2, "7"))
+        == key_of(SetDisruptionBudget(2, "8"))
+        != key_of(SetDisruptionBudget(3, "7"))
     )
     assert key_of(ScaleStatefulSet("a", 1, "1")) != key_of(ScaleStatefulSet("b", 1, "1"))
     assert key_of(ApplyObject("Service", "x")) != key_of(ApplyObject("NetworkPolicy", "x"))

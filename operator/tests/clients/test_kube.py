@@ -90,12 +90,13 @@ async def test_evict_is_rejected_by_the_disruption_budget_or_a_uid_mismatch(
     api: FakeApi, kube: Kube
 ) -> None:
     pod = api.put({"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "ns", "name": "p"}})
+    pod["status"] = {"conditions": [{"type": "Ready", "status": "True"}]}
     budget = {"kind": "PodDisruptionBudget", "metadata": {"namespace": "ns", "name": "b"}}
-    api.put(budget | {"spec": {"maxUnavailable": 0}})
+    api.put(budget | {"spec": {"minAvailable": 1}})
     uid = pod["metadata"]["uid"]
     with pytest.raises(TooManyRequests):
         await kube.evict("ns", "p", uid=uid)
-    api.put(budget | {"spec": {"maxUnavailable": 1}})
+    api.put(budget | {"spec": {"minAvailable": 0}})
     with pytest.raises(Conflict):
         await kube.evict("ns", "p", uid="another")
     assert await kube.evict("ns", "p", uid=uid)

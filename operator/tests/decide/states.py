@@ -180,7 +180,7 @@ def healthy_cluster(**desired: Any) -> ObservedState:
         volumes=tuple(make_volume(pod, at) for at, pod in enumerate(pods, 1)),
         bootstrap=BootstrapConfig(False, "rv-bootstrap", cluster_id=CLUSTER_ID),
         revisions=Revisions("v1", "", ("v1",)),
-        budget=DisruptionBudget(pods[0] if len(pods) == 1 else "", "rv-budget"),
+        budget=DisruptionBudget(state.desired.replicas - 1, "rv-budget"),
         ensemble=judged(ensemble, NOW),
         live_zones=frozenset(state.desired.zones),
         previous=PreviousStatus(CLUSTER_ID, members=members),
@@ -245,8 +245,24 @@ def grant(state: ObservedState, member_id: int, holder: str = OPERATOR_HOLDER) -
     return change_ensemble(state, grant=HeldGrant(member_id, holder, NOW))
 
 
-def exempting(state: ObservedState, pod: str) -> ObservedState:
-    return replace(state, budget=DisruptionBudget(pod, "rv-budget"))
+def with_budget(state: ObservedState, min_available: int) -> ObservedState:
+    return replace(state, budget=DisruptionBudget(min_available, "rv-budget"))
+
+
+def on_nodes(nodes: str) -> ObservedState:
+    """Return a healthy cluster with one voter for each letter, which names its Kubernetes node."""
+    state = healthy_cluster(replicas=len(nodes))
+    for ordinal, node in enumerate(nodes):
+        state = change_pod(state, f"x-{ordinal}", node_name=node)
+    return state
+
+
+def decide_after_budget(state: ObservedState) -> Plan:
+    """Return the plan that follows the change to the budget, if the operator makes one."""
+    plan = rules.decide(state)
+    if isinstance(plan.action, SetDisruptionBudget):
+        return rules.decide(with_budget(state, plan.action.min_available))
+    return plan
 
 
 def decide_when_granted(state: ObservedState) -> Plan:
@@ -256,7 +272,7 @@ def decide_when_granted(state: ObservedState) -> Plan:
         if isinstance(plan.action, RequestGrant):
             state = grant(state, plan.action.member_id)
         elif isinstance(plan.action, SetDisruptionBudget):
-            state = exempting(state, plan.action.exempt)
+            state = with_budget(state, plan.action.min_available)
         else:
             return plan
     return rules.decide(state)

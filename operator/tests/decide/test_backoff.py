@@ -12,6 +12,7 @@ from tests.decide.states import (
     healthy_cluster,
     want,
 )
+from tests.decide.states import decide_after_budget as decide
 from tests.decide.test_repair import lost
 
 from raftkeeper_operator.decide.backoff import key_of
@@ -26,7 +27,6 @@ from raftkeeper_operator.decide.plan import (
     SetDisruptionBudget,
     UpdateStatefulSet,
 )
-from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
     Backoff,
     Certificate,
@@ -73,7 +73,7 @@ def test_action_in_backoff_does_not_hide_the_draining_clients_reason() -> None:
     """The plan's reason must stay `DrainingClients`, because a change of reason resets the drain timeout."""
     state = want(healthy_cluster(replicas=5), replicas=3)
     state = change_node(replace(state, budget=None), "x-4", draining=True, clients=1)
-    plan = decide_when_granted(with_backoff(state, SetDisruptionBudget("")))
+    plan = decide_when_granted(with_backoff(state, SetDisruptionBudget(2)))
     assert (plan.action, plan.reason) == (None, "DrainingClients")
 
 
@@ -90,7 +90,7 @@ def test_certificate_in_backoff_does_not_block_other_actions() -> None:
 @pytest.mark.parametrize(
     ("state", "action"),
     [
-        (replace(lost(), budget=None), SetDisruptionBudget("")),
+        (replace(lost(), budget=None), SetDisruptionBudget(3)),
         (want(lost(ZONES, "x-b-0"), zones=(*"abcd",)), CreateStatefulSet("x-d", "d", 0, "v1", GIB)),
     ],
     ids=["budget", "stateful_set"],

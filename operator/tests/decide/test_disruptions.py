@@ -5,24 +5,30 @@ from dataclasses import replace
 import pytest
 from tests.decide.states import (
     NOW,
-    add_member,
+    add_pod,
     break_pod,
     change_ensemble,
+    change_member,
     change_node,
     change_pod,
     change_stateful_set,
-    exempting,
+    decide_after_budget,
+    decide_when_granted,
     grant,
     healthy_cluster,
     leaderless,
-    make_member,
+    make_pod,
+    make_waiting,
     want,
+    with_budget,
 )
+from tests.decide.test_sites import first_site
 
 from raftkeeper_operator.decide.disruptions import DRAIN_TURN_MS, reconcile_budget
 from raftkeeper_operator.decide.facts import Facts, quorum
 from raftkeeper_operator.decide.plan import (
     DeleteDisruptionBudget,
+    DeletePod,
     EvictPod,
     RequestGrant,
     RevokeGrant,
@@ -32,7 +38,9 @@ from raftkeeper_operator.decide.plan import (
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
 
-CLOSE = SetDisruptionBudget("", "rv-budget")
+
+def keep(pods: int) -> SetDisruptionBudget:
+    return SetDisruptionBudget(pods, "rv-budget")
 
 
 def outdated() -> ObservedState:
@@ -44,15 +52,19 @@ def in_turn(state: ObservedState, turn: int) -> ObservedState:
     return replace(state, now_ms=(NOW // DRAIN_TURN_MS // 12 * 12 + 12 + turn) * DRAIN_TURN_MS)
 
 
-def test_restart_takes_the_grant_then_exempts_the_pod_then_evicts_it() -> None:
+def test_restart_takes_the_grant_and_then_evicts_the_pod() -> None:
     state = outdated()
     assert decide(state).action == RequestGrant(3, removal=False, config_index=7)
-    assert decide(grant(state, 3)).action == SetDisruptionBudget("x-2", "rv-budget")
-    assert decide(exempting(grant(state, 3), "x-2")).action == EvictPod("x-2", "uid-x-2")
+    assert decide(grant(state, 3)).action == EvictPod("x-2", "uid-x-2")
 
 
-def test_grant_is_kept_until_the_member_has_settled_and_revoked_after_the_exemption() -> None:
-    state = exempting(grant(healthy_cluster(), 3), "x-2")
+def test_unhealthy_voter_is_restarted_without_opening_the_budget() -> None:
+    state = change_member(outdated(), 2, caught_up=False)
+    assert decide_when_granted(state).action == DeletePod("x-1", "uid-x-1")
+
+
+def test_grant_is_kept_until_the_member_has_settled() -> None:
+    state = grant(healthy_cluster(), 3)
     for busy in (
         break_pod(state, "x-2"),
         change_pod(state, "x-2", terminating=True),
@@ -60,43 +72,56 @@ def test_grant_is_kept_until_the_member_has_settled_and_revoked_after_the_exempt
         change_ensemble(state, leader_since_ms=NOW),
     ):
         assert decide(busy).action is None
-    assert decide(state).action == CLOSE
-    assert decide(exempting(state, "")).action == RevokeGrant(3, 7)
+    assert decide(state).action == RevokeGrant(3, 7)
 
 
 @pytest.mark.parametrize("member", [2, 3])
 def test_grant_of_an_administrator_blocks_the_rollout_and_is_never_revoked(member: int) -> None:
-    plan = decide(exempting(grant(outdated(), member, "ann"), f"x-{member - 1}"))
+    plan = decide_after_budget(grant(outdated(), member, "ann"))
     assert (plan.action, plan.reason, "ann" in plan.message) == (None, "DisruptionBlocked", True)
 
 
-def test_grant_of_an_administrator_lets_a_drain_evict_that_pod() -> None:
-    state = grant(healthy_cluster(), 2, "ann")
-    assert decide(state).action == SetDisruptionBudget("x-1", "rv-budget")
+@pytest.mark.parametrize("paused", [False, True])
+def test_budget_is_closed_only_for_risks_that_kubernetes_cannot_see(*, paused: bool) -> None:
+    state = healthy_cluster(paused=paused)
+    for hidden in (
+        grant(state, 2, "ann"),
+        change_member(state, 2, caught_up=False),
+        change_member(state, 2, active=False),
+        change_ensemble(state, leader_since_ms=NOW),
+        change_pod(break_pod(state, "x-1"), "x-1", node=make_waiting("new disk")),
+    ):
+        assert decide(hidden).action == keep(3)
+    assert decide(with_budget(state, 3)).action == keep(2)
+    for visible in (break_pod(state, "x-1"), leaderless(state)):
+        assert reconcile_budget(Facts(visible)) is None
 
 
-def test_exemption_ends_as_soon_as_the_ensemble_no_longer_permits_the_stop() -> None:
-    state = exempting(grant(outdated(), 3), "x-2")
-    for unsafe in (break_pod(state, "x-1"), leaderless(state), change_ensemble(state, grant=None)):
-        plan = reconcile_budget(Facts(unsafe))
-        assert plan is not None
-        assert plan.action == CLOSE
+def test_closed_budget_of_an_idle_cluster_is_rechecked_soon() -> None:
+    assert decide_after_budget(change_ensemble(healthy_cluster(), leader_since_ms=NOW)).recheck_ms
 
 
-def test_pods_on_cordoned_nodes_take_turns_and_leave_one_free() -> None:
-    state = change_pod(change_pod(healthy_cluster(), "x-0", cordoned=True), "x-2", cordoned=True)
-    actions = [decide(in_turn(state, turn)).action for turn in range(3)]
-    assert actions == [*(RequestGrant(one, removal=False, config_index=7) for one in (1, 3)), None]
-    allowed = exempting(grant(state, 1), "x-0")
-    assert decide(in_turn(allowed, 0)).reason == "EvictionAllowed"
-    assert decide(in_turn(allowed, 1)).action == CLOSE
+def test_cordon_needs_no_work_on_a_single_site() -> None:
+    state = change_pod(healthy_cluster(), "x-0", cordoned=True)
+    assert {decide(in_turn(state, turn)) for turn in range(4)} == {decide(healthy_cluster())}
 
 
-def test_drain_waits_while_another_member_is_down() -> None:
-    state = in_turn(
-        change_pod(break_pod(healthy_cluster(replicas=5), "x-4"), "x-0", cordoned=True), 0
-    )
-    assert decide(state).action is None
+def test_site_opens_its_budget_only_within_its_grant() -> None:
+    state = change_pod(first_site(), "x-0", cordoned=True)
+    actions = [decide(in_turn(state, turn)).action for turn in range(4)]
+    assert actions == [RequestGrant(1, removal=False, config_index=7), None, None, None]
+    granted = in_turn(grant(state, 1), 0)
+    assert decide(granted).action == keep(0)
+    opened = with_budget(granted, 0)
+    assert decide(opened).reason == "EvictionAllowed"
+    for ended in (
+        in_turn(opened, 1),
+        leaderless(opened),
+        change_member(opened, 2, active=False),
+        want(change_ensemble(opened, grant=None), paused=True),
+    ):
+        assert decide(ended).action == keep(1)
+    assert decide(in_turn(granted, 1)).action == RevokeGrant(1, 7)
 
 
 def test_drained_voter_accepts_clients_again_if_its_removal_becomes_unsafe() -> None:
@@ -104,25 +129,23 @@ def test_drained_voter_accepts_clients_again_if_its_removal_becomes_unsafe() -> 
     assert decide(break_pod(state, "x-1")).action == UndrainMember("x-2", "uid-x-2", 3)
 
 
-def test_revoked_grant_ends_the_exemption_of_a_paused_cluster() -> None:
-    state = exempting(want(healthy_cluster(), paused=True), "x-2")
-    assert decide(state).action == CLOSE
-    assert decide(grant(state, 3)).reason == decide(exempting(state, "")).reason == "Paused"
-
-
-def test_only_voter_is_exempt_unless_configured_or_about_to_get_company() -> None:
+def test_only_voter_may_be_evicted_unless_configured() -> None:
     state = healthy_cluster(replicas=1)
     assert decide(state).reason == "Reconciled"
-    assert decide(want(state, allow_single_node_drain=False)).action == CLOSE
-    plan = reconcile_budget(Facts(add_member(state, make_member(2, "x-1", "learner"))))
-    assert plan is not None
-    assert plan.action == CLOSE
+    assert decide(want(state, allow_single_node_drain=False)).action == keep(1)
+
+
+@pytest.mark.parametrize(("voters", "kept"), [(1, 2), (3, 3)])
+def test_budget_counts_a_new_pod_before_it_joins(voters: int, kept: int) -> None:
+    state = want(healthy_cluster(replicas=voters), replicas=5)
+    pod = make_pod(f"x-{voters}", make_waiting("new"), ready=False)
+    assert decide(add_pod(state, pod)).action == keep(kept)
 
 
 def test_budget_is_created_restored_and_deleted() -> None:
     state = healthy_cluster()
-    assert decide(replace(state, budget=None)).action == SetDisruptionBudget("")
-    assert decide(exempting(state, "*")).action == CLOSE
+    assert decide(replace(state, budget=None)).action == SetDisruptionBudget(2)
+    assert decide(with_budget(state, -1)).action == keep(2)
     disabled = want(state, pod_disruption_budget=False)
     assert decide(disabled).action == DeleteDisruptionBudget("rv-budget")
     assert decide(replace(disabled, budget=None)).reason == "Reconciled"

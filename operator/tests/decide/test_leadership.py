@@ -13,11 +13,11 @@ from tests.decide.states import (
     leaderless,
     want,
 )
+from tests.decide.states import decide_after_budget as decide
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.leadership import best_new_leader, move_leader
 from raftkeeper_operator.decide.plan import TransferLeadership, UpdateMember
-from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState, TransferRequest
 
 ZONED = want(healthy_cluster(zones=("a", "b", "c")), leader_zones=("b",))

@@ -21,6 +21,7 @@ from tests.decide.states import (
     unreachable,
     want,
 )
+from tests.decide.states import decide_after_budget as decide
 
 from raftkeeper_operator.decide.plan import (
     AddLearner,
@@ -28,7 +29,6 @@ from raftkeeper_operator.decide.plan import (
     RemoveMember,
     ReplaceMember,
 )
-from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
 
 UNREADY = {"ready": False, "ready_since_ms": 0, "unready_since_ms": LONG_AGO}

@@ -26,11 +26,11 @@ from tests.decide.states import (
     make_waiting,
     want,
 )
+from tests.decide.states import decide_after_budget as decide
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, TransferLeadership
 from raftkeeper_operator.decide.rollout import roll_out, transfer_leadership
-from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
@@ -128,7 +128,7 @@ def test_leadership_is_not_transferred_to_a_drained_member() -> None:
 
 def test_single_voter_is_restarted_despite_the_disruption_budget() -> None:
     base = replace(
-        healthy_cluster(replicas=1, allow_single_node_drain=False), budget=DisruptionBudget()
+        healthy_cluster(replicas=1, allow_single_node_drain=False), budget=DisruptionBudget(1)
     )
     assert decide(rolling(base=base)).action == DeletePod("x-0", "uid-x-0")
 
@@ -214,7 +214,7 @@ def test_pod_waiting_to_join_is_deleted_without_a_disruption_check() -> None:
 
 def test_unhealthy_pod_is_restarted_first_if_quorum_is_safe() -> None:
     state = change_pod(rolling(), "x-1", ready=False, ready_since_ms=0)
-    assert decide_when_granted(state).action == EvictPod("x-1", "uid-x-1")
+    assert decide_when_granted(state).action == DeletePod("x-1", "uid-x-1")
     second = change_member(change_pod(state, "x-2", revision="v1"), 3, caught_up=False)
     assert decide_when_granted(second).action == EvictPod("x-2", "uid-x-2")
     plan = decide_when_granted(change_member(second, 2, caught_up=False))

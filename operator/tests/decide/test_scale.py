@@ -32,6 +32,7 @@ from tests.decide.states import (
     want,
     without_budget,
 )
+from tests.decide.states import decide_after_budget as decide
 
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
@@ -43,15 +44,12 @@ from raftkeeper_operator.decide.plan import (
     PromoteLearner,
     RemoveMember,
     ScaleStatefulSet,
-    SetDisruptionBudget,
     TransferLeadership,
     UndrainMember,
 )
-from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.decide.scale import remove_voter
 from raftkeeper_operator.observe.desired_state import WhenScaled
 from raftkeeper_operator.observe.observed_state import (
-    DisruptionBudget,
     ObservedState,
     PreviousStatus,
 )
@@ -163,17 +161,6 @@ def test_learner_is_promoted_once_caught_up_and_ready() -> None:
     assert decide(caught_up).action == PromoteLearner(4, 7)
     stopping = change_pod(caught_up, "x-3", terminating=True)
     assert decide(stopping).reason == "LearnerCatchingUp"
-
-
-def test_exemption_of_the_only_voter_ends_before_a_learner_is_promoted() -> None:
-    """If the pod were still exempt after the promotion, a node drain could evict a voter and break quorum."""
-    state = want(healthy_cluster(replicas=1), replicas=3)
-    state = add_pod(change_stateful_set(state, "x", replicas=2), make_pod("x-1", make_node(2)))
-    state = add_member(state, make_member(2, "x-1", "learner"))
-    state = add_volume(state, make_volume("x-1", 2))
-    assert state.budget == DisruptionBudget("x-0", "rv-budget")
-    assert decide(state).action == SetDisruptionBudget("", "rv-budget")
-    assert decide(replace(state, budget=DisruptionBudget())).action == PromoteLearner(2, 7)
 
 
 def test_promotion_leaves_the_quorum_check_to_the_leader() -> None:

@@ -9,11 +9,11 @@ from tests.decide.states import (
     change_node,
     change_pod,
     change_stateful_set,
-    exempting,
     healthy_cluster,
     leaderless,
     make_member,
     want,
+    with_budget,
 )
 
 from raftkeeper_operator.decide.facts import Facts
@@ -27,7 +27,7 @@ SITES = (("a", "x-members.ns.svc.cluster.local"), ("b", "b.example"), ("c", "c.e
 
 def first_site(role: str = "voter") -> ObservedState:
     """Return site a with one voter. Sites b and c have one member each, with the given role."""
-    state = exempting(healthy_cluster(replicas=1, site="a", sites=SITES), "")
+    state = with_budget(healthy_cluster(replicas=1, site="a", sites=SITES), 1)
     for number, name in enumerate("bc", 2):
         address = f"x-0.{name}.example:2888"
         member = make_member(number, "x-0", role, address=address, zone=name, is_foreign=True)

@@ -21,6 +21,7 @@ from tests.decide.states import (
     make_waiting,
     want,
 )
+from tests.decide.states import decide_after_budget as decide
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
@@ -29,7 +30,6 @@ from raftkeeper_operator.decide.plan import (
     RejectRevision,
     SetPodTemplate,
 )
-from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.decide.target_template import stalled_pod
 from raftkeeper_operator.observe.desired_state import OnFailure, Strategy
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions

@@ -12,8 +12,7 @@ from tests.decide.states import (
     make_pod,
     want,
 )
-
-from raftkeeper_operator.decide.rules import decide
+from tests.decide.states import decide_after_budget as decide
 
 
 @pytest.mark.parametrize("ready", [True, False])

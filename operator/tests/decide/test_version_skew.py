@@ -17,6 +17,7 @@ from tests.decide.states import (
     make_waiting,
     want,
 )
+from tests.decide.states import decide_after_budget as decide
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
@@ -25,7 +26,6 @@ from raftkeeper_operator.decide.plan import (
     RejectRevision,
     SetPodTemplate,
 )
-from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.decide.version_skew import level_in_use
 from raftkeeper_operator.observe.desired_state import OnFailure
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions

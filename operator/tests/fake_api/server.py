@@ -178,14 +178,11 @@ class FakeApi:
         raise ApiError(415, "UnsupportedMediaType", f"{request.method} {request.content_type}")
 
     def _evict(self, key: Key, body: Object) -> Object:
-        """Evict a pod, unless a disruption budget in its namespace allows no disruptions and does not exempt it."""
+        """Evict a pod, unless that would leave a disruption budget with too few ready pods."""
         for budget in self.objects.of("poddisruptionbudgets", key[1]):
-            spec = budget.get("spec", {})
-            expressions = spec.get("selector", {}).get("matchExpressions", [])
-            pod = self.objects.get(key)
-            values = {key[2], *pod["metadata"].get("labels", {}).values()}
-            is_exempt = any(values & set(expression["values"]) for expression in expressions)
-            if spec.get("maxUnavailable") == 0 and not is_exempt:
+            pods = self.objects.of("pods", key[1])
+            ready = [pod["metadata"]["name"] for pod in pods if _counts_for(budget, pod)]
+            if key[2] in ready and len(ready) <= budget["spec"]["minAvailable"]:
                 raise ApiError(429, "TooManyRequests", "the disruption budget forbids it")
         self.objects.delete(key, body.get("deleteOptions") or {})
         return {"kind": "Status", "status": "Success"}
@@ -267,6 +264,19 @@ def _parse(path: str) -> tuple[str, str, str, str]:
 def _has_fields(body: Object, selector: str) -> bool:
     terms = (term.split("=") for term in selector.split(",") if term)
     return all(get_field(body, *path.split(".")) == value for path, value in terms)
+
+
+def _counts_for(budget: Object, pod: Object) -> bool:
+    """Return whether a pod is ready and selected by a budget. All expressions are taken to be NotIn."""
+    selector, found = budget["spec"].get("selector", {}), pod["metadata"].get("labels", {})
+    conditions = pod.get("status", {}).get("conditions", [])
+    return (
+        selector.get("matchLabels", {}).items() <= found.items()
+        and all(
+            found.get(e["key"]) not in e["values"] for e in selector.get("matchExpressions", [])
+        )
+        and any((one["type"], one["status"]) == ("Ready", "True") for one in conditions)
+    )
 
 
 def _matches(body: Object, selector: str) -> bool:

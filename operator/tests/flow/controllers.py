@@ -74,6 +74,23 @@ class Controllers:
         """Delete a pod."""
         self.api.objects.delete(("pods", SPACE, pod), {})
 
+    async def restore_namespace(self) -> None:
+        """Create all objects again as a backup tool does: with new UIDs, no owners and no status."""
+        objects = self.api.objects
+        for key in [key for key in objects.by_key if key[1] == SPACE]:
+            body = objects.by_key.pop(key)
+            old = body["metadata"]
+            body["metadata"] = {
+                name: old[name] for name in ("labels", "annotations") if name in old
+            }
+            if key[0] == "persistentvolumeclaims":
+                self.disks[objects.create(key, body)["metadata"]["uid"]] = self.disks[old["uid"]]
+            elif key[0] != "pods":
+                body.pop("status", None)
+                objects.create(key, body)
+        objects.applied.clear()
+        await self.tick()
+
     # Simulation of the StatefulSet controller
 
     async def _reconcile_stateful_set(self, name: str, stateful_set: Object) -> None:
@@ -152,6 +169,7 @@ class Controllers:
             "name": pod,
             "labels": dict(template["metadata"]["labels"]),
             "annotations": dict(template["metadata"]["annotations"]),
+            "ownerReferences": [{"uid": stateful_set["metadata"]["uid"], "controller": True}],
         }
         created = self.api.put(
             {

@@ -1,8 +1,8 @@
 """Flow tests for restoring backups, pod admission errors, cluster domain changes and adopting claims."""
 
 import pytest
-from tests.fake_api.objects import Object
-from tests.flow.test_flow import World, world
+from tests.fake_api.objects import ApiError, Object
+from tests.flow.test_flow import KEY, World, world
 
 __all__ = ["world"]
 
@@ -75,3 +75,43 @@ async def test_unlabeled_pvc_with_member_data_is_adopted(world: World) -> None:
         claim["metadata"]["uid"],
         "zoo",
     )
+
+
+async def test_restored_namespace_is_adopted_without_a_restart_or_a_second_restore(
+    world: World,
+) -> None:
+    controllers = world.controllers
+    world.want(bootstrap=RESTORE, storage={"retention": {"whenDeleted": "Delete"}})
+    await world.settle("")
+    before = world.cluster()["status"]
+    copy = {"namespace": KEY[0], "name": "mine"}
+    copied_labels = controllers.of("secrets")["zoo-admin"]["metadata"]["labels"]
+    world.api.put({"kind": "Secret", "metadata": copy | {"labels": copied_labels}})
+    world.api.put(
+        {"kind": "Service", "metadata": copy | {"labels": {"raftkeeper.io/cluster": "zoo"}}}
+    )
+
+    controllers.created_pods.clear()
+    await controllers.restore_namespace()
+    await world.settle()
+    for field in ("clusterId", "revision", "ready"):
+        assert world.cluster()["status"][field] == before[field]
+    assert [mounts_backup(pod) for pod in controllers.created_pods] == [False] * 3
+
+    world.api.objects.delete(("raftkeeperclusters", *KEY), {})
+    left = {
+        (kind, name) for kind, space, name in world.api.objects.by_key if space and kind != "events"
+    }
+    assert left == {("secrets", "zoo-ca"), ("secrets", "mine"), ("services", "mine")}
+
+
+async def test_rejected_budget_is_reported_in_the_plan_and_the_conditions(world: World) -> None:
+    denied = ApiError(422, "Invalid", "denied by a policy")
+    world.api.faults.append(
+        lambda method, path: denied if method == "POST" and "budgets" in path else None
+    )
+    await world.run_until("denied by a policy")
+    assert world.plan()["action"] == "SetDisruptionBudget", "the first failure is reported"
+    conditions = {one["type"]: one for one in world.cluster()["status"]["conditions"]}
+    assert conditions["DisruptionAllowed"]["reason"] == "BudgetNotApplied"
+    assert "denied by a policy" in conditions["Reconciling"]["message"]

@@ -306,7 +306,11 @@ async def test_upgrade_to_a_missing_image_is_rolled_back_despite_operator_crashe
     pods = world.controllers.of("pods")
     assert {pod["spec"]["containers"][0]["image"] for pod in pods.values()} == {image}
     conditions = {c["type"]: c for c in world.cluster()["status"]["conditions"]}
-    assert conditions["Upgraded"]["reason"] == "RolledBack"
+    assert conditions["Upgraded"]["reason"] == conditions["Stalled"]["reason"] == "RolledBack"
+    assert (conditions["Reconciling"]["status"], conditions["Stalled"]["status"]) == (
+        "False",
+        "True",
+    )
     assert len([row for row in world.keepers.rows if row.role == "voter"]) == 3
 
 
@@ -366,7 +370,7 @@ async def test_apply_failures_do_not_block_replacing_a_lost_member(
     world: World,
 ) -> None:
     await world.settle("")
-    theirs = {labels.CLUSTER: "other", labels.CLUSTER_UID: "another"}
+    theirs = {labels.CLUSTER: "other"}
     budget = world.api.objects.get(("poddisruptionbudgets", *KEY))
     budget["metadata"]["labels"] = theirs
     world.api.objects.touch(("poddisruptionbudgets", *KEY))
@@ -394,7 +398,7 @@ async def test_apply_failures_do_not_block_replacing_a_lost_member(
     assert "a bad peer" in blockers
     conditions = {c["type"]: c for c in world.cluster()["status"]["conditions"]}
     assert conditions["SpecAccepted"]["reason"] == "NameConflict"
-    assert conditions["Progressing"]["reason"] == "Blocked"
+    assert conditions["Stalled"]["reason"] == "NameConflict"
     assert budget["metadata"]["labels"] == theirs
 
 

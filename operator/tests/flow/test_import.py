@@ -109,6 +109,12 @@ async def test_live_import_admits_clients_only_after_cutover(world: World) -> No
     assert world.cluster()["status"]["import"]["znodes"] == 7
     assert "lastFailure" not in world.cluster()["status"]["import"]
 
+    await world.controllers.restore_namespace()
+    since = len(world.api.objects.history)
+    await reach(world, "Completed")
+    assert admits_clients(world)
+    assert "jobs" not in {change.key[0] for change in world.api.objects.history[since:]}
+
 
 async def test_learner_that_dies_during_its_cutover_is_replaced_at_once(world: World) -> None:
     world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True}})

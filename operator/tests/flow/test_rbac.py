@@ -38,6 +38,8 @@ ELSEWHERE: dict[Right, str] = {
     (SCHEDULES, "watch"): "kopf",
     **{(kind, "watch"): "app.wakeups" for kind in WATCHED},
     ("batch/jobs", "delete"): "stopping the sidecar of a backup, tested in test_backup_reconciler",
+    ("/secrets", "delete"): "admission, for adding an owner reference",
+    ("/serviceaccounts", "delete"): "admission, for adding an owner reference",
     (f"{CLUSTERS}/finalizers", "update"): "admission, for owner references that block deletion",
     (f"{BACKUPS}/finalizers", "update"): "admission, for the owner references of Jobs",
 }
@@ -63,6 +65,8 @@ async def test_operator_uses_every_rbac_permission_it_is_granted(world: World) -
     api = world.api
     put_schedule(world)
     world.want(**EVERYTHING)
+    await world.settle("")
+    await world.controllers.restore_namespace()
     await world.settle("")
     world.want(**NOTHING)
     await world.settle("")

@@ -55,7 +55,7 @@ def golden_objects() -> dict[str, tuple[Object, ...]]:
             build_bootstrap_config(small, ((1, host),), 1_700_000_000_000),
             build_closed_bootstrap_config(small, "c1"),
         ),
-        "disruption-budget.yaml": (build_disruption_budget(small, "zoo-1"),),
+        "disruption-budget.yaml": (build_disruption_budget(small, 2),),
     }
 
 

@@ -100,6 +100,7 @@ PREDICATES = {
     C.OBSERVERS_READY: (_observers_serve, True),
     C.UPGRADED: (_upgraded, True),
     C.DISRUPTION_ALLOWED: (_tolerates_member_failure, True),
+    C.NODE_FAULT_TOLERANT: (_tolerates_member_failure, True),
     C.ZONE_FAULT_TOLERANT: (_tolerates_zone_failure, True),
     C.STORAGE_HEALTHY: (_disks_intact, True),
     C.RECOVERY_REQUIRED: (_needs_recovery, True),

@@ -119,8 +119,10 @@ class ModelKubernetes:
     claims: dict[str, ModelClaim] = field(default_factory=dict)
     bootstrap: dict[str, str] | None = None
     bootstrap_version: int = 0
-    budget: str | None = None
-    """The pod that the disruption budget exempts, '' if it exempts none, or None if there is no budget."""
+    budget: int | None = None
+    """The disruption budget's minAvailable, or None if there is no budget."""
+    orphans: set[str] = field(default_factory=set)
+    """The UIDs of the StatefulSets that have no owner."""
     cordoned: set[str] = field(default_factory=set)
     """The UIDs of the pods whose nodes are cordoned. A new pod is scheduled elsewhere."""
     budget_version: int = 1

@@ -197,6 +197,9 @@ class Run:
                 world.kube.zones_down ^= {"abcd"[number % 4]}
             case "apply again":
                 self.delete_and_apply_again()
+            case "restore namespace":
+                world.restore_namespace()
+                self.seen.clear()
             case "cordon" if pods:
                 world.kube.cordoned ^= {pods[number % len(pods)].uid}
             case "drain" if pods:
@@ -434,6 +437,10 @@ class Run:
             raise InvariantViolation(
                 f"StatefulSets {sorted(world.kube.stateful_sets)}, wanted {sorted(facts.sizes)}"
             )
+        if facts.state.orphans:
+            raise InvariantViolation(f"not adopted: {facts.state.orphans}")
+        if world.kube.budget not in {None, world.desired.replicas - (not world.desired.site)}:
+            raise InvariantViolation(f"the budget keeps {world.kube.budget} pods")
         retained = world.desired.when_scaled is WhenScaled.RETAIN
         kept = world.kube.claims.values()
         claims = sorted(c.name for c in kept if not (retained and c.retired_ms))

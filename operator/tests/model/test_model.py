@@ -27,6 +27,7 @@ KINDS = (
     "spec",
     "lose change",
     "apply again",
+    "restore namespace",
     "cordon",
     "drain",
     "drain",

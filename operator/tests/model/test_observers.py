@@ -115,7 +115,7 @@ def test_unavailable_observers_do_not_block_voter_changes() -> None:
     crash_after_every_action(run)
     voters = [world.kube.pods[member.pod] for member in world.ensemble.members if member.votes]
     assert [(pod.revision, bool(pod.ready_since_ms)) for pod in voters] == [("v2", True)] * 5
-    assert (world.revisions.good, world.kube.budget) == ("v2", "")
+    assert (world.revisions.good, world.kube.budget) == ("v2", 4)
     run.converge()
 
 

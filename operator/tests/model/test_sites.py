@@ -79,15 +79,14 @@ def test_model_detects_operators_that_skip_the_grant(monkeypatch: pytest.MonkeyP
         upgrade_in_lockstep(sites)
 
 
-def test_model_detects_an_exemption_that_outlasts_the_grant(
+def test_model_detects_a_budget_that_is_open_without_the_grant(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    sites, exempt = running(), disruptions.exempt
+    sites, set_budget = running(), disruptions._set_budget
     monkeypatch.setattr(
-        disruptions, "exempt", lambda facts, pod: (pod and exempt(facts, pod)) or None
+        disruptions, "_set_budget", lambda facts, **_: set_budget(facts, is_open=True)
     )
-    sites.move("upgrade all", 0)
-    reasons(sites, 150)
+    reasons(sites, 2)
     with pytest.raises(InvariantViolation, match="without the grant"):
         sites.move("drain all", 0)
 

@@ -52,6 +52,9 @@ def observe(world: "World") -> ObservedState:
             world.revisions, other_requirements=kube.other_requirements(world.revisions.good)
         ),
         budget=_observe_budget(world),
+        orphans=tuple(
+            ("StatefulSet", s.name) for s in kube.stateful_sets.values() if s.uid in kube.orphans
+        ),
         drifted=world.drifted,
         ensemble=world.ensemble.view() if responds else None,
         live_zones=frozenset({"", *ZONES} - kube.zones_down),

@@ -288,6 +288,19 @@ class World:
         self.taken_down.clear()
         self.restarted_at.clear()
 
+    def restore_namespace(self) -> None:
+        """Create all objects again as a backup tool does: with new UIDs, no owners and no status."""
+        kube = self.kube
+        kube.pods.clear()
+        for claim in kube.claims.values():
+            claim.uid, claim.owner_uids = kube.fresh("pvc"), frozenset()
+        for stateful_set in kube.stateful_sets.values():
+            stateful_set.uid, stateful_set.observed = kube.fresh("stateful_set"), False
+            kube.orphans.add(stateful_set.uid)
+        self.previous = PreviousStatus()
+        self.taken_down.clear()
+        self.restarted_at.clear()
+
     # Building the state that the operator observes
 
     def observe(self) -> ObservedState:
@@ -300,8 +313,9 @@ class World:
 
     def may_evict(self, pod: ModelPod) -> bool:
         """Return whether the PodDisruptionBudget, if there is one, allows the eviction of a pod."""
-        is_covered = pod.ready_since_ms and pod.stateful_set != OBSERVER_SET
-        return not is_covered or self.kube.budget in {None, pod.name}
+        pods = self.kube.pods.values()
+        ready = [one for one in pods if one.ready_since_ms and one.stateful_set != OBSERVER_SET]
+        return pod not in ready or len(ready) > (self.kube.budget or 0)
 
     def report(self, state: ObservedState, decided: acts.Plan) -> None:
         """Write the labels and status, as the operator does at the end of a reconcile."""
@@ -525,6 +539,8 @@ class World:
                 self._write_record(replace(self.revisions, known=known))
             case acts.OrphanStatefulSet(name, uid) | acts.DeleteStatefulSet(name, uid):
                 self._drop_stateful_set(name, uid)
+            case acts.AdoptObject(_, name):
+                kube.orphans -= {one.uid for one in kube.stateful_sets.values() if one.name == name}
             case acts.ApplyObject(kind, name):
                 self.drifted = tuple(r for r in self.drifted if (r.kind, r.name) != (kind, name))
             case acts.RecordGoodRevision(revision, rejected, level, seen):
@@ -541,7 +557,7 @@ class World:
             case acts.SetDisruptionBudget(_, seen) | acts.DeleteDisruptionBudget(seen):
                 if seen != ("" if kube.budget is None else str(kube.budget_version)):
                     raise Rejected("Conflict: budget")
-                kube.budget, self.is_budget_late = getattr(action, "exempt", None), late
+                kube.budget, self.is_budget_late = getattr(action, "min_available", None), late
                 kube.budget_version += 1
             case acts.FinishDeletion():
                 pass

@@ -19,12 +19,12 @@ async def test_volume_loss_timer_resets_on_node_return_or_operator_restart(
 ) -> None:
     meta = {"namespace": "ns", "name": "zoo"}
     kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
-    uid = api.put({**kind, "metadata": meta, "spec": {"replicas": 3}})["metadata"]["uid"]
+    api.put({**kind, "metadata": meta, "spec": {"replicas": 3}})["metadata"]["uid"]
     match = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["node1"]}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [match]}]}
     spec = {"nodeAffinity": {"required": terms}}
     api.put({"kind": "PersistentVolume", "metadata": {"name": "pv"}, "spec": spec})
-    claim_labels = {labels.CLUSTER: "zoo", labels.CLUSTER_UID: uid}
+    claim_labels = {labels.CLUSTER: "zoo"}
     claim = {"namespace": "ns", "name": "data-zoo-0", "labels": claim_labels}
     kind = {"kind": "PersistentVolumeClaim"}
     api.put({**kind, "metadata": claim, "spec": {"volumeName": "pv"}}, status={"phase": "Bound"})

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from raftkeeper_operator.api import labels
+from raftkeeper_operator.observe import infrastructure
 from raftkeeper_operator.observe.drift import contains, was_applied, with_digest
 from raftkeeper_operator.observe.fields import milliseconds, ordinal_of, size
 from raftkeeper_operator.observe.infrastructure import KubernetesNode, KubernetesNodes, read_node
@@ -13,6 +14,7 @@ from raftkeeper_operator.observe.volume_claims import (
     Storage,
     VolumeTopology,
     is_member_claim,
+    is_unbound,
     read_volume,
     read_volume_topology,
 )
@@ -86,7 +88,7 @@ def claim(**spec: Any) -> dict[str, Any]:
     meta = {
         "name": "data-zoo-a-0",
         "uid": "u",
-        "labels": {labels.CLUSTER_UID: "uid", labels.MEMBER: "7"},
+        "labels": {labels.CLUSTER: "zoo", labels.MEMBER: "7"},
         "annotations": {labels.RETIRED_AT: "100"},
     }
     return {"metadata": meta, "spec": {"volumeName": "pv", **spec}, "status": {"phase": "Bound"}}
@@ -98,10 +100,10 @@ def test_local_volume_is_lost_when_its_node_is_deleted() -> None:
     topology = read_volume_topology({"spec": {"nodeAffinity": {"required": terms}}})
     assert topology.hosts == {"node1"}
     for hosts, lost in ((frozenset({"node1"}), False), (frozenset({"node2"}), True), (None, False)):
-        volume = read_volume(claim(), "uid", Storage({"pv": topology}, hosts, {}))
+        volume = read_volume(claim(), "zoo", Storage({"pv": topology}, hosts, {}))
         assert volume.lost is lost
     anywhere = read_volume(
-        claim(), "uid", Storage({"pv": VolumeTopology()}, frozenset({"node2"}), {})
+        claim(), "zoo", Storage({"pv": VolumeTopology()}, frozenset({"node2"}), {})
     )
     assert not anywhere.lost
 
@@ -113,14 +115,14 @@ def test_volume_zone_uses_the_clusters_topology_key() -> None:
     storage = Storage(
         {"pv": read_volume_topology({"spec": {"nodeAffinity": {"required": terms}}})}, None, {}
     )
-    assert read_volume(claim(), "uid", storage).zone == "z1"
-    assert read_volume(claim(), "uid", storage, "example.test/rack").zone == "r1"
-    assert read_volume(claim(), "uid", storage, "example.test/other").zone == ""
+    assert read_volume(claim(), "zoo", storage).zone == "z1"
+    assert read_volume(claim(), "zoo", storage, "example.test/rack").zone == "r1"
+    assert read_volume(claim(), "zoo", storage, "example.test/other").zone == ""
 
 
 def test_claim_labels_identify_the_member_and_owner() -> None:
     storage = Storage({}, None, {"fast": True})
-    volume = read_volume(claim(storageClassName="fast"), "uid", storage)
+    volume = read_volume(claim(storageClassName="fast"), "zoo", storage)
     assert (volume.stateful_set, volume.ordinal, volume.member_id) == ("zoo-a", 0, 7)
     assert (volume.owned, volume.expandable, volume.retired_ms) == (True, True, 100_000)
     assert not read_volume(claim(), "another", storage).owned
@@ -130,7 +132,7 @@ def test_only_data_and_log_claims_are_member_claims() -> None:
     body = claim()
     assert is_member_claim(body)
     body["metadata"]["name"] = "log-zoo-a-0"
-    volume = read_volume(body, "uid", Storage({}, None, {}))
+    volume = read_volume(body, "zoo", Storage({}, None, {}))
     assert (volume.is_log, volume.stateful_set, volume.ordinal) == (True, "zoo-a", 0)
     for name in ("backups", "backups-zoo-a-0", "data", "log-of-mine", "data-zoo-x"):
         assert not is_member_claim({"metadata": {"name": name}})
@@ -157,13 +159,13 @@ def test_retention_policy_and_owner_references_are_parsed() -> None:
     body = claim()
     for kind, owner_uids in (("Backup", set()), ("StatefulSet", {"u"})):
         body["metadata"]["ownerReferences"] = [{"kind": kind, "uid": "u"}]
-        assert read_volume(body, "uid", Storage({}, None, {})).owner_uids == owner_uids
+        assert read_volume(body, "zoo", Storage({}, None, {})).owner_uids == owner_uids
 
 
 def test_failed_volume_expansion_is_detected() -> None:
     body = claim()
     body["status"]["allocatedResourceStatuses"] = {"storage": "NodeResizeInfeasible"}
-    assert read_volume(body, "uid", Storage({}, None, {})).resize_error == "NodeResizeInfeasible"
+    assert read_volume(body, "zoo", Storage({}, None, {})).resize_error == "NodeResizeInfeasible"
 
 
 def test_zone_is_live_only_with_a_ready_schedulable_node() -> None:
@@ -208,3 +210,15 @@ def test_extra_fields_on_a_live_object_do_not_count_as_drift() -> None:
     assert not contains({**actual, "spec": {"ports": [{"port": 2}]}}, desired)
     assert was_applied(desired, with_digest(desired))
     assert not was_applied({**desired, "spec": {}}, with_digest(desired))
+
+
+def test_restored_claim_that_waits_for_its_data_is_not_taken_for_empty() -> None:
+    assert is_unbound({"status": {"phase": "Pending"}})
+    assert not is_unbound({"spec": {"dataSource": {"kind": "VolumeSnapshot"}}})
+    assert not is_unbound({"metadata": {"labels": {labels.MEMBER: "1"}}})
+
+
+def test_taints_of_autoscalers_count_as_a_cordon() -> None:
+    keys = ("karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler", "dedicated")
+    nodes = [infrastructure.read_node({"spec": {"taints": [{"key": key}]}}) for key in keys]
+    assert [node.host.cordoned for node in nodes] == [True, True, False]

@@ -27,6 +27,7 @@ from tests.decide.states import (
     make_pod,
     make_volume,
     make_waiting,
+    on_nodes,
     want,
     with_logs,
 )
@@ -40,7 +41,7 @@ from raftkeeper_operator.observe.observed_state import (
     ObservedState,
 )
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
-from raftkeeper_operator.report.verdict import merge_conditions
+from raftkeeper_operator.report.verdict import STALLING, merge_conditions
 
 FOREIGN = change_ensemble(healthy_cluster(), cluster_id="f" * 32)
 ZONED = healthy_cluster(zones=("a", "b", "c"))
@@ -93,10 +94,16 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("Ready", leaderless(healthy_cluster(), NOW - 1), "False", "NoLeader"),
     ("Ready", leaderless(healthy_cluster()), "False", "QuorumLost"),
     ("Ready", FOREIGN, "False", "ClusterIdMismatch"),
-    ("Progressing", healthy_cluster(), "False", "Reconciled"),
-    ("Progressing", want(healthy_cluster(), paused=True), "False", "Paused"),
-    ("Progressing", want(healthy_cluster(), replicas=5), "True", "Reconciling"),
-    ("Progressing", leaderless(healthy_cluster()), "True", "Blocked"),
+    ("NodeFaultTolerant", on_nodes("abc"), "True", "VotersSpread"),
+    ("NodeFaultTolerant", on_nodes("aabbc"), "True", "VotersSpread"),
+    ("NodeFaultTolerant", on_nodes("aab"), "False", "VotersShareNode"),
+    ("NodeFaultTolerant", on_nodes("a"), "False", "TooFewVoters"),
+    ("NodeFaultTolerant", break_pod(on_nodes("aabbc"), "x-4"), "False", "MemberDown"),
+    ("DisruptionAllowed", replace(healthy_cluster(), budget=None), "False", "BudgetNotApplied"),
+    ("Reconciling", healthy_cluster(), "False", "Reconciled"),
+    ("Reconciling", want(healthy_cluster(), paused=True), "False", "Paused"),
+    ("Reconciling", want(healthy_cluster(), replicas=5), "True", "Reconciling"),
+    ("Reconciling", leaderless(healthy_cluster()), "True", "Blocked"),
     ("FullyReplicated", healthy_cluster(), "True", "AllVotersCaughtUp"),
     ("FullyReplicated", break_pod(healthy_cluster(), "x-1"), "False", "MemberDown"),
     (
@@ -360,7 +367,9 @@ REASONS: dict[ConditionType, tuple[Reason, ...]] = {
         R.CLUSTER_ID_MISMATCH,
         R.ADDRESS_CHANGED,
     ),
-    C.PROGRESSING: (R.RECONCILED, R.RECONCILING, R.BLOCKED, R.PAUSED),
+    C.STALLED: tuple(STALLING),
+    C.NODE_FAULT_TOLERANT: (R.VOTERS_SPREAD, R.VOTERS_SHARE_NODE, R.TOO_FEW_VOTERS, R.MEMBER_DOWN),
+    C.RECONCILING: (R.RECONCILED, R.RECONCILING, R.BLOCKED, R.PAUSED),
     C.FULLY_REPLICATED: (R.ALL_VOTERS_CAUGHT_UP, R.MEMBER_DOWN, R.MEMBER_LAGGING),
     C.SIZE_ALIGNED: (R.SIZE_REACHED, R.SCALING_UP, R.SCALING_DOWN, R.LEARNER_STALLED),
     C.OBSERVERS_READY: (R.ALL_OBSERVERS_HEALTHY, R.OBSERVER_UNAVAILABLE),
@@ -379,6 +388,7 @@ REASONS: dict[ConditionType, tuple[Reason, ...]] = {
         R.MEMBER_LAGGING,
         R.CHANGE_IN_PROGRESS,
         R.GRANT_HELD,
+        R.BUDGET_NOT_APPLIED,
         R.TOO_FEW_VOTERS,
     ),
     C.ZONE_FAULT_TOLERANT: (R.ZONES_BALANCED, R.TOO_FEW_ZONES, R.ZONES_UNBALANCED, R.MEMBER_DOWN),

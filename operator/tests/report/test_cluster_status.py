@@ -32,7 +32,7 @@ def test_last_seen_time_does_not_change_while_a_member_stays_disconnected() -> N
 
 
 def test_plan_lists_backed_off_actions_as_blockers() -> None:
-    backoffs = (Backoff("SetDisruptionBudget/", "theirs"), Backoff("other", "no"))
+    backoffs = (Backoff("SetDisruptionBudget/2", "theirs"), Backoff("other", "no"))
     plan = status_of(replace(want(healthy_cluster(), replicas=5), backed_off=backoffs))["plan"]
     assert (plan["action"], plan["blockedBy"]) == ("ScaleStatefulSet", ["theirs", "no"])
     plan = status_of(replace(healthy_cluster(), budget=None, backed_off=backoffs))["plan"]

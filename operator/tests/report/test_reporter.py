@@ -58,7 +58,10 @@ async def test_invalid_spec_makes_conditions_unknown_but_keeps_the_member_list(
     status, conditions = harness.body()["status"], harness.conditions()
     assert set(conditions) == set(ConditionType) - BACKUP_CONDITIONS
     assert conditions["SpecAccepted"]["status"] == "False"
-    assert conditions["Progressing"]["reason"] == "Blocked"
+    assert (conditions["Reconciling"]["status"], conditions["Stalled"]["status"]) == (
+        "False",
+        "True",
+    )
     assert {conditions[kind]["status"] for kind in ("Ready", "StorageHealthy")} == {"Unknown"}
     assert status["phase"] == "Blocked"
     assert status["plan"]["reason"] == "SpecInvalid"

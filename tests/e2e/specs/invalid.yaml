@@ -12,6 +12,14 @@
   kind: RaftKeeperCluster
   spec: {replicas: 11}
   message: should be less than or equal to 9
+- case: request above the default limit
+  kind: RaftKeeperCluster
+  spec: {resources: {requests: {memory: 2Gi}}}
+  message: must not exceed its limit
+- case: integer request above its limit
+  kind: RaftKeeperCluster
+  spec: {resources: {requests: {cpu: 2}, limits: {cpu: 1500m}}}
+  message: must not exceed its limit
 - case: name too long
   kind: RaftKeeperCluster
   name: a-name-that-goes-on-for-more-than-forty-characters

@@ -4,19 +4,12 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from raftkeeper_operator.api import labels
 from raftkeeper_operator.clients.errors import Conflict
 from raftkeeper_operator.clients.keeper import KeeperClient
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import Resource, resource_of
 from raftkeeper_operator.observe.drift import Applied
-from raftkeeper_operator.observe.fields import (
-    Object,
-    is_owned,
-    is_retained_authority,
-    label,
-    name_of,
-)
+from raftkeeper_operator.observe.fields import Object, is_labeled, is_owned, name_of
 from raftkeeper_operator.observe.observer import Observation
 
 
@@ -26,6 +19,13 @@ class PreconditionFailed(Exception):
 
 class NameConflict(PreconditionFailed):
     """An object that the cluster needs already exists with a different owner. This requires manual intervention."""
+
+    def __init__(self, kind: str, name: str) -> None:
+        # Do not advise a deletion: the object may be another application's, and may own its volumes.
+        super().__init__(
+            f"{kind} {name} exists and does not belong to this cluster; use another cluster name, "
+            "or see docs/runbook/name-conflict.md"
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,17 +59,14 @@ async def get_owned(context: ActionContext, resource: Resource, name: str) -> Ob
     """
     found = await context.clients.kube.get(resource, context.namespace, name)
     cluster = context.observation.cluster
-    if found is None or is_owned(found, cluster.uid) or is_retained_authority(found, cluster.name):
+    if found is None or is_owned(found, cluster.name, cluster.uid):
         return found
-    conflict = f"{resource.kind} {name} exists and does not belong to this cluster"
-    if label(found, labels.CLUSTER) == cluster.name:
-        # The object was left behind by a deleted cluster of the same name. Do not reuse it, because Kubernetes is
-        # about to garbage-collect it.
+    if is_labeled(found, cluster.name):
         raise PreconditionFailed(
-            f"{resource.kind} {name} belongs to a previous cluster of the same name; delete it "
-            "if Kubernetes does not garbage-collect it"
+            f"{resource.kind} {name} belongs to a previous cluster of the same name; waiting for "
+            "Kubernetes to garbage-collect it"
         )
-    raise NameConflict(f"{conflict}; delete it, or rename the cluster")
+    raise NameConflict(resource.kind, name)
 
 
 async def create_owned(context: ActionContext, body: Object) -> None:

@@ -23,10 +23,11 @@ from raftkeeper_operator.manifests.backup_job import (
     job_name,
 )
 from raftkeeper_operator.observe.backup_reader import Bodies
+from raftkeeper_operator.observe.backup_record import encode_record
 from raftkeeper_operator.observe.fields import Object, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
-from raftkeeper_operator.report.backup_status import JOB_RUNNING
+from raftkeeper_operator.report.backup_status import JOB_RUNNING, ended_backup_report, with_progress
 from raftkeeper_operator.report.cluster_status import timestamp
 from raftkeeper_operator.report.verdict import Verdict, merge_conditions
 
@@ -143,16 +144,20 @@ async def _finish(context: BackupContext, action: FinishBackup) -> None:
     status: Object = {**kept, "completedAt": timestamp(context.now_ms)}
     if action.result is None:
         status |= {"phase": "Failed", "message": action.message[:1024]}
-        verdict = ("Complete", "False", "BackupFailed", action.message)
     else:
         found = {key: action.result.get(source) for key, source in RESULT_FIELDS.items()}
         status |= {key: value for key, value in found.items() if value is not None}
         status |= {"phase": "Succeeded", "file": file_name(action.backup)}
         if isinstance(action.result.get("zxid"), int):
             status["zxid"] = hex(action.result["zxid"])
-        message = f"{status.get('znodes')} znodes, {status.get('bytes')} bytes"
-        verdict = ("Complete", "True", "BackupSucceeded", message)
-    await put_status(context.kube, BACKUPS, body, status, verdict, now_ms=context.now_ms)
+        if (taken_at := action.result.get("taken_at")) and action.result.get("existed"):
+            status |= {"startedAt": taken_at, "completedAt": taken_at}
+    metadata = {"uid": action.uid, "annotations": {labels.RESULT: encode_record(body, status)}}
+    namespace = context.observation.cluster.namespace
+    await context.kube.patch(BACKUPS, namespace, action.backup, {"metadata": metadata})
+    await put_status(
+        context.kube, BACKUPS, body, *ended_backup_report(status), now_ms=context.now_ms
+    )
 
 
 async def _create(context: BackupContext, action: CreateBackup) -> None:
@@ -199,7 +204,7 @@ async def put_status(
     status = status | {
         "observedGeneration": generation,
         "conditions": merge_conditions(
-            get_field(before, "conditions") or [], [verdict], generation, now_ms
+            get_field(before, "conditions") or [], with_progress(verdict), generation, now_ms
         ),
     }
     if status == before:

@@ -63,6 +63,7 @@ Effect = Callable[[ActionContext, Any], Awaitable[None]]
 
 EFFECTS: dict[type, Effect] = {
     plans.ApplyObject: object_actions.apply_object,
+    plans.AdoptObject: object_actions.adopt_object,
     plans.RenewCertificate: object_actions.renew_certificate,
     plans.SetDisruptionBudget: object_actions.set_budget,
     plans.DeleteDisruptionBudget: object_actions.delete_budget,

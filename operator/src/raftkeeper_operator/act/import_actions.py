@@ -73,7 +73,5 @@ async def _create(context: ActionContext, job: Object) -> None:
             if name_of(other) == name and label(other, labels.CLUSTER) != label(
                 job, labels.CLUSTER
             ):
-                raise NameConflict(
-                    f"Job {name} exists and does not belong to this cluster; delete it"
-                ) from None
+                raise NameConflict(JOBS.kind, name) from None
         raise

@@ -5,6 +5,7 @@ import secrets as randomness
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed, get_owned
 from raftkeeper_operator.clients.resources import BUDGETS, SECRETS, Resource, resource_of
 from raftkeeper_operator.decide.plan import (
+    AdoptObject,
     ApplyObject,
     DeleteDisruptionBudget,
     FinishDeletion,
@@ -48,16 +49,29 @@ async def apply_owned(context: ActionContext, desired: Object) -> None:
     context.clients.applied.remember(await context.clients.kube.apply(with_digest(desired)))
 
 
+async def adopt_object(context: ActionContext, action: AdoptObject) -> None:
+    """Make the cluster the controller of an object, provided that it is unchanged since the observation."""
+    resource, observation = resource_of(action.kind), context.observation
+    body = observation.objects.of(resource)[action.name]
+    owners = [*body["metadata"].get("ownerReferences", ()), observation.cluster.owner_reference()]
+    patch = {"metadata": {"resourceVersion": version_of(body), "ownerReferences": owners}}
+    await context.clients.kube.patch(resource, context.namespace, action.name, patch)
+
+
 async def set_budget(context: ActionContext, action: SetDisruptionBudget) -> None:
     """Apply the PodDisruptionBudget, provided that it is unchanged since the observation."""
     cluster, version = context.observation.cluster, action.resource_version
     name = cluster.names.disruption_budget
     if version_of(await get_owned(context, BUDGETS, name) or {}) != version:
         raise PreconditionFailed(f"PodDisruptionBudget {name} changed since it was observed")
-    desired = with_digest(build_disruption_budget(cluster, action.exempt))
-    if version:
-        desired["metadata"]["resourceVersion"] = version
-    await context.clients.kube.apply(desired)
+    desired = build_disruption_budget(cluster, action.min_available)
+    if not version:
+        await context.clients.kube.create(desired)
+        return
+    # Server-side apply would keep a maxUnavailable that someone else has set, and a budget cannot have both.
+    spec = desired["spec"] | {"maxUnavailable": None}
+    patch = {"metadata": {"resourceVersion": version}, "spec": spec}
+    await context.clients.kube.patch(BUDGETS, context.namespace, name, patch)
 
 
 async def delete_budget(context: ActionContext, action: DeleteDisruptionBudget) -> None:
@@ -122,7 +136,7 @@ async def _ensure_admin_secret(context: ActionContext) -> None:
 
 
 async def _remove(context: ActionContext, resource: Resource, name: str, version: str = "") -> None:
-    kube = context.clients.kube
+    cluster, kube = context.observation.cluster, context.clients.kube
     found = await kube.get(resource, context.namespace, name)
-    if found is not None and is_owned(found, context.observation.cluster.uid):
+    if found is not None and is_owned(found, cluster.name, cluster.uid):
         await kube.delete(resource, context.namespace, name, uid=uid_of(found), version=version)

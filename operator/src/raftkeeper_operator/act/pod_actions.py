@@ -46,9 +46,9 @@ async def retire_volume(context: ActionContext, action: RetireVolume) -> None:
 
 
 async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
-    """Label a volume claim with this cluster's name and UID, and unmark it as retired if it is reused."""
+    """Label a volume claim with this cluster's name, and unmark it as retired if it is reused."""
     cluster = context.observation.cluster
-    metadata: Object = {"labels": {labels.CLUSTER: cluster.name, labels.CLUSTER_UID: cluster.uid}}
+    metadata: Object = {"labels": {labels.CLUSTER: cluster.name}}
     if action.reuse:
         metadata["labels"][labels.RETIRED] = None
         metadata["annotations"] = {labels.RETIRED_AT: None, labels.DELETE_AFTER: None}

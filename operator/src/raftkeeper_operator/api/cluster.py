@@ -126,7 +126,7 @@ class ClusterSpec(ApiModel):
     """Pause reconciliation.
 
     The operator still updates the status and protects retained volumes and the quorum, but makes no
-    other changes. It allows no node drain to evict a voter.
+    other changes. With `multiSite`, it allows no node drain to evict a voter.
     """
     bootstrap: BootstrapSpec = BootstrapSpec()
     recovery: RecoverySpec = RecoverySpec()

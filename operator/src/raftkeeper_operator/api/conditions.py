@@ -14,15 +14,18 @@ from raftkeeper_operator.api.model import ApiModel
 
 
 class ConditionType(StrEnum):
-    """Condition types. True is the healthy status, except for Progressing and RecoveryRequired."""
+    """Condition types. True is the healthy status, except for Reconciling, Stalled and RecoveryRequired."""
 
     READY = "Ready"
-    PROGRESSING = "Progressing"
+    RECONCILING = "Reconciling"
+    STALLED = "Stalled"
+    """Present only while it is True, with the reason of the condition that explains it."""
     FULLY_REPLICATED = "FullyReplicated"
     SIZE_ALIGNED = "SizeAligned"
     OBSERVERS_READY = "ObserversReady"
     UPGRADED = "Upgraded"
     DISRUPTION_ALLOWED = "DisruptionAllowed"
+    NODE_FAULT_TOLERANT = "NodeFaultTolerant"
     ZONE_FAULT_TOLERANT = "ZoneFaultTolerant"
     STORAGE_HEALTHY = "StorageHealthy"
     MEMORY_HEALTHY = "MemoryHealthy"
@@ -60,7 +63,7 @@ class Reason(StrEnum):
     """The pods belong to a different ensemble."""
     ADDRESS_CHANGED = "AddressChanged"
     """The volumes were created under a different namespace, cluster name or DNS domain."""
-    # Reasons for the Progressing condition
+    # Reasons for the Reconciling condition
     RECONCILED = "Reconciled"
     """The cluster matches its spec."""
     RECONCILING = "Reconciling"
@@ -114,6 +117,14 @@ class Reason(StrEnum):
     """A member has the ensemble's one disruption grant."""
     TOO_FEW_VOTERS = "TooFewVoters"
     """The ensemble is too small to lose a voter."""
+    BUDGET_NOT_APPLIED = "BudgetNotApplied"
+    """The PodDisruptionBudget is missing or cannot be updated, so a node drain could break quorum."""
+
+    # Reasons for the NodeFaultTolerant condition
+    VOTERS_SPREAD = "VotersSpread"
+    """The quorum survives the failure of any single Kubernetes node."""
+    VOTERS_SHARE_NODE = "VotersShareNode"
+    """So many voters run on one Kubernetes node that its failure would break quorum."""
     # Reasons for the ZoneFaultTolerant condition
     ZONES_BALANCED = "ZonesBalanced"
     """The quorum survives the failure of any single zone."""
@@ -210,6 +221,7 @@ NORMAL_REASONS: Final = frozenset(
         Reason.ROLLING_OUT,
         Reason.ALL_VOTERS_HEALTHY,
         Reason.CHANGE_IN_PROGRESS,
+        Reason.VOTERS_SPREAD,
         Reason.ZONES_BALANCED,
         Reason.VOLUMES_HEALTHY,
         Reason.VOLUME_RESIZING,

@@ -110,7 +110,8 @@ def build_crd(resource: CustomResource) -> dict[str, Any]:
         "kind": {"type": "string"},
         "metadata": {"type": "object"},
         "spec": schema["properties"]["spec"],
-        "status": status,
+        # Without this default, kstatus takes a resource for current before the operator has seen it.
+        "status": status | {"default": {"observedGeneration": -1}},
     }
     subresources: dict[str, Any] = {"status": {}}
     if resource.scalable:

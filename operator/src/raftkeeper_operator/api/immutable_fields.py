@@ -75,7 +75,7 @@ IMMUTABLE_FIELDS: Final = (
         "has(self.spec.bootstrap.__import__) || !has(oldSelf.spec.bootstrap.__import__) || "
         "(has(self.status.__import__) && self.status.__import__.phase == 'Completed')",
         "import cannot be removed before it has completed, because clients would see partial "
-        "data. To abandon it, delete the cluster and its volume claims",
+        "data. To abandon it, see docs/runbook/import-failed.md",
     ),
     _once_bootstrapped(
         "version",

@@ -74,6 +74,11 @@ class Names:
         return self.shared_secret or f"{self.cluster}-admin"
 
     @property
+    def generated_secrets(self) -> set[str]:
+        """The Secrets that the operator generates, and that are deleted with the cluster."""
+        return {self.admin_secret, self.tls_secret} - {self.shared_secret}
+
+    @property
     def ca_secret(self) -> str:
         """Name of the Secret that holds the cluster CA and its key. Only the operator reads it."""
         return f"{self.cluster}-ca"
@@ -199,8 +204,6 @@ def zone_of_label(value: str) -> str | None:
 
 MEMBER_COMPONENT = "member"
 """Value of the component label that distinguishes member pods from the pods of Jobs."""
-AUTHORITY_COMPONENT = "authority"
-"""Value of the component label on the CA's Secret, which outlives its cluster."""
 
 
 def selector(cluster: str) -> dict[str, str]:
@@ -208,12 +211,11 @@ def selector(cluster: str) -> dict[str, str]:
     return {labels.CLUSTER: cluster, labels.COMPONENT: MEMBER_COMPONENT}
 
 
-def owned_labels(cluster: str, uid: str) -> dict[str, str]:
+def owned_labels(cluster: str) -> dict[str, str]:
     """Return the labels set on every object that the operator creates for a cluster."""
     return {
         labels.NAME: labels.APPLICATION,
         labels.INSTANCE: cluster,
         labels.MANAGED_BY: labels.MANAGER,
         labels.CLUSTER: cluster,
-        labels.CLUSTER_UID: uid,
     }

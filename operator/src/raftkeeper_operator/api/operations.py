@@ -55,8 +55,8 @@ class DisruptionSpec(ApiModel):
     pod_disruption_budget: bool = True
     """Create a PodDisruptionBudget.
 
-    Node drains then evict one member at a time, and none while another member is down. The operator
-    allows an eviction after the node is cordoned, so a drain needs a running operator.
+    Node drains then evict one member at a time, and none while another member is down. With
+    `multiSite`, the operator allows an eviction only after the node is cordoned.
     """
     allow_single_node_drain: bool = True
     """Allow a node drain to evict the only member of a single-replica cluster.

@@ -39,8 +39,22 @@ class ImageSpec(ApiModel):
 Amounts = Annotated[dict[str, Amount], Field(max_length=8)]
 
 
+def _quantity(amount: str) -> str:
+    return f"(type({amount}) == int ? quantity('0').add(int({amount})) : quantity({amount}))"
+
+
 class ResourcesSpec(ApiModel):
     """CPU and memory requests and limits of each member's container."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "self.requests.all(k, !(k in self.limits) || "
+            f"{_quantity('self.requests[k]')}.compareTo({_quantity('self.limits[k]')}) <= 0)",
+            "a request must not exceed its limit, so set both. By default, the requests are 250m "
+            "of CPU and 512Mi of memory, and the limit is 1Gi of memory",
+            ".requests",
+        ),
+    )
 
     requests: Amounts = {"cpu": "250m", "memory": "512Mi"}
     limits: Amounts = {"memory": "1Gi"}

@@ -16,10 +16,12 @@ from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, SCHEDULES
 from raftkeeper_operator.decide.backup_plan import decide_backups, next_due_ms
 from raftkeeper_operator.observe.backup_reader import read_backups
+from raftkeeper_operator.observe.backup_record import ENDED, status_of
 from raftkeeper_operator.observe.fields import get_field, name_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.backup_status import (
+    ended_backup_report,
     pending_backup_report,
     running_backup_report,
     schedule_report,
@@ -79,6 +81,8 @@ async def _report(context: BackupContext) -> None:
             status, verdict = pending_backup_report(observed)
         elif backup.phase == "Running" and backup.job is not None:
             status, verdict = running_backup_report(backup.job.problem, body["status"])
+        elif backup.ended:
+            status, verdict = ended_backup_report(status_of(body))
         else:
             continue
         await put_status(context.kube, BACKUPS, body, status, verdict, now_ms=observed.now_ms)
@@ -106,23 +110,22 @@ def _seconds_until_due(observed: ObservedBackups) -> float:
 
 
 async def report_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[Key]) -> None:
-    """Set ClusterNotFound on backups and schedules whose cluster does not exist."""
+    """Set ClusterNotFound on schedules and unfinished backups whose cluster does not exist."""
     now_ms = time.time_ns() // 1_000_000
     for resource, kind in ((BACKUPS, "Complete"), (SCHEDULES, "Scheduled")):
         for namespace in namespaces or ("",):
             for body in await kube.list_objects(resource, namespace):
                 body_namespace = str(get_field(body, "metadata", "namespace"))
                 cluster = str(get_field(body, "spec", "cluster"))
-                status = get_field(body, "status") or {}
-                if (body_namespace, cluster) in clusters or status.get("phase") in {
-                    "Succeeded",
-                    "Failed",
-                }:
+                if (body_namespace, cluster) in clusters:
                     continue
                 message = (
                     f"RaftKeeperCluster {cluster} does not exist in namespace {body_namespace}"
                 )
                 verdict = (kind, "False", "ClusterNotFound", message)
+                status = status_of(body)
+                if resource is BACKUPS and status.get("phase") in ENDED:
+                    status, verdict = ended_backup_report(status)
                 try:
                     await put_status(kube, resource, body, dict(status), verdict, now_ms=now_ms)
                 except (Conflict, NotFound):

@@ -14,6 +14,7 @@ from raftkeeper_operator.clients.resources import CLUSTERS
 from raftkeeper_operator.decide.plan import FinishDeletion, Plan
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.fields import uid_of
+from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.observer import InvalidSpec, Observer
 from raftkeeper_operator.report.reporter import Reporter
 
@@ -23,6 +24,8 @@ IMMEDIATE_S = 0.0
 """Delay before the next reconcile after a successful action. It is zero because more work usually follows."""
 BLOCKED_S = 2.0
 """Polling interval while a plan is blocked, since changes in a member's state produce no Kubernetes events."""
+WAIT_SHARE = 0.2
+"""The polling interval grows to this share of the time for which the plan has been unchanged, up to `IDLE_S`."""
 REJECTED_S = 3.0
 FAILED_S = 5.0
 IDLE_S = 30.0
@@ -69,9 +72,8 @@ class ClusterReconciler:
         observation, backups_due_s = await reconcile_backups(self._kube, observation)
         await self._reporter.report(observation, plan, report)
         min_delay_s = self._failures.note(key, plan, report)
-        return ReconcileResult(
-            max(min_delay_s, min(_pause_s(plan, report), backups_due_s)), min_delay_s
-        )
+        pause_s = _pause_s(plan, report, _unchanged_s(observation.state, plan))
+        return ReconcileResult(max(min_delay_s, min(pause_s, backups_due_s)), min_delay_s)
 
     async def _handle_invalid_spec(self, key: Key, error: InvalidSpec) -> ReconcileResult:
         body = await self._kube.get(CLUSTERS, *key)
@@ -91,12 +93,18 @@ class ClusterReconciler:
         self._reporter.forget(uid)
 
 
-def _pause_s(plan: Plan, report: Report | None) -> float:
+def _unchanged_s(state: ObservedState, plan: Plan) -> float:
+    previous = state.previous
+    return (
+        (state.now_ms - previous.plan_since_ms) / 1000 if previous.plan_reason == plan.reason else 0
+    )
+
+
+def _pause_s(plan: Plan, report: Report | None, unchanged_s: float) -> float:
     if report is not None:
         pauses = {Result.REJECTED: REJECTED_S, Result.FAILED: FAILED_S}
         return pauses.get(report.result, IMMEDIATE_S)
-    if plan.recheck_ms:
-        return min(plan.recheck_ms / 1000, IDLE_S)
     if plan.reason in QUIET:
         return DORMANT_S
-    return BLOCKED_S if plan.blocked_by else IDLE_S
+    first_s = plan.recheck_ms / 1000 or (BLOCKED_S if plan.blocked_by else IDLE_S)
+    return min(max(first_s, unchanged_s * WAIT_SHARE), IDLE_S)

@@ -8,6 +8,7 @@ from typing import Final
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
+    AdoptObject,
     ApplyObject,
     Plan,
     RenewCertificate,
@@ -29,6 +30,15 @@ def missing_prerequisite(facts: Facts) -> str:
         if resource.missing and resource.kind in POD_PREREQUISITES:
             return f"{resource.kind} {resource.name} does not exist yet"
     return next(iter(facts.state.unusable_credentials), "") or why_sites_differ(facts)
+
+
+def adopt_objects(facts: Facts) -> Plan | None:
+    """Adopt the objects that have lost their owner, as in a restore of the namespace. A failure blocks nothing."""
+    plan = facts.first_possible(
+        act(AdoptObject(kind, name), "AdoptingObjects", f"adopting {kind} {name}", name)
+        for kind, name in facts.state.orphans
+    )
+    return plan if plan and not (facts.backoff(plan) or facts.state.deleting) else None
 
 
 def apply_objects(facts: Facts) -> Plan | None:

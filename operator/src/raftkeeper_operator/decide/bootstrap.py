@@ -82,7 +82,8 @@ def _explain_retired_volume(facts: Facts) -> Plan | None:
                 return wait(
                     "VolumeRetained",
                     f"{slot.pod} needs volume {volume.name}, which holds a removed member of a "
-                    "previous cluster; to start a new ensemble, delete the claim",
+                    "previous cluster, and may be the last copy of its data; use another cluster "
+                    "name, or delete the claim to discard that data",
                     target=volume.name,
                 )
     return None
@@ -223,7 +224,7 @@ def adopt_volumes(facts: Facts) -> Plan | None:
         act(
             AdoptVolume(volume.name, volume.uid),
             "AdoptingVolumes",
-            f"adopting volume {volume.name}, retained by a previous cluster of the same name",
+            f"adopting volume {volume.name}, which holds a member but lacks the cluster's label",
             volume.name,
         )
         for volume in state.volumes

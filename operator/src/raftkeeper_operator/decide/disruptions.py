@@ -1,19 +1,23 @@
 """Rules that obtain, use and revoke the ensemble's disruption grant (ADR 32).
 
-The leader decides whether a member may stop, and grants one disruption at a time. The PodDisruptionBudget turns the
-grant into a permission for Kubernetes: it allows no eviction, except of one exempt pod.
+The leader decides whether a member may stop, and grants one disruption at a time. The PodDisruptionBudget is either
+*open*, and lets one of its pods be unavailable, or *closed*, and allows no eviction.
 
-    request the grant ──► exempt the pod ──► evict it ──► healthy again ──► end the exemption ──► revoke the grant
+On a single site, the budget sees every voter, so it is normally open and node drains need no grant. A rollout takes
+the grant and uses the Eviction API, which orders it with the drains.
 
-The operator evicts the pod in a rollout, and a node drain does otherwise. The exemption lies within the grant, so an
-eviction that arrives late is refused.
+With several sites, no budget sees every voter. A site's budget is therefore open only while the site has the grant:
+
+    request the grant ──► open the budget ──► evict ──► close the budget ──► healthy again ──► revoke the grant
 """
 
+from dataclasses import replace
 from typing import Final
 
-from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     DeleteDisruptionBudget,
+    DeletePod,
     EvictPod,
     Plan,
     RequestGrant,
@@ -23,12 +27,11 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.observe.ensemble import OPERATOR_HOLDER, Ensemble, Member
-from raftkeeper_operator.observe.observed_state import Pod
 
 LEADER_SETTLE_MS: Final = 5_000
 """Time that must pass after an election before the new leader counts as stable. It spans a few election timeouts."""
 DRAIN_TURN_MS: Final = 20_000
-"""How long a pod on a cordoned node may be evicted before the next one gets its turn. A drain retries every 5 s."""
+"""How long a site with a cordoned node keeps the grant, and then leaves it to others. A drain retries every 5 s."""
 RECHECK_MS: Final = 1_000
 
 
@@ -54,8 +57,12 @@ def disrupt(
     if first := _obtain_grant(facts, ensemble, member, removal=removal):
         return first
     pod = facts.state.pod(member.pod)
-    needs_exemption = isinstance(plan.action, EvictPod) and pod is not None and pod.ready
-    return (exempt(facts, member.pod) if needs_exemption else None) or plan
+    if not (isinstance(plan.action, EvictPod) and pod and pod.ready and facts.state.budget):
+        return plan
+    if not (member.votes and facts.healthy(member)):
+        # The budget may be closed because of this member, and opening it would let a drain evict a healthy voter.
+        return replace(plan, action=DeletePod(pod.name, pod.uid))
+    return _open_budget(facts, ensemble, member) or plan
 
 
 def _obtain_grant(
@@ -91,46 +98,38 @@ def _obtain_grant(
 
 
 def allow_eviction(facts: Facts) -> Plan | None:
-    """Let a node drain evict a pod that is on a cordoned node, or for which an administrator has the grant."""
+    """Take the grant and open the budget for the drain of a cordoned node, if this is one site of several."""
     ensemble = facts.state.ensemble
-    if ensemble is None or facts.state.budget is None:
+    if ensemble is None or (member := _next_to_evict(facts, ensemble)) is None:
         return None
-    grant, member = ensemble.grant, ensemble.granted
-    if grant and member and grant.holder != OPERATOR_HOLDER and facts.is_ours(member):
-        why = f"{grant.holder} holds its disruption grant"
-        if not member.stop.safe:
-            return None
-    else:
-        member, why = _next_to_evict(facts, ensemble), "its node is cordoned"
-        cordoned = [pod.name for pod in _on_cordoned_nodes(facts)]
-        if set(cordoned) <= {_always_exempt(facts)}:
-            return None
-        if member is None:
-            message = f"the node of {cordoned[0]} is cordoned; its next turn to be evicted is soon"
-            return wait("EvictionPending", message, target=cordoned[0], recheck_ms=RECHECK_MS)
-        if first := _obtain_grant(facts, ensemble, member):
-            return first
-    return exempt(facts, member.pod) or wait(
-        "EvictionAllowed",
-        f"{member.pod} may be evicted, because {why}",
-        target=member.pod,
-        recheck_ms=RECHECK_MS,
+    if not _is_drain_turn(facts):
+        message = f"the node of {member.pod} is cordoned; its next turn to be evicted is soon"
+        rest_ms = DRAIN_TURN_MS - facts.state.now_ms % DRAIN_TURN_MS
+        return wait("EvictionPending", message, target=member.pod, recheck_ms=rest_ms)
+    message = f"{member.pod} may be evicted, because its node is cordoned"
+    return (
+        _obtain_grant(facts, ensemble, member)
+        or _open_budget(facts, ensemble, member)
+        or wait("EvictionAllowed", message, target=member.pod, recheck_ms=RECHECK_MS)
     )
 
 
-def _on_cordoned_nodes(facts: Facts) -> list[Pod]:
-    return [pod for pod in facts.voter_pods if pod.cordoned and pod.ready and not pod.terminating]
-
-
 def _next_to_evict(facts: Facts, ensemble: Ensemble) -> Member | None:
-    """Return the member on a cordoned node whose turn it is, if any.
+    """Return a voter on a cordoned node whose eviction needs the grant. The open budget serves the others too."""
+    for voter in ensemble.voters if facts.desired.site and facts.state.budget else ():
+        if (pod := facts.pod_of(voter)) and pod.cordoned and pod.ready and not pod.terminating:
+            return voter
+    return None
 
-    Kubernetes does not say which of the cordoned nodes is being drained, if any is. They therefore take turns, and
-    one turn is left free for rollouts and other sites.
+
+def _is_drain_turn(facts: Facts) -> bool:
+    """Return whether a drain at this site may have the grant.
+
+    A node can stay cordoned for good, so the sites take turns, and one turn is left free for rollouts.
     """
-    pods = _on_cordoned_nodes(facts)
-    turns = [m for pod in pods for m in ensemble.at(pod.name) if facts.pod_of(m) is pod]
-    return (*turns, None)[facts.state.now_ms // DRAIN_TURN_MS % (len(turns) + 1)]
+    sites = sorted(name for name, _ in facts.desired.sites)
+    turn = facts.state.now_ms // DRAIN_TURN_MS % (len(sites) + 1)
+    return turn == sites.index(facts.desired.site)
 
 
 # Ending a disruption
@@ -146,7 +145,10 @@ def finish_disruption(facts: Facts) -> Plan | None:
     if why := _why_grant_is_needed(facts, ensemble, member):
         message = f"{member.pod} keeps the disruption grant: {why}"
         return wait("GrantHeld", message, why, target=member.pod, recheck_ms=RECHECK_MS)
-    return exempt(facts, _always_exempt(facts)) or act(
+    closing = (
+        _set_budget(facts, is_open=False) if facts.desired.site and facts.state.budget else None
+    )
+    return closing or act(
         RevokeGrant(member.id, ensemble.config_index),
         "RevokingGrant",
         f"returning the disruption grant of {member.pod}",
@@ -167,53 +169,105 @@ def _why_grant_is_needed(facts: Facts, ensemble: Ensemble, member: Member) -> st
     settled_ms = facts.state.now_ms - facts.desired.min_healthy_ms
     if pod is None or not facts.healthy(member) or pod.ready_since_ms > settled_ms:
         return f"it must be healthy for {facts.desired.min_healthy_ms // 1000}s first"
+    if facts.desired.site and facts.terminating is not None:
+        return f"{facts.terminating.name} is stopping"  # the open budget lets any of its pods be evicted
     is_evictable = member.stop.safe and member == _next_to_evict(facts, ensemble)
-    return "its node is cordoned" if is_evictable and facts.state.budget is not None else ""
+    return "its node is cordoned" if is_evictable and _is_drain_turn(facts) else ""
 
 
 # The PodDisruptionBudget
 
 
 def reconcile_budget(facts: Facts) -> Plan | None:
-    """Create or delete the PodDisruptionBudget, and end an exemption that the ensemble no longer permits."""
+    """Create or delete the PodDisruptionBudget, and keep it in line with the members and the leader's verdicts."""
     budget, ensemble = facts.state.budget, facts.state.ensemble
     if not facts.desired.pod_disruption_budget:
         message = "deleting the PodDisruptionBudget, which is disabled in the spec"
         action = DeleteDisruptionBudget(budget.resource_version) if budget else None
         return act(action, "UpdatingDisruptionBudget", message) if action else None
-    if budget is None:
-        return _set_budget(_always_exempt(facts), "") if ensemble is not None else None
-    members = ensemble.at(budget.exempt) if ensemble is not None else ()
-    granted = ensemble.granted if ensemble is not None else None
-    if members and all(m.stop.safe and (m == granted or not m.votes) for m in members):
-        return None
-    return exempt(facts, _always_exempt(facts))
+    if ensemble is None:
+        # A single site's budget is safe by itself, so it stays as it is if the operator cannot reach the members.
+        return (
+            _set_budget(facts, is_open=False)
+            if facts.desired.site and is_budget_open(facts)
+            else None
+        )
+    if facts.desired.site:
+        has_grant = ensemble.granted is not None and facts.is_ours(ensemble.granted)
+        is_open = has_grant and is_budget_open(facts) and not _why_closed(facts, ensemble)
+    elif ensemble.grant is not None and ensemble.grant.holder != OPERATOR_HOLDER:
+        is_open = False
+    elif len(ensemble.voters) < 3:
+        is_open = _covered_pods(facts) == 1 and facts.desired.allow_single_node_drain
+    else:
+        is_open = not _why_closed(facts, ensemble) or _is_budget_spent(facts, ensemble)
+    return _set_budget(facts, is_open=is_open)
 
 
-def end_exemption(facts: Facts) -> Plan | None:
-    """End an exemption that has lost its grant, even while the cluster is paused."""
-    plan = reconcile_budget(facts) if facts.state.budget is not None else None
-    is_ending = plan and isinstance(plan.action, SetDisruptionBudget) and not plan.action.exempt
-    return plan if plan and is_ending and facts.backoff(plan) is None else None
+def maintain_budget(facts: Facts) -> Plan | None:
+    """Update the budget of a paused cluster, but neither create nor delete it."""
+    exists = facts.state.budget is not None and facts.desired.pod_disruption_budget
+    plan = reconcile_budget(facts) if exists else None
+    return plan if plan and facts.backoff(plan) is None else None
 
 
-def exempt(facts: Facts, pod: str) -> Plan | None:
-    """Return the plan that makes `pod` the budget's only exempt pod, or None if it already is. '' exempts no pod."""
+def is_budget_open(facts: Facts) -> bool:
+    """Return whether there is a budget, and it lets a pod be unavailable."""
     budget = facts.state.budget
-    if budget is None or budget.exempt == pod or not facts.desired.pod_disruption_budget:
+    return budget is not None and budget.min_available < _covered_pods(facts)
+
+
+def _why_closed(facts: Facts, ensemble: Ensemble) -> str:
+    """Return why some voter must not be evicted, or ''. The budget cannot tell one voter from another."""
+    if ensemble.grant is not None and ensemble.grant.holder != OPERATOR_HOLDER:
+        return f"{ensemble.grant.holder} holds the disruption grant"
+    for voter in ensemble.voters:
+        if not facts.healthy(voter):
+            return f"{voter.pod} is not healthy"
+        if (pod := facts.pod_of(voter)) and pod.node and pod.node.draining:
+            return f"{voter.pod} is being removed"
+        if not voter.stop.safe and ensemble.granted in (None, voter):
+            return voter.stop.reason
+    return ""
+
+
+def _is_budget_spent(facts: Facts, ensemble: Ensemble) -> bool:
+    """Return whether Kubernetes sees that a voter is down, and so refuses evictions by itself.
+
+    The budget is then left open, so that drains resume even if the operator has stopped. This does not hold for a pod
+    with a new disk, which becomes ready before it votes.
+    """
+    pods = (facts.state.pod(voter.pod) for voter in ensemble.voters)
+    is_down = any(pod is None or pod.terminating or not pod.ready for pod in pods)
+    return is_down and not any(map(facts.has_other_disk, ensemble.voters))
+
+
+def _covered_pods(facts: Facts) -> int:
+    """Count the pods that the budget expects to be ready. A new pod counts before it is added as a learner."""
+    members = (facts.state.ensemble or facts.state.previous).members
+    pods = {
+        m.pod
+        for m in members
+        if not m.is_foreign and Slot.of(m.pod).stateful_set != facts.observer_set
+    }
+    pods |= {p.name for p in facts.voter_pods if p.ready or (p.node and p.node.state == "waiting")}
+    return len(pods)
+
+
+def _open_budget(facts: Facts, ensemble: Ensemble, member: Member) -> Plan | None:
+    if why := _why_closed(facts, ensemble):
+        message = f"cannot evict {member.pod} now: {why}"
+        return wait("DisruptionBlocked", message, why, target=member.pod, recheck_ms=RECHECK_MS)
+    return _set_budget(facts, is_open=True)
+
+
+def _set_budget(facts: Facts, *, is_open: bool) -> Plan | None:
+    budget, pods = facts.state.budget, _covered_pods(facts)
+    count = max(0, pods - is_open)
+    if budget is not None and budget.min_available == count:
         return None
-    return _set_budget(pod, budget.resource_version)
-
-
-def _set_budget(pod: str, resource_version: str) -> Plan:
-    message = f"allowing the eviction of {pod}" if pod else "allowing no eviction"
-    return act(SetDisruptionBudget(pod, resource_version), "UpdatingDisruptionBudget", message)
-
-
-def _always_exempt(facts: Facts) -> str:
-    """Return the pod of the only voter if the spec accepts an outage to drain its node, and otherwise ''."""
-    ensemble, desired = facts.settled, facts.desired
-    if ensemble is None or not desired.allow_single_node_drain or desired.site:
-        return ""
-    is_alone = len(ensemble.voters) == 1 and not facts.learners(ensemble)
-    return ensemble.voters[0].pod if is_alone else ""
+    return act(
+        SetDisruptionBudget(count, budget.resource_version if budget else ""),
+        "UpdatingDisruptionBudget",
+        f"setting the PodDisruptionBudget to keep {count} of {pods} pods available",
+    )

@@ -255,6 +255,9 @@ class Facts:
         """
         ensemble, done = self.state.ensemble, self.state.previous.recovery_epoch
         order, force = self.order, self.desired.force_quorum
+        was_restored = bool(self.cluster_id) and not self.state.previous.cluster_id
+        if was_restored and force is not None and (order is None or order.epoch < force.epoch):
+            return force.epoch  # only the lost status recorded that this request was ignored
         if ensemble is None or ensemble.cluster_id != self.cluster_id:
             return done
         if order is not None:

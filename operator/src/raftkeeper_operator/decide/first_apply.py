@@ -1,4 +1,4 @@
-"""Rules that apply changes to immutable fields while the ensemble is not yet bootstrapped.
+"""Rules that apply corrections of the spec while the ensemble is not yet bootstrapped.
 
 Claim templates and storage classes are immutable, and volumes cannot shrink. To change them, the operator deletes
 and recreates the StatefulSets and volumes. It stops the pods first, because they could bootstrap an ensemble at any
@@ -56,11 +56,11 @@ def delete_empty_volume(volume: Volume) -> Plan:
 
 
 def restart_bootstrap(facts: Facts) -> Plan | None:
-    """Before bootstrap, recreate objects whose immutable fields no longer match the spec."""
+    """Before bootstrap, recreate the objects that no longer match the spec. There is no quorum to protect yet."""
     bootstrap = facts.state.bootstrap
     if bootstrap is None or _may_be_bootstrapped(facts):
         return None
-    why = _immutable_difference(facts)
+    why = _immutable_difference(facts) or _outdated_template(facts)
     if not why:
         return None
     stop = facts.first_possible(
@@ -115,6 +115,15 @@ def _immutable_difference(facts: Facts) -> str:
     if facts.initial_members_changed:
         return "the initial members have changed"
     return ""
+
+
+def _outdated_template(facts: Facts) -> str:
+    """Name an object with an old pod template, or return ''. An old pod's anti-affinity would repel the new pods."""
+    target = facts.state.revisions.target(facts.desired.revision)
+    revisions = {item.name: item.revision for item in facts.state.stateful_sets}
+    revisions |= {p.name: p.revision for p in facts.state.pods if p.stateful_set in revisions}
+    old = [name for name, revision in revisions.items() if revision != target]
+    return f"the pod template of {old[0]} differs from the spec" if old else ""
 
 
 def differs_from_spec(facts: Facts, volume: Volume) -> bool:

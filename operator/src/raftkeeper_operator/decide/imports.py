@@ -60,7 +60,7 @@ def import_data(facts: Facts) -> Plan | None:
             return wait(
                 SOURCE_RESTARTED,
                 f"the import is complete, but StatefulSet {state.imports.restarted} runs again. Clients that reach "
-                "it share no data or locks with the others. Delete it, and check the selector of its Service",
+                "it share no data or locks with the others. Scale it to zero, and check the selector of its Service",
             )
         return plan
     if plan := _discard_jobs(facts, request):
@@ -73,7 +73,8 @@ def import_data(facts: Facts) -> Plan | None:
         return wait(
             FAILED,
             "the cluster adopted the volumes of an ensemble that admits clients, which an import would overwrite. "
-            "Delete the cluster, and apply it again without the import or without those volume claims",
+            "Import into a cluster of another name. To keep this data, set storage.retention.whenDeleted to Retain, "
+            "and only then delete the cluster and apply it without the import",
         )
     if state.ensemble.leader_state != "held":
         return wait(STARTING, "the import is waiting for the leader to become ready")

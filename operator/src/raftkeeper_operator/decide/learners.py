@@ -4,7 +4,7 @@ The operator adds one learner at a time. Observers, which are never promoted, ar
 `observers.py`.
 """
 
-from raftkeeper_operator.decide.disruptions import change_blockers, exempt
+from raftkeeper_operator.decide.disruptions import change_blockers
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     AddLearner,
@@ -112,11 +112,6 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
             recheck_ms=1_000,
         )
     old = next((member for member in ensemble.at(slot.pod) if member.votes), None)
-    # A learner, or an only voter, may be exempt from the budget without a grant. That must end first.
-    budget, granted = facts.state.budget, ensemble.granted
-    is_covered = budget is not None and granted is not None and budget.exempt == granted.pod
-    if not is_covered and (plan := exempt(facts, "")) and facts.backoff(plan) is None:
-        return plan
     if old is not None:
         return act(
             ReplaceMember(old.id, learner.id, ensemble.config_index),

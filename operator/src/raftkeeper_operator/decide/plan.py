@@ -24,6 +24,14 @@ class ApplyObject:
 
 
 @dataclass(frozen=True, slots=True)
+class AdoptObject:
+    """Add the cluster's owner reference to an object that has its labels but no controller."""
+
+    kind: str
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
 class RenewCertificate:
     """Renew the certificate in a Secret. Nodes reload it automatically."""
 
@@ -34,8 +42,7 @@ class RenewCertificate:
 class SetDisruptionBudget:
     """Create or update the PodDisruptionBudget."""
 
-    exempt: str
-    """Name of the pod that may be evicted, or '' if none may."""
+    min_available: int
     resource_version: str = ""
     """Resource version of the existing budget, or '' if there is none."""
 
@@ -233,7 +240,7 @@ class DeleteEmptyVolume:
 
 @dataclass(frozen=True, slots=True)
 class AdoptVolume:
-    """Adopt a volume retained by a previous cluster of the same name."""
+    """Give a volume the cluster's label."""
 
     volume: str
     uid: str
@@ -422,6 +429,7 @@ class FinishDeletion:
 
 KubernetesAction: TypeAlias = (
     ApplyObject
+    | AdoptObject
     | RenewCertificate
     | SetDisruptionBudget
     | DeleteDisruptionBudget

@@ -30,13 +30,18 @@ rule that handles several objects must return the first action that is not in ba
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import TypeAlias
 
 from raftkeeper_operator.decide.address_change import (
     protect_running_members,
     update_addresses_of_sole_voter,
 )
-from raftkeeper_operator.decide.apply_objects import apply_objects, renew_certificates
+from raftkeeper_operator.decide.apply_objects import (
+    adopt_objects,
+    apply_objects,
+    renew_certificates,
+)
 from raftkeeper_operator.decide.backoff import wait_for_backoff
 from raftkeeper_operator.decide.bootstrap import (
     adopt_volumes,
@@ -46,9 +51,11 @@ from raftkeeper_operator.decide.bootstrap import (
 from raftkeeper_operator.decide.client_addresses import advertise_client_addresses
 from raftkeeper_operator.decide.deletion import delete_cluster, retain_volumes
 from raftkeeper_operator.decide.disruptions import (
+    RECHECK_MS,
     allow_eviction,
-    end_exemption,
     finish_disruption,
+    is_budget_open,
+    maintain_budget,
     reconcile_budget,
 )
 from raftkeeper_operator.decide.facts import Facts
@@ -97,7 +104,7 @@ def pause(facts: Facts) -> Plan | None:
     """Block all further rules while spec.paused is set."""
     if not facts.desired.paused:
         return None
-    return end_exemption(facts) or wait(
+    return maintain_budget(facts) or wait(
         "Paused", "spec.paused is set: the operator makes no changes"
     )
 
@@ -108,6 +115,7 @@ EXCLUSIVE: tuple[Rule, ...] = (
     pause,
     accept_recovered,
     explain_cluster_id_mismatch,
+    adopt_objects,
     delete_unbound_volumes,
     restart_bootstrap,
     bootstrap_ensemble,
@@ -125,13 +133,14 @@ RULES: tuple[Rule, ...] = (
     explain_leaderless,
     # Update addresses early, because the remaining rules match members to pods by address.
     update_addresses_of_sole_voter,
+    # Update the budget before the membership, because a learner's pod is ready although it does not vote.
+    reconcile_budget,
     # Finish membership changes that are in progress before starting repairs.
     finish_learners,
     shrink_stateful_sets,
     repair_lost_volumes,
     wipe_removed,
     remove_members_with_lost_disks,
-    reconcile_budget,
     # Renew certificates before applying user-requested changes, so that a slow change cannot delay
     # a renewal.
     renew_certificates,
@@ -197,4 +206,7 @@ def decide(state: ObservedState) -> Plan:
     needed = (m for m in members if facts.is_ours(m) or (m.is_foreign and m.votes))
     if unhealthy := [member for member in needed if not facts.healthy(member)]:
         return explain_unhealthy(facts, unhealthy)
-    return idle or Plan(None, "Reconciled", "the cluster matches its spec")
+    plan = idle or Plan(None, "Reconciled", "the cluster matches its spec")
+    # No Kubernetes event announces that a single site's budget may open again.
+    is_closed = state.budget is not None and not (facts.desired.site or is_budget_open(facts))
+    return replace(plan, recheck_ms=RECHECK_MS) if is_closed else plan

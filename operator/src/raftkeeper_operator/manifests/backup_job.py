@@ -181,6 +181,7 @@ def _arguments(
         f"{PEER_TLS_DIR}/ca.crt",
         "--name",
         backup,
+        "--if-absent",
         "--result-file",
         RESULT_FILE,
     ]

@@ -192,7 +192,7 @@ class ClusterContext:
 
     def owned(self, **more: str) -> dict[str, str]:
         """Return the labels for an object owned by the cluster."""
-        return owned_labels(self.name, self.uid) | more
+        return owned_labels(self.name) | more
 
     def metadata(
         self,

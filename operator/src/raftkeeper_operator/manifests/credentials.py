@@ -8,8 +8,7 @@ import base64
 from collections.abc import Mapping
 from typing import Final
 
-from raftkeeper_operator.api import labels
-from raftkeeper_operator.api.names import AUTHORITY_COMPONENT, ip_address_of
+from raftkeeper_operator.api.names import ip_address_of
 from raftkeeper_operator.api.security import IssuerReference
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
@@ -27,7 +26,6 @@ def build_authority_secret(cluster: ClusterContext, data: Mapping[str, str]) -> 
     It has no owner, because it is retained with the volumes: clients keep trusting a recreated cluster.
     """
     secret = _secret(cluster, cluster.names.ca_secret, data, "Opaque")
-    secret["metadata"]["labels"][labels.COMPONENT] = AUTHORITY_COMPONENT
     del secret["metadata"]["ownerReferences"]
     return secret
 

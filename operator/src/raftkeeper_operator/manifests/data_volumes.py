@@ -49,7 +49,6 @@ def _claim(
             labels.NAME: labels.APPLICATION,
             labels.INSTANCE: cluster.name,
             labels.CLUSTER: cluster.name,
-            labels.CLUSTER_UID: cluster.uid,
         },
     }
     spec: Object = {

@@ -81,17 +81,17 @@ class PodTemplate:
 
 def build_pod_template(cluster: ClusterContext) -> PodTemplate:
     """Build the desired pod template, including the user's overrides."""
-    annotations = {labels.RESTART: cluster.restart} if cluster.restart else {}
+    # The cluster autoscaler does not remove a node with an emptyDir volume unless it is listed here.
+    annotations = {"cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes": "temporary"}
+    if cluster.restart:
+        annotations[labels.RESTART] = cluster.restart
     if cluster.superuser_fingerprint:
         annotations[labels.SUPERUSER] = cluster.superuser_fingerprint
     own: Object = {
         "metadata": {
             "labels": {
                 **selector(cluster.name),
-                labels.NAME: labels.APPLICATION,
-                labels.INSTANCE: cluster.name,
-                labels.MANAGED_BY: labels.MANAGER,
-                labels.CLUSTER_UID: cluster.uid,
+                **cluster.owned(),
                 # A new pod is in every Service, so that clients reach it while the operator is down.
                 **dict.fromkeys((labels.ROUTED, *labels.ROUTES.values()), "true"),
             },

@@ -187,23 +187,19 @@ def _port(name: str, number: int) -> Object:
     return {"name": name, "port": number, "targetPort": name, "protocol": "TCP"}
 
 
-def build_disruption_budget(cluster: ClusterContext, exempt: str) -> Object:
-    """Build the PodDisruptionBudget, which allows no eviction of a voter's pod other than `exempt` (ADR 32).
+def build_disruption_budget(cluster: ClusterContext, min_available: int) -> Object:
+    """Build the PodDisruptionBudget, which covers all member pods except the observers' (ADR 32).
 
-    Unready pods can always be evicted, so that a broken pod does not block a node drain.
+    It does not use maxUnavailable, for which Kubernetes counts only the StatefulSets that have a pod: a zone whose pod
+    is missing would not count as disrupted. Unready pods can always be evicted, so that they do not block a drain.
     """
-    pods = voter_selector(cluster)
-    if exempt:
-        pods["matchExpressions"] += [
-            {"key": POD_NAME_LABEL, "operator": "NotIn", "values": [exempt]}
-        ]
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
         "metadata": cluster.metadata(cluster.names.disruption_budget),
         "spec": {
-            "maxUnavailable": 0,
-            "selector": pods,
+            "minAvailable": min_available,
+            "selector": voter_selector(cluster),
             "unhealthyPodEvictionPolicy": "AlwaysAllow",
         },
     }

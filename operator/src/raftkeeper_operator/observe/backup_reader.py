@@ -10,14 +10,15 @@ from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, JOBS, SCHEDULES
 from raftkeeper_operator.manifests.backup_job import CONTAINER, job_name, removal_name
+from raftkeeper_operator.observe.backup_record import is_from_other_namespace, status_of
 from raftkeeper_operator.observe.fields import (
     Object,
+    controller_of,
     get_field,
     is_deleting,
     label,
     milliseconds,
     name_of,
-    owner_uids,
     uid_of,
 )
 from raftkeeper_operator.observe.jobs import read_job, terminal_condition
@@ -92,8 +93,10 @@ def _backup_spec(body: Object) -> BackupSpec | None:
 
 
 async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies) -> ObservedBackup:
-    name, uid = name_of(body), uid_of(body)
-    phase = str(get_field(body, "status", "phase") or "")
+    name, uid, status = name_of(body), uid_of(body), status_of(body)
+    # A restored object is newer than its backup, and retention goes by age.
+    times = (get_field(body, "metadata", "creationTimestamp"), status.get("startedAt"))
+    phase = str(status.get("phase") or "")
     job = _owned_job(jobs.get(job_name(name)), uid)
     removal = _owned_job(jobs.get(removal_name(name)), uid)
     # Ignore the Job of a finished backup, because the backup's status already holds the result.
@@ -102,25 +105,25 @@ async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies)
     return ObservedBackup(
         name,
         uid,
-        milliseconds(get_field(body, "metadata", "creationTimestamp")),
+        min(filter(None, map(milliseconds, times)), default=0),
         spec,
         phase,
-        milliseconds(get_field(body, "status", "completedAt")),
-        label(body, labels.SCHEDULE),
+        milliseconds(status.get("completedAt")),
+        "" if is_from_other_namespace(body) else label(body, labels.SCHEDULE),
         await read_job(kube, job, CONTAINER) if job is not None else None,
         await read_job(kube, removal, CONTAINER) if removal is not None else None,
-        str(get_field(body, "status", "message") or ""),
-        str(get_field(body, "status", "clusterId") or ""),
-        str(get_field(body, "status", "sha256") or ""),
+        str(status.get("message") or ""),
+        str(status.get("clusterId") or ""),
+        str(status.get("sha256") or ""),
     )
 
 
 def _owned_job(job: Object | None, uid: str) -> Object | None:
-    """Return the Job if the backup with this UID owns it, or None otherwise.
+    """Return the Job unless it has a controller other than the backup with this UID.
 
     The Job may be left over from an earlier backup with the same name.
     """
-    return job if uid in owner_uids(job or {}) else None
+    return job if controller_of(job or {}) in {"", uid} else None
 
 
 def _read_schedule(body: Object) -> ObservedSchedule | None:

@@ -6,7 +6,6 @@ from datetime import datetime
 from typing import Any
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.api.names import AUTHORITY_COMPONENT
 from raftkeeper_operator.api.scalars import parse_quantity
 
 Object = dict[str, Any]
@@ -81,20 +80,23 @@ def ordinal_of(name: str) -> int:
     return int(digits) if digits.isdecimal() else -1
 
 
-def is_owned(body: Mapping[str, Any], uid: str) -> bool:
-    """Return whether the object is labeled with this cluster's UID."""
-    return label(body, labels.CLUSTER_UID) == uid
+def is_labeled(body: Mapping[str, Any], cluster: str) -> bool:
+    """Return whether the operator created the object for a cluster of this name."""
+    return (label(body, labels.CLUSTER), label(body, labels.MANAGED_BY)) == (
+        cluster,
+        labels.MANAGER,
+    )
 
 
-def is_retained_authority(body: Mapping[str, Any], cluster: str) -> bool:
-    """Return whether the object is the CA of a cluster with this name, and is not deleted with that cluster."""
-    found = label(body, labels.CLUSTER), label(body, labels.COMPONENT)
-    return found == (cluster, AUTHORITY_COMPONENT) and not owner_uids(body)
+def is_owned(body: Mapping[str, Any], cluster: str, *uids: str) -> bool:
+    """Return whether the object has the cluster's labels, and no controller other than one of `uids`."""
+    return is_labeled(body, cluster) and controller_of(body) in {"", *uids}
 
 
-def owner_uids(body: Mapping[str, Any]) -> set[str]:
-    """Return the UIDs in the object's owner references."""
-    return {str(owner.get("uid")) for owner in get_field(body, "metadata", "ownerReferences") or []}
+def controller_of(body: Mapping[str, Any]) -> str:
+    """Return the UID of the object's controller, or '' if it has none."""
+    owners = get_field(body, "metadata", "ownerReferences") or []
+    return next((str(owner.get("uid")) for owner in owners if owner.get("controller")), "")
 
 
 def parse_json_object(text: str) -> Object:

@@ -19,6 +19,7 @@ from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
     condition,
+    controller_of,
     get_field,
     is_deleting,
     is_owned,
@@ -39,7 +40,9 @@ async def read_import(kube: Kube, cluster: ClusterContext, template: Object) -> 
         return ObservedImport()
     selector = ",".join(f"{key}={value}" for key, value in import_selector(cluster.name).items())
     listed = await kube.list_objects(JOBS, cluster.namespace, labels=selector)
-    bodies = sorted((body for body in listed if is_owned(body, cluster.uid)), key=name_of)
+    bodies = sorted(
+        (body for body in listed if is_owned(body, cluster.name, cluster.uid)), key=name_of
+    )
     wanted = import_digest(cluster, template) if bodies else ""
     jobs = tuple([await _read_job(kube, body, wanted) for body in bodies])
     if spec.ensemble and spec.ensemble.learner and not cluster.importing:
@@ -67,7 +70,8 @@ async def _read_job(kube: Kube, body: Object, wanted: str) -> ImportJob:
         job.uid,
         member=int(member) if member.isdecimal() else COPY,
         is_rehearsal=is_rehearsal,
-        current=annotation(body, labels.IMPORT_DIGEST) == wanted,
+        # Replacing a Job is always safe, so a restored one is replaced instead of adopted.
+        current=annotation(body, labels.IMPORT_DIGEST) == wanted and bool(controller_of(body)),
         pod=name_of(pod),
         pod_uid=uid_of(pod),
         cut_over=bool(annotation(pod, labels.CUT_OVER)),

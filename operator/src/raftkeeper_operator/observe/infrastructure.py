@@ -43,6 +43,13 @@ NODES_PAGE = 100
 TOPOLOGIES_MAX = 10_000
 """Maximum number of cached volume topologies."""
 
+DRAIN_TAINTS = {
+    "ToBeDeletedByClusterAutoscaler",
+    "karpenter.sh/disrupted",
+    "karpenter.sh/disruption",
+}
+"""The taints that autoscalers set, instead of a cordon, before they drain a node."""
+
 Body = Mapping[str, Any]
 
 
@@ -94,7 +101,8 @@ def read_node(body: Body) -> KubernetesNode:
     labels = found.items() if isinstance(found, Mapping) else ()
     ready = condition(body, "Ready")
     is_ready = ready.get("status") == "True"
-    cordoned = bool(get_field(body, "spec", "unschedulable"))
+    taints = {taint.get("key") for taint in get_field(body, "spec", "taints") or []}
+    cordoned = bool(get_field(body, "spec", "unschedulable") or taints & DRAIN_TAINTS)
     return KubernetesNode(
         name_of(body),
         {sys.intern(str(key)): sys.intern(str(value)) for key, value in labels},

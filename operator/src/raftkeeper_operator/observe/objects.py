@@ -1,15 +1,16 @@
-"""Listing of the Kubernetes objects that belong to a cluster, identified by their name and UID labels.
+"""Listing of the Kubernetes objects that belong to a cluster.
 
-An object with a matching name label but a different UID label belongs to another owner or to a previous cluster.
-Such objects are ignored. Volume claims and the CA are the exception, because the cluster may adopt them.
+As for Kubernetes' own controllers, these are the objects that have its labels and no other controller. A restored
+namespace has new UIDs and no owner references, so nothing else could identify them.
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.names import Names
 from raftkeeper_operator.clients.errors import KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import (
@@ -27,7 +28,7 @@ from raftkeeper_operator.clients.resources import (
     VOLUME_CLAIMS,
     Resource,
 )
-from raftkeeper_operator.observe.fields import is_owned, is_retained_authority, name_of
+from raftkeeper_operator.observe.fields import controller_of, is_deleting, is_owned, name_of, uid_of
 
 Object = dict[str, Any]
 
@@ -69,9 +70,13 @@ class Objects:
 
 async def read_objects(kube: Kube, namespace: str, cluster: str, uid: str) -> Objects:
     """List the objects that the cluster owns, and all volume claims labeled with its name."""
-    kinds = (*CORE, *OPTIONAL)
+    # List the StatefulSets before their pods. If one is being orphaned, its pods then never appear to be another's.
+    listed = await kube.list_objects(STATEFUL_SETS, namespace, labels=f"{labels.CLUSTER}={cluster}")
+    stateful_sets = {name_of(item): item for item in listed if is_owned(item, cluster, uid)}
+    controllers = (uid, *map(uid_of, stateful_sets.values()))
+    kinds = [kind for kind in (*CORE, *OPTIONAL) if kind is not STATEFUL_SETS]
     found = await asyncio.gather(*(_list(kube, kind, namespace, cluster) for kind in kinds))
-    by_kind: dict[str, dict[str, Object]] = {}
+    by_kind = {STATEFUL_SETS.kind: stateful_sets}
     absent, unreadable = set(), {}
     for resource, items in zip(kinds, found, strict=True):
         if isinstance(items, NotFound):
@@ -80,9 +85,27 @@ async def read_objects(kube: Kube, namespace: str, cluster: str, uid: str) -> Ob
         if isinstance(items, KubeError):
             unreadable[resource.kind] = str(items)
             continue
-        ours = items if resource is VOLUME_CLAIMS else _owned(items, cluster, uid)
-        by_kind[resource.kind] = {name_of(item): item for item in ours}
+        by_kind[resource.kind] = {
+            name_of(item): item
+            for item in items
+            if resource is VOLUME_CLAIMS or is_owned(item, cluster, *controllers)
+        }
     return Objects(by_kind, frozenset(absent), unreadable)
+
+
+def find_orphans(objects: Objects, names: Names) -> tuple[tuple[str, str], ...]:
+    """Return the kind and name of each object that lacks its owner reference to the cluster.
+
+    The StatefulSets adopt the pods and claims. The CA, and a user's copy of a Secret, must outlive the cluster.
+    """
+    return tuple(
+        (kind, name)
+        for kind, items in objects.by_kind.items()
+        if kind not in {PODS.kind, VOLUME_CLAIMS.kind}
+        for name, item in items.items()
+        if not (controller_of(item) or is_deleting(item))
+        and (kind != SECRETS.kind or name in names.generated_secrets)
+    )
 
 
 async def _list(
@@ -95,7 +118,3 @@ async def _list(
         if resource in OPTIONAL:
             return error
         raise
-
-
-def _owned(items: Iterable[Object], cluster: str, uid: str) -> list[Object]:
-    return [item for item in items if is_owned(item, uid) or is_retained_authority(item, cluster)]

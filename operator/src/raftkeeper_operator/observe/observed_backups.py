@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
+from raftkeeper_operator.observe.backup_record import ENDED
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +52,7 @@ class ObservedBackup:
 
     @property
     def ended(self) -> bool:
-        return self.phase in {"Succeeded", "Failed"}
+        return self.phase in ENDED
 
 
 @dataclass(frozen=True, slots=True)

@@ -97,7 +97,7 @@ class Pod:
     zone: str = ""
     """Zone of the pod's Kubernetes node."""
     cordoned: bool = False
-    """Whether the pod's Kubernetes node is marked unschedulable, as before a drain."""
+    """Whether the pod's Kubernetes node is cordoned, or tainted by an autoscaler, as before a drain."""
     node: NodeStatus | None = None
     """The RaftKeeper node's /v1/status, or None if it did not respond."""
     status_error: str = ""
@@ -145,7 +145,7 @@ class Volume:
     """Why an unbound claim cannot be provisioned from its storage class. Empty if there is no such problem."""
     is_log: bool = False
     owned: bool = True
-    """Whether the claim has this cluster's UID label. False if it was left by a previous cluster."""
+    """Whether the claim has the cluster's label. One that was created by hand may lack it."""
     owner_uids: frozenset[str] = frozenset()
     """UIDs of the claim's owners. Kubernetes garbage-collects the claim when its owners are deleted."""
 
@@ -223,8 +223,8 @@ class Revisions:
 class DisruptionBudget:
     """The observed state of the cluster's PodDisruptionBudget."""
 
-    exempt: str = ""
-    """Name of the pod that may be evicted, or '' if none may."""
+    min_available: int
+    """The number of pods that must stay ready, or -1 if someone has replaced it with another kind of limit."""
     resource_version: str = ""
 
 
@@ -357,6 +357,8 @@ class ObservedState:
     budget: DisruptionBudget | None = None
     drifted: tuple[DriftedObject, ...] = ()
     """Supporting objects that need to be created, updated or deleted."""
+    orphans: tuple[tuple[str, str], ...] = ()
+    """The kind and name of each object that the cluster has yet to adopt."""
     certificates: tuple[Certificate, ...] = ()
     ensemble: Ensemble | None = None
     """The membership as confirmed by the leader with a read index, or None if there is no leader."""

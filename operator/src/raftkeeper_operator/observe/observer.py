@@ -28,7 +28,6 @@ from raftkeeper_operator.clients.resources import (
 )
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
 from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
-from raftkeeper_operator.manifests.supporting_objects import POD_NAME_LABEL
 from raftkeeper_operator.observe.client_addresses import read_assigned_hosts, read_client_addresses
 from raftkeeper_operator.observe.credentials import read_credentials
 from raftkeeper_operator.observe.drift import Applied, find_drift, is_current
@@ -45,7 +44,7 @@ from raftkeeper_operator.observe.fields import (
 from raftkeeper_operator.observe.imports import read_import
 from raftkeeper_operator.observe.infrastructure import Infrastructure, KubernetesNodes
 from raftkeeper_operator.observe.members import MemberResponses, admin_endpoint, query_members
-from raftkeeper_operator.observe.objects import Objects, read_objects
+from raftkeeper_operator.observe.objects import Objects, find_orphans, read_objects
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observed_state import (
     DisruptionBudget,
@@ -249,10 +248,9 @@ class Observer:
         self, cluster: ClusterContext, objects: Objects
     ) -> tuple[KeeperAccess | None, str]:
         names, found = cluster.names, []
-        generated = {names.admin_secret, names.tls_secret} - {names.shared_secret}
         for name in (names.admin_secret, cluster.peer_tls_secret):
             secret = objects.get(SECRETS, name)
-            if secret is None and name not in generated:
+            if secret is None and name not in names.generated_secrets:
                 # A user-provided Secret does not have the cluster's labels, so it is missing from `objects`.
                 secret = await self._kube.get(SECRETS, cluster.namespace, name)
             found.append(secret)
@@ -287,6 +285,7 @@ class Observer:
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
             budget=_budget(objects.get(BUDGETS, names.disruption_budget)),
+            orphans=find_orphans(objects, names),
             drifted=find_drift(cluster, objects, self._applied),
             certificates=read_certificates(cluster, objects),
             ensemble=ensemble,
@@ -337,7 +336,9 @@ class Observer:
         lost = [uid_of(claim) for claim in claims if is_lost(claim, storage)]
         self._losses[uid] = since_ms = {claim: before.get(claim, now_ms) for claim in lost}
         found = [
-            read_volume(item, uid, storage, topology, lost_since_ms=since_ms.get(uid_of(item), 0))
+            read_volume(
+                item, cluster.name, storage, topology, lost_since_ms=since_ms.get(uid_of(item), 0)
+            )
             for item in claims
         ]
         return tuple(
@@ -407,8 +408,5 @@ def _endpoint(pod: Mapping[str, Any]) -> str:
 def _budget(body: Mapping[str, Any] | None) -> DisruptionBudget | None:
     if body is None:
         return None
-    expressions = get_field(body, "spec", "selector", "matchExpressions") or []
-    exempt = [v for one in expressions if one.get("key") == POD_NAME_LABEL for v in one["values"]]
-    # A budget that someone has edited matches no pod name, so the operator applies it again.
-    is_intact = get_field(body, "spec", "maxUnavailable") == 0
-    return DisruptionBudget(",".join(exempt) if is_intact else "*", version_of(body))
+    count = get_field(body, "spec", "minAvailable")
+    return DisruptionBudget(count if isinstance(count, int) else -1, version_of(body))

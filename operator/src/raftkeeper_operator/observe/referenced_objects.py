@@ -15,6 +15,7 @@ from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, CONFIG_MAPS, SECRETS, VOLUME_CLAIMS
 from raftkeeper_operator.manifests.bootstrap_config import BOOTSTRAP, CLUSTER_ID
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.observe.backup_record import status_of
 from raftkeeper_operator.observe.fields import get_field, label
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.secret_data import decode
@@ -135,8 +136,8 @@ async def find_restore(
     where = f"spec.bootstrap.restore.backupName: RaftKeeperBackup {name}"
     if body is None:
         return None, f"{where} does not exist in namespace {cluster.namespace}"
-    if get_field(body, "status", "phase") != "Succeeded":
+    if status_of(body).get("phase") != "Succeeded":
         return None, f"{where} has not completed successfully"
     destination = BackupSpec.model_validate(body["spec"]).destination
-    file = str(get_field(body, "status", "file") or "")
+    file = str(status_of(body).get("file") or "")
     return BackupSource(**dict(destination), file=file), ""

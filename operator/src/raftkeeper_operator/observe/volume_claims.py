@@ -14,7 +14,6 @@ from raftkeeper_operator.observe.fields import (
     condition,
     get_field,
     is_deleting,
-    is_owned,
     label,
     name_of,
     ordinal_of,
@@ -99,7 +98,7 @@ def _topology(body: Mapping[str, Any], storage: Storage) -> VolumeTopology:
 
 def read_volume(
     body: Mapping[str, Any],
-    uid: str,
+    cluster: str,
     storage: Storage,
     topology_key: str = DEFAULT_TOPOLOGY_KEY,
     *,
@@ -130,15 +129,17 @@ def read_volume(
         unbound=is_unbound(body),
         class_error=_class_error(body, storage.classes),
         is_log=kind == LOG_CLAIM,
-        owned=is_owned(body, uid),
+        owned=label(body, labels.CLUSTER) == cluster,
         owner_uids=frozenset(str(owner.get("uid") or "") for owner in stateful_set_owners(body)),
     )
 
 
 def is_unbound(body: Mapping[str, Any]) -> bool:
-    """Return whether the claim has never been bound."""
+    """Return whether the claim has never been bound. A restored claim that is waiting for its data does not count."""
     pending = get_field(body, "status", "phase") in {None, "Pending"}
-    return pending and not get_field(body, "spec", "volumeName")
+    sources = ("volumeName", "selector", "dataSource", "dataSourceRef")
+    has_data = label(body, labels.MEMBER) or any(get_field(body, "spec", key) for key in sources)
+    return pending and not has_data
 
 
 def _class_error(body: Mapping[str, Any], classes: Mapping[str, bool] | None) -> str:

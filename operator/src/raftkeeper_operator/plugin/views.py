@@ -27,7 +27,9 @@ PHASE_STYLES = {
     "Hibernated": DIM,
 }
 STATE_STYLES = {"Healthy": GOOD, "Unreachable": BAD, "VolumeLost": BAD}
-GOOD_WHEN_FALSE = frozenset({ConditionType.RECOVERY_REQUIRED, ConditionType.PROGRESSING})
+GOOD_WHEN_FALSE = frozenset(
+    {ConditionType.RECOVERY_REQUIRED, ConditionType.RECONCILING, ConditionType.STALLED}
+)
 NONE = "-"
 
 
@@ -107,7 +109,7 @@ def show_import(status: ImportStatus) -> Text:
 
 def _staleness_warning(body: Object, status: ClusterStatus) -> Text | None:
     generation = body["metadata"].get("generation")
-    if status.observed_generation is None:
+    if status.observed_generation is None or status.observed_generation < 0:
         return Text("the cluster has not been reconciled yet; is the operator running?", BAD)
     if generation is not None and generation > status.observed_generation:
         return Text("the operator has not observed the latest spec change yet", WARNING)

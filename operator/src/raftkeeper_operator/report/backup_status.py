@@ -11,7 +11,7 @@ from raftkeeper_operator.observe.observed_backups import (
     ObservedSchedule,
 )
 from raftkeeper_operator.report.cluster_status import timestamp
-from raftkeeper_operator.report.verdict import Verdict
+from raftkeeper_operator.report.verdict import Verdict, with_stalled
 
 Status = dict[str, Any]
 
@@ -39,6 +39,21 @@ def running_backup_report(problem: str, before: Mapping[str, Any]) -> tuple[Stat
         status["message"] = problem
     message = f"the backup Job has not succeeded yet: {problem}" if problem else JOB_RUNNING
     return status, ("Complete", "False", "BackupRunning", message)
+
+
+def ended_backup_report(status: Status) -> tuple[Status, Verdict]:
+    """Return the status and condition of a backup that has succeeded or failed."""
+    if status["phase"] == "Failed":
+        return status, ("Complete", "False", "BackupFailed", status.get("message", ""))
+    message = f"{status.get('znodes')} znodes, {status.get('bytes')} bytes"
+    return status, ("Complete", "True", "BackupSucceeded", message)
+
+
+def with_progress(verdict: Verdict) -> list[Verdict]:
+    """Return the condition of a backup or schedule, followed by those that kstatus reads."""
+    _, _, reason, message = verdict
+    is_waiting = reason in {"BackupRunning", "ClusterNotFound"}
+    return with_stalled([verdict, ("Reconciling", str(is_waiting), reason, message)])
 
 
 def schedule_report(

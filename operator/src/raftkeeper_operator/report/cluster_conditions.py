@@ -1,7 +1,7 @@
 """Conditions and phase of a cluster.
 
 Each condition is computed independently from the observed state. The plan contributes only to
-Progressing and to the bootstrap message. Conditions that depend on the leader become Unknown when
+Reconciling and to the bootstrap message. Conditions that depend on the leader become Unknown when
 there is none, instead of keeping a stale value.
 """
 
@@ -9,7 +9,7 @@ from collections import Counter
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.address_change import explain_moved_volumes, protect_running_members
-from raftkeeper_operator.decide.disruptions import change_blockers
+from raftkeeper_operator.decide.disruptions import change_blockers, reconcile_budget
 from raftkeeper_operator.decide.facts import Facts, names, quorum
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.decide.pods_not_running import pod_not_running, rejected_pod
@@ -49,7 +49,7 @@ OUT_OF_MEMORY_MS = 60 * 60_000
 def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdict]]:
     """Return the cluster's phase and conditions."""
     facts = Facts(state)
-    verdicts = [_ready(facts, plan), _progressing(facts, plan)]
+    verdicts = [_ready(facts, plan), _reconciling(facts, plan)]
     return phase_of(facts), [*verdicts, *(evaluate(facts) for evaluate in EVALUATORS)]
 
 
@@ -57,7 +57,7 @@ def invalid_spec_conditions(message: str) -> list[Verdict]:
     """Return the conditions of a cluster that could not be observed because its spec is invalid."""
     found: list[Verdict] = [
         (C.SPEC_ACCEPTED.value, "False", R.SPEC_INVALID.value, message),
-        (C.PROGRESSING.value, "True", R.BLOCKED.value, f"invalid spec: {message}"),
+        (C.RECONCILING.value, "True", R.BLOCKED.value, f"invalid spec: {message}"),
     ]
     not_observed = "not observed while the spec is invalid; members keep running"
     kinds = (C.READY, *EVALUATED_TYPES)
@@ -181,14 +181,14 @@ def _recent_oom_kills(facts: Facts) -> str:
     )
 
 
-def _progressing(facts: Facts, plan: Plan) -> Verdict:
+def _reconciling(facts: Facts, plan: Plan) -> Verdict:
     if facts.desired.paused:
-        return no(C.PROGRESSING, R.PAUSED, plan.message)
+        return no(C.RECONCILING, R.PAUSED, plan.message)
     if plan.action is not None:
-        return yes(C.PROGRESSING, R.RECONCILING, plan.message)
+        return yes(C.RECONCILING, R.RECONCILING, plan.message)
     if plan.idle or plan.reason == "Hibernated":
-        return no(C.PROGRESSING, R.RECONCILED, plan.message)
-    return yes(C.PROGRESSING, R.BLOCKED, plan.message)
+        return no(C.RECONCILING, R.RECONCILED, plan.message)
+    return yes(C.RECONCILING, R.BLOCKED, plan.message)
 
 
 def _replicated(facts: Facts) -> Verdict:
@@ -311,6 +311,12 @@ def _disruption(facts: Facts) -> Verdict:
     kind = C.DISRUPTION_ALLOWED
     if ensemble is None:
         return unknown(kind, facts)
+    if facts.desired.pod_disruption_budget and (update := reconcile_budget(facts)):
+        if backoff := facts.backoff(update):
+            why = f"the PodDisruptionBudget cannot be applied: {backoff.message}"
+            return no(kind, R.BUDGET_NOT_APPLIED, why)
+        if facts.state.budget is None:
+            return no(kind, R.BUDGET_NOT_APPLIED, "the PodDisruptionBudget does not exist")
     if blockers := change_blockers(ensemble):
         return no(kind, R.CHANGE_IN_PROGRESS, blockers[0])
     if (grant := ensemble.grant) is not None and ensemble.granted is not None:
@@ -331,6 +337,27 @@ def _disruption(facts: Facts) -> Verdict:
     if refused := [voter.stop.reason for voter in ensemble.voters if not voter.stop.safe]:
         return no(kind, R.CHANGE_IN_PROGRESS, refused[0])
     return yes(kind, R.ALL_VOTERS_HEALTHY, "all voters are healthy, so one can be disrupted")
+
+
+def _nodes(facts: Facts) -> Verdict:
+    ensemble, kind = facts.state.ensemble, C.NODE_FAULT_TOLERANT
+    if ensemble is None:
+        return unknown(kind, facts)
+    total = len(ensemble.voters)
+    if total < 3:
+        return no(kind, R.TOO_FEW_VOTERS, f"{total} voter(s) cannot tolerate the loss of a node")
+    # The nodes of other sites are unknown here, and are reported by those sites.
+    hosts = {pod.name: pod.node_name for pod in facts.state.pods}
+    healthy = Counter(hosts.get(v.pod) or v.pod for v in ensemble.voters if facts.healthy(v))
+    node, count = max(healthy.items(), key=lambda item: item[1], default=("", 0))
+    if total - count < quorum(total):
+        why = f"the quorum is lost if node {node} fails, because it runs {count} of {total} voters"
+        return no(kind, R.VOTERS_SHARE_NODE, why)
+    if healthy.total() - count < quorum(total):
+        unhealthy = names(voter for voter in ensemble.voters if not facts.healthy(voter))
+        why = f"the loss of a node can break quorum until these members are healthy: {unhealthy}"
+        return no(kind, R.MEMBER_DOWN, why)
+    return yes(kind, R.VOTERS_SPREAD, "quorum survives the loss of any one node")
 
 
 def _zones(facts: Facts) -> Verdict:
@@ -413,6 +440,7 @@ EVALUATED_TYPES = (
     C.OBSERVERS_READY,
     C.UPGRADED,
     C.DISRUPTION_ALLOWED,
+    C.NODE_FAULT_TOLERANT,
     C.ZONE_FAULT_TOLERANT,
     C.STORAGE_HEALTHY,
     C.MEMORY_HEALTHY,
@@ -426,6 +454,7 @@ EVALUATORS: tuple[Evaluator, ...] = (
     _observers,
     _upgraded,
     _disruption,
+    _nodes,
     _zones,
     storage_condition,
     _memory_healthy,

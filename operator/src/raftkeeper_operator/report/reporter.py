@@ -5,6 +5,7 @@ A failed write does not abort the reconcile. The next reconcile writes again.
 
 import time
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 import structlog
@@ -32,7 +33,7 @@ from raftkeeper_operator.report.cluster_status import (
 )
 from raftkeeper_operator.report.events import EventRecorder
 from raftkeeper_operator.report.pod_labels import label_members
-from raftkeeper_operator.report.verdict import merge_conditions
+from raftkeeper_operator.report.verdict import merge_conditions, with_stalled
 
 log = structlog.get_logger(__name__)
 
@@ -84,6 +85,8 @@ class Reporter:
             )
         self._update_metrics(observation, plan, report)
         await label_members(self._kube, observation)
+        if report is not None and not done:
+            plan = replace(plan, message=f"{plan.message}: {report.message}")
         await self._write(observation, PlanResult(plan, failure, done), report)
 
     async def report_invalid_spec(self, body: Object, message: str) -> None:
@@ -93,7 +96,7 @@ class Reporter:
         self._update_metrics_for_invalid_spec(body)
         before, now_ms = get_field(body, "status") or {}, time.time_ns() // 1_000_000
         generation = int(get_field(body, "metadata", "generation") or 0)
-        verdicts = invalid_spec_conditions(message)
+        verdicts = with_stalled(invalid_spec_conditions(message))
         verdicts.append(backup_condition(None, condition(body, "BackupHealthy")))
         known = before.get("conditions") or []
         status = {
@@ -113,6 +116,10 @@ class Reporter:
         state = observation.state
         phase, verdicts = evaluate_cluster(state, result.plan)
         verdicts = with_acceptance_conditions(verdicts, observation, report)
+        if result.plan.reason not in {"StartingRecovery", "Recovering", "Recovered"}:
+            verdicts = with_stalled(
+                verdicts
+            )  # before BackupHealthy, which does not stall a cluster
         verdicts.append(
             backup_condition(observation.backups, condition(observation.body, "BackupHealthy"))
         )

@@ -12,6 +12,15 @@ Verdict: TypeAlias = tuple[str, str, str, str]
 Evaluator: TypeAlias = Callable[[Facts], Verdict]
 
 PLANNED_DOWNTIME = frozenset({Reason.HIBERNATED, Reason.IMPORTING, Reason.IMPORT_FAILED})
+STALLING = frozenset(
+    {
+        *(Reason.SPEC_INVALID, Reason.NAME_CONFLICT, Reason.SCHEDULE_INVALID),
+        *(Reason.ROLLED_BACK, Reason.UPGRADE_STALLED, Reason.VERSION_SKEW),
+        *(Reason.CLUSTER_ID_MISMATCH, Reason.ADDRESS_CHANGED, Reason.PERMANENT_QUORUM_LOSS),
+        *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED),
+    }
+)
+"""The reasons for which a resource cannot reach its spec until someone intervenes."""
 
 
 def yes(kind: ConditionType, reason: Reason, message: str) -> Verdict:
@@ -32,6 +41,16 @@ def unknown(kind: ConditionType, facts: Facts) -> Verdict:
     if facts.desired.hibernate:
         reason = Reason.HIBERNATED
     return kind.value, "Unknown", reason.value, "unknown while there is no leader"
+
+
+def with_stalled(verdicts: Sequence[Verdict]) -> list[Verdict]:
+    """Add Stalled if a condition has a `STALLING` reason. Reconciling becomes False, or kstatus would keep waiting."""
+    cause = next((verdict[2:] for verdict in verdicts if verdict[2] in STALLING), None)
+    if cause is None:
+        return list(verdicts)
+    reconciling, stalled = ConditionType.RECONCILING.value, ConditionType.STALLED.value
+    found = [(reconciling, "False", *cause) if one[0] == reconciling else one for one in verdicts]
+    return [*found, (stalled, "True", *cause)]
 
 
 def merge_conditions(

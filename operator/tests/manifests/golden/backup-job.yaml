@@ -9,7 +9,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: backup
     raftkeeper.io/backup: nightly-1
   ownerReferences:
@@ -30,7 +29,6 @@ spec:
         app.kubernetes.io/instance: zoo
         app.kubernetes.io/managed-by: raftkeeper-operator
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
         app.kubernetes.io/component: backup
         raftkeeper.io/backup: nightly-1
       annotations: {}
@@ -95,6 +93,7 @@ spec:
         - /etc/raftkeeper/peer-tls/ca.crt
         - --name
         - nightly-1
+        - --if-absent
         - --result-file
         - /dev/termination-log
         env: []

@@ -9,7 +9,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: bootstrap
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -35,7 +34,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: bootstrap
   ownerReferences:
   - apiVersion: raftkeeper.io/v1

@@ -9,7 +9,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -18,7 +17,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
 spec:
-  maxUnavailable: 0
+  minAvailable: 2
   selector:
     matchLabels:
       raftkeeper.io/cluster: zoo
@@ -28,8 +27,4 @@ spec:
       operator: NotIn
       values:
       - observer
-    - key: statefulset.kubernetes.io/pod-name
-      operator: NotIn
-      values:
-      - zoo-1
   unhealthyPodEvictionPolicy: AlwaysAllow

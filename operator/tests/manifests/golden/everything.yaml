@@ -9,7 +9,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -31,7 +30,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: config
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -145,7 +143,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: members
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -184,7 +181,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -220,7 +216,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: discovery
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -272,7 +267,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -356,7 +350,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -392,7 +385,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -551,7 +543,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -583,7 +574,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -615,7 +605,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -647,7 +636,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -680,7 +668,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -713,7 +700,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -746,7 +732,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -779,7 +764,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -812,7 +796,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -846,7 +829,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -856,7 +838,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
   annotations:
-    raftkeeper.io/stateful-set-digest: ae608418e5
+    raftkeeper.io/stateful-set-digest: b74efa2037
 spec:
   replicas: 2
   serviceName: zoo-members
@@ -878,7 +860,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         app.kubernetes.io/managed-by: raftkeeper-operator
-        raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/routed: 'true'
         raftkeeper.io/route-a: 'true'
         raftkeeper.io/route-b: 'true'
@@ -886,7 +867,8 @@ spec:
         team: storage
         raftkeeper.io/zone: b
       annotations:
-        raftkeeper.io/revision: ddfb283a97
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
+        raftkeeper.io/revision: 7b08f1c81e
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -1123,7 +1105,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce
@@ -1140,7 +1121,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce

@@ -9,7 +9,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -29,7 +28,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: config
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -111,7 +109,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: members
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -150,7 +147,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -181,7 +177,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: discovery
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -228,7 +223,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -260,7 +254,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -292,7 +285,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -325,7 +317,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -335,7 +326,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
   annotations:
-    raftkeeper.io/stateful-set-digest: 90ea9d0091
+    raftkeeper.io/stateful-set-digest: a13c7adc11
 spec:
   replicas: 2
   serviceName: zoo-members
@@ -357,14 +348,14 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         app.kubernetes.io/managed-by: raftkeeper-operator
-        raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/routed: 'true'
         raftkeeper.io/route-a: 'true'
         raftkeeper.io/route-b: 'true'
         raftkeeper.io/route-c: 'true'
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: f93041d98a
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
+        raftkeeper.io/revision: 2d1fe75da6
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -551,7 +542,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce

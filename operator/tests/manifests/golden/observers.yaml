@@ -10,7 +10,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -20,7 +19,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
   annotations:
-    raftkeeper.io/stateful-set-digest: 508296cc08
+    raftkeeper.io/stateful-set-digest: 791ed8d55c
 spec:
   replicas: 2
   serviceName: zoo-members
@@ -42,7 +41,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         app.kubernetes.io/managed-by: raftkeeper-operator
-        raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/routed: 'true'
         raftkeeper.io/route-a: 'true'
         raftkeeper.io/route-b: 'true'
@@ -50,7 +48,8 @@ spec:
         team: storage
         raftkeeper.io/zone: observer
       annotations:
-        raftkeeper.io/revision: ddfb283a97
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
+        raftkeeper.io/revision: 7b08f1c81e
         raftkeeper.io/placement: 0c712374ca
     spec:
       serviceAccountName: zoo
@@ -297,7 +296,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce
@@ -314,7 +312,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce

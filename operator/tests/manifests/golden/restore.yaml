@@ -10,7 +10,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -20,7 +19,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
   annotations:
-    raftkeeper.io/stateful-set-digest: cd8367b304
+    raftkeeper.io/stateful-set-digest: a600bbc61c
 spec:
   replicas: 2
   serviceName: zoo-members
@@ -42,14 +41,14 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         app.kubernetes.io/managed-by: raftkeeper-operator
-        raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/routed: 'true'
         raftkeeper.io/route-a: 'true'
         raftkeeper.io/route-b: 'true'
         raftkeeper.io/route-c: 'true'
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: f93041d98a
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
+        raftkeeper.io/revision: 2d1fe75da6
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -334,7 +333,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce

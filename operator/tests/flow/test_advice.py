@@ -1,0 +1,58 @@
+"""Tests that follow the advice to delete something, from the status and the runbook.
+
+The advice to delete a claim or to force a recovery is followed in test_flow.py, test_adoption.py and the model.
+"""
+
+import pytest
+from tests.flow.test_flow import KEY, STEPS_MAX, World, world
+from tests.flow.test_import import LIVE
+
+pytestmark = pytest.mark.slow
+
+__all__ = ["world"]
+
+DELETE, RETAIN = ({"retention": {"whenDeleted": policy}} for policy in ("Delete", "Retain"))
+
+
+async def delete_and_apply(world: World, **spec: object) -> None:
+    key, body = ("raftkeeperclusters", *KEY), world.cluster()
+    body["metadata"]["finalizers"] = ["raftkeeper.io/finalizer"]
+    world.api.objects.delete(key, {})
+    for _ in range(STEPS_MAX):
+        if (await world._start("")(KEY)).finished:
+            break
+        await world.controllers.tick()
+    world.api.objects.merge(key, {"metadata": {"finalizers": []}}, status=False)
+    world.api.objects.create(
+        key, {"apiVersion": body["apiVersion"], "kind": body["kind"], "spec": spec}
+    )
+    await world.controllers.tick()
+
+
+@pytest.mark.parametrize("problem", ["import", "cluster ID"])
+async def test_recreating_the_cluster_as_advised_keeps_its_data(world: World, problem: str) -> None:
+    # New certificates get the simulated time, which must stay behind the real time.
+    world.controllers.now_ms -= 24 * 3_600_000
+    world.failed_voters = 3
+    await world.settle("")
+    disks = set(world.controllers.disks)
+    if problem == "import":
+        await delete_and_apply(world, storage=DELETE, bootstrap={"import": LIVE})
+        await world.run_until("set storage.retention.whenDeleted to Retain")
+    else:
+        world.want(storage=DELETE)
+        await world.settle("")
+        world.cluster()["status"]["clusterId"] = "d" * 32
+        await world.run_until("the pods belong to ensemble")
+    world.want(storage=RETAIN)
+    await delete_and_apply(world)
+    await world.settle("")
+    assert (set(world.controllers.disks), world.cluster()["status"]["ready"]) == (disks, "3/3")
+
+
+async def test_deleted_certificate_is_reissued_by_the_same_authority(world: World) -> None:
+    await world.settle("")
+    old = world.api.objects.delete(("secrets", KEY[0], "zoo-tls"), {})["data"]
+    await world.settle("")
+    new = world.controllers.of("secrets")["zoo-tls"]["data"]
+    assert (new["ca.crt"] == old["ca.crt"], new["tls.crt"] == old["tls.crt"]) == (True, False)
