@@ -1,4 +1,4 @@
-# Three members with default settings: one per node, spread across zones if there are any, with 10 GiB each.
+# Three members with 10 GiB each, which also fit on a laptop's single node.
 # Clients connect to zoo-client-a:2181,zoo-client-b:2181,zoo-client-c:2181.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
@@ -6,3 +6,8 @@ metadata:
   name: zoo
 spec:
   replicas: 3
+  # For production, omit the rest. Each member then requires its own node, and requests 250m and 512Mi.
+  placement:
+    nodeAntiAffinity: Preferred
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}

@@ -81,8 +81,16 @@ def operator(release: Operator) -> Iterator[Operator]:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run the tests that share an ensemble one after another, so that it does not exist during other tests."""
-    items.sort(key=_shared_spec)
+    """Run the tests that share an ensemble one after another, so that it does not exist during other tests.
+
+    A test that installs the operator itself comes first, before the `release` fixture does.
+    """
+    items.sort(
+        key=lambda test: (
+            "bare_cluster" not in getattr(test, "fixturenames", ()),
+            _shared_spec(test),
+        )
+    )
 
 
 @pytest.fixture(scope="session")

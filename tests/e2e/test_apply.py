@@ -12,17 +12,15 @@ from e2e.load import Load
 @pytest.mark.ci
 @pytest.mark.shared
 def test_apply_creates_three_members_in_three_zones(
-    ensemble: Ensemble, load: Load, provider: Provider, api: Api
+    ensemble: Ensemble, load: Load, provider: Provider
 ) -> None:
     assert sorted(member.zone for member in ensemble.members()) == provider.zones[:3]
     ensemble.wait(
         "the ensemble to allow a disruption",
         lambda: ensemble.condition("DisruptionAllowed")["status"] == "True",
     )
-    assert (
-        api.get("poddisruptionbudgets", ensemble.namespace, ensemble.name)["spec"]["maxUnavailable"]
-        == 0
-    )
+    ensemble.wait("the budget to allow a disruption", lambda: ensemble.allowed_disruptions() == 1)
+    assert ensemble.condition("NodeFaultTolerant")["status"] == "True"
     load.start(ensemble.host, NODE_IMAGE)
     load.wait_for_progress(writes=400)
     report = load.finish(ensemble.addresses())

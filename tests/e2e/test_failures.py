@@ -132,7 +132,7 @@ def test_sessions_survive_a_silent_node(
         ensemble.wait("the pod to be withdrawn", lambda: pod not in ensemble.routed_pods())
         assert is_ready(api.get("pods", ensemble.namespace, pod)), "Kubernetes withdrew it first"
         assert len(ensemble.routed_pods()) == 2
-        ensemble.wait_for_message("Progressing", pod)
+        ensemble.wait_for_message("Reconciling", pod)
         ensemble.wait("clients to move", lambda: load.report().counts["reconnects"])
         ensemble.wait("Kubernetes to notice", lambda: not all(map(is_ready, ensemble.pods())))
     finally:

@@ -30,3 +30,10 @@ def test_status_explains_anti_affinity_scheduling_failure(ensemble: Ensemble) ->
     ensemble.wait("the status to name the field", is_named)
     ensemble.change(placement={"nodeAntiAffinity": "Preferred"})
     ensemble.wait_settled(5, timeout_s=240)
+
+
+def test_anti_affinity_can_be_corrected_before_bootstrap(ensemble: Ensemble) -> None:
+    ensemble.apply(replicas=5, upgrade={"progressDeadline": "1h"})
+    ensemble.wait_for_message("Ready", "set it to Preferred")
+    ensemble.change(placement={"nodeAntiAffinity": "Preferred"})
+    ensemble.wait_settled(5)

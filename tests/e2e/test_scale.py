@@ -7,7 +7,6 @@ from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
 
-@pytest.mark.ci
 @pytest.mark.shared(placement=SHARED_NODES)
 def test_scale_up_and_back_preserves_sessions_and_writes(ensemble: Ensemble, load: Load) -> None:
     scale_there_and_back(ensemble, load, 5)

@@ -115,6 +115,23 @@ def test_member_marked_as_diverged_repairs_itself_after_a_restart(
     assert not (directory / "diverged").exists()
 
 
+def test_members_serve_again_after_their_markers_are_deleted(ensemble: Ensemble) -> None:
+    """This is the runbook's advice for when no healthy member remains."""
+    with kazoo_client(ensemble.hosts(), timeout=10) as client:
+        client.create("/kept")
+    for node in ensemble.nodes.values():
+        node.kill()
+        data = DataDirectory.open(node.data_directory, StorageOptions(record_bytes_max=4 << 20))
+        data.mark_diverged(DataFault("the state of this member differs", ()))
+        data.close()
+    for node in ensemble.nodes.values():
+        (node.data_directory / "diverged").unlink()
+        node.launch()
+    for node in ensemble.nodes.values():
+        wait_until(node.check_ready, "the member is ready again")
+    assert ensemble_has(ensemble, ensemble.leader(), "/kept")
+
+
 def ensemble_has(ensemble: Ensemble, number: int, path: str) -> bool:
     with kazoo_client(ensemble.hosts(number), timeout=10) as client:
         return client.exists(path) is not None

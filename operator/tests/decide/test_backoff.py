@@ -15,6 +15,7 @@ from tests.decide.states import (
 from tests.decide.states import decide_after_budget as decide
 from tests.decide.test_repair import lost
 
+from raftkeeper_operator.decide import rules
 from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.plan import (
     Action,
@@ -100,8 +101,7 @@ def test_object_creation_in_backoff_does_not_block_member_replacement(
 ) -> None:
     result = decide(with_backoff(state, action))
     assert result.name == "AddLearner"
-    repaired = replace(state, pods=healthy_cluster().pods, ensemble=healthy_cluster().ensemble)
-    assert decide(repaired).action == action
+    assert rules.decide(state).action == action
 
 
 def test_backoff_in_one_zone_does_not_block_scaling_others() -> None:

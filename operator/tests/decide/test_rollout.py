@@ -214,9 +214,9 @@ def test_pod_waiting_to_join_is_deleted_without_a_disruption_check() -> None:
 
 def test_unhealthy_pod_is_restarted_first_if_quorum_is_safe() -> None:
     state = change_pod(rolling(), "x-1", ready=False, ready_since_ms=0)
-    assert decide_when_granted(state).action == DeletePod("x-1", "uid-x-1")
+    assert decide_when_granted(state).action == EvictPod("x-1", "uid-x-1")
     second = change_member(change_pod(state, "x-2", revision="v1"), 3, caught_up=False)
-    assert decide_when_granted(second).action == EvictPod("x-2", "uid-x-2")
+    assert decide_when_granted(second).action == DeletePod("x-2", "uid-x-2")
     plan = decide_when_granted(change_member(second, 2, caught_up=False))
     assert (plan.action, plan.reason) == (None, "DisruptionBlocked")
 

@@ -5,7 +5,7 @@ The advice to delete a claim or to force a recovery is followed in test_flow.py,
 
 import pytest
 from tests.flow.test_flow import KEY, STEPS_MAX, World, world
-from tests.flow.test_import import LIVE
+from tests.flow.test_import import LIVE, reach
 
 pytestmark = pytest.mark.slow
 
@@ -56,3 +56,27 @@ async def test_deleted_certificate_is_reissued_by_the_same_authority(world: Worl
     await world.settle("")
     new = world.controllers.of("secrets")["zoo-tls"]["data"]
     assert (new["ca.crt"] == old["ca.crt"], new["tls.crt"] == old["tls.crt"]) == (True, False)
+
+
+async def test_abandoning_an_import_deletes_only_the_partial_copy(world: World) -> None:
+    world.api.put(
+        {"kind": "PersistentVolumeClaim", "metadata": {"namespace": KEY[0], "name": "data-zk-0"}}
+    )
+    world.want(replicas=1, bootstrap={"import": LIVE})
+    await reach(world, "Pending", "Job zoo-import is starting")
+    world.want(storage=DELETE)
+    await delete_and_apply(world)
+    assert set(world.controllers.of("persistentvolumeclaims")) == {"data-zk-0"}
+
+
+async def test_restoring_the_labels_resolves_a_name_conflict(world: World) -> None:
+    await world.settle("")
+    metadata = world.controllers.of("services")["zoo"]["metadata"]
+    metadata |= {"labels": {}, "ownerReferences": []}
+    await world.run_until("name-conflict.md")
+    metadata["labels"] = {
+        "raftkeeper.io/cluster": "zoo",
+        "app.kubernetes.io/managed-by": "raftkeeper-operator",
+    }
+    await world.settle("")
+    assert world.controllers.of("services")["zoo"]["metadata"]["ownerReferences"]

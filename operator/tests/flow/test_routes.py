@@ -73,11 +73,14 @@ async def test_silent_member_is_withdrawn_and_reported_until_it_returns(world: W
     await step(KEY)
     assert selected(world, "zoo") == ["zoo-0", "zoo-1"]
     assert routes(world) == [["zoo-0"], ["zoo-1"], []]
+    assert world.controllers.of("poddisruptionbudgets")["zoo"]["spec"]["minAvailable"] == 3
+    await step(KEY)
     assert "zoo-2 (member 3): it is not responding" in world.plan()["message"]
     assert condition(world, "Reconciling")["reason"] == "Blocked"
     await servers.start(address, node, decode(world.controllers.of("secrets")["zoo-tls"]))
     await step(KEY)
     assert (len(selected(world, "zoo")), routes(world)[2]) == (3, ["zoo-2"])
+    await step(KEY)
     assert world.plan()["reason"] == "Reconciled"
 
 

@@ -9,18 +9,18 @@ metadata:
   uid: 00000000-0000-0000-0000-000000000004
   generation: 2
   creationTimestamp: '2026-01-01T00:00:00Z'
-  resourceVersion: '150'
+  resourceVersion: '162'
 spec:
   replicas: 3
   image:
     pullPolicy: IfNotPresent
     pullSecrets: []
   resources:
+    limits:
+      memory: 1Gi
     requests:
       cpu: 250m
       memory: 512Mi
-    limits:
-      memory: 1Gi
   storage:
     data:
       size: 10Gi
@@ -86,10 +86,10 @@ spec:
   serviceAccount:
     annotations: {}
   upgrade:
-    strategy: Auto
     minHealthySeconds: 15
-    progressDeadline: 10m
     onFailure: Rollback
+    progressDeadline: 10m
+    strategy: Auto
   disruption:
     podDisruptionBudget: true
     allowSingleNodeDrain: true
@@ -121,15 +121,15 @@ status:
   ready: 3/3
   targetVersion: 0.1.0
   image: localhost/raftkeeper:0.1.0
-  revision: 1c3c0945e7
-  operatorRevision: 620a231997
+  revision: 9e0e459810
+  operatorRevision: ca3ba1120d
   selector: app.kubernetes.io/component=member,raftkeeper.io/cluster=zoo
   readyReplicas: 3
   updatedReplicas: 3
   plan:
     reason: Reconciled
     message: the cluster matches its spec
-    since: '2026-12-27T00:42:26Z'
+    since: '2026-12-28T15:05:46Z'
   endpoints:
     members:
     - zoo-0.zoo-members.ns.svc.cluster.local:2181
@@ -146,85 +146,91 @@ status:
     status: 'True'
     reason: QuorumAvailable
     message: zoo-1 is the leader; 3 of 3 voters are healthy
-    lastTransitionTime: '2026-12-27T00:33:46Z'
+    lastTransitionTime: '2026-12-28T14:55:46Z'
     observedGeneration: 2
-  - type: Progressing
+  - type: Reconciling
     status: 'False'
     reason: Reconciled
     message: the cluster matches its spec
-    lastTransitionTime: '2026-12-27T00:42:26Z'
+    lastTransitionTime: '2026-12-28T15:05:46Z'
     observedGeneration: 2
   - type: FullyReplicated
     status: 'True'
     reason: AllVotersCaughtUp
     message: all 3 voters have all committed entries
-    lastTransitionTime: '2026-12-27T00:33:46Z'
+    lastTransitionTime: '2026-12-28T14:55:46Z'
     observedGeneration: 2
   - type: SizeAligned
     status: 'True'
     reason: SizeReached
     message: 3 voters, matching the spec
-    lastTransitionTime: '2026-12-27T00:40:26Z'
+    lastTransitionTime: '2026-12-28T15:03:26Z'
     observedGeneration: 2
   - type: ObserversReady
     status: 'True'
     reason: AllObserversHealthy
     message: the spec has no observers
-    lastTransitionTime: '2026-12-27T00:29:06Z'
+    lastTransitionTime: '2026-12-28T14:51:06Z'
     observedGeneration: 2
   - type: Upgraded
     status: 'True'
     reason: UpToDate
-    message: all pods run revision 1c3c0945e7
-    lastTransitionTime: '2026-12-27T00:33:46Z'
+    message: all pods run revision 9e0e459810
+    lastTransitionTime: '2026-12-28T14:55:46Z'
     observedGeneration: 2
   - type: DisruptionAllowed
     status: 'True'
     reason: AllVotersHealthy
     message: all voters are healthy, so one can be disrupted
-    lastTransitionTime: '2026-12-27T00:40:26Z'
+    lastTransitionTime: '2026-12-28T15:03:26Z'
+    observedGeneration: 2
+  - type: NodeFaultTolerant
+    status: 'True'
+    reason: VotersSpread
+    message: quorum survives the loss of any one node
+    lastTransitionTime: '2026-12-28T15:03:26Z'
     observedGeneration: 2
   - type: ZoneFaultTolerant
     status: 'True'
     reason: ZonesBalanced
     message: quorum survives the loss of any one of zone-1, zone-2, zone-3
-    lastTransitionTime: '2026-12-27T00:40:26Z'
+    lastTransitionTime: '2026-12-28T15:03:26Z'
     observedGeneration: 2
   - type: StorageHealthy
     status: 'True'
     reason: VolumesHealthy
     message: every member has its volumes, with free space
-    lastTransitionTime: '2026-12-27T00:33:46Z'
+    lastTransitionTime: '2026-12-28T14:55:46Z'
     observedGeneration: 2
   - type: MemoryHealthy
     status: 'True'
     reason: MemorySufficient
     message: the data fits in the memory of every member
-    lastTransitionTime: '2026-12-27T00:33:46Z'
+    lastTransitionTime: '2026-12-28T14:55:46Z'
     observedGeneration: 2
   - type: CertificatesValid
     status: 'True'
     reason: CertificatesCurrent
     message: all certificates are valid
-    lastTransitionTime: '2026-12-27T00:30:06Z'
+    lastTransitionTime: '2026-12-28T14:52:06Z'
     observedGeneration: 2
   - type: RecoveryRequired
     status: 'False'
     reason: NoRecoveryNeeded
     message: a majority is available or can recover automatically
-    lastTransitionTime: '2026-12-27T00:29:06Z'
+    lastTransitionTime: '2026-12-28T14:51:06Z'
     observedGeneration: 2
   - type: SpecAccepted
     status: 'True'
     reason: SpecValid
     message: the spec is valid
-    lastTransitionTime: '2026-12-27T00:29:06Z'
+    lastTransitionTime: '2026-12-28T14:51:06Z'
     observedGeneration: 2
   - type: BackupHealthy
     status: Unknown
     reason: NoBackup
     message: there is no backup of this cluster
-    lastTransitionTime: '2026-12-27T00:29:06Z'
+    lastTransitionTime: '2026-12-28T14:51:06Z'
     observedGeneration: 2
   clusterId: cccccccccccccccccccccccccccccccc
   version: 1.0.0
@@ -236,7 +242,7 @@ status:
   leader:
     id: 2
     pod: zoo-1
-    since: '2026-12-27T00:42:26Z'
+    since: '2026-12-28T15:05:46Z'
     zone: zone-2
   members:
   - id: 1
@@ -248,7 +254,7 @@ status:
     matchIndex: 100
     lag: 0
     clients: 0
-    revision: 1c3c0945e7
+    revision: 9e0e459810
     incarnation: '00000000000000000000000000000001'
   - id: 2
     pod: zoo-1
@@ -259,7 +265,7 @@ status:
     matchIndex: 100
     lag: 0
     clients: 0
-    revision: 1c3c0945e7
+    revision: 9e0e459810
     incarnation: '00000000000000000000000000000002'
   - id: 3
     pod: zoo-2
@@ -270,7 +276,7 @@ status:
     matchIndex: 100
     lag: 0
     clients: 0
-    revision: 1c3c0945e7
+    revision: 9e0e459810
     incarnation: '00000000000000000000000000000003'
   zones:
   - name: zone-1
@@ -285,18 +291,18 @@ status:
   zonesSummary: zone-1:1 zone-2:1 zone-3:1
   retiredVolumes:
   - claim: data-zoo-3
-    retiredAt: '2026-12-27T00:41:06Z'
+    retiredAt: '2026-12-28T15:04:26Z'
     memberId: 4
-    deleteAfter: '2027-01-03T00:41:06Z'
+    deleteAfter: '2027-01-04T15:04:26Z'
   - claim: data-zoo-4
-    retiredAt: '2026-12-27T00:41:26Z'
+    retiredAt: '2026-12-28T15:04:46Z'
     memberId: 5
-    deleteAfter: '2027-01-03T00:41:26Z'
+    deleteAfter: '2027-01-04T15:04:46Z'
   requests:
   - name: transfer-leader
     token: once
     outcome: transferring leadership to zoo-1 as requested
-    at: '2026-12-27T00:42:06Z'
+    at: '2026-12-28T15:05:26Z'
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -308,7 +314,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 00000000-0000-0000-0000-000000000004
     app.kubernetes.io/component: bootstrap
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -338,7 +343,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 00000000-0000-0000-0000-000000000004
     app.kubernetes.io/component: revisions
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -352,11 +356,11 @@ metadata:
   creationTimestamp: '2026-01-01T00:00:00Z'
   resourceVersion: '85'
 data:
-  template-1c3c0945e7: '{"metadata": {"annotations": {}, "labels": {"app.kubernetes.io/component": "member",
-    "app.kubernetes.io/instance": "zoo", "app.kubernetes.io/managed-by": "raftkeeper-operator", "app.kubernetes.io/name":
-    "raftkeeper", "raftkeeper.io/cluster": "zoo", "raftkeeper.io/cluster-uid": "00000000-0000-0000-0000-000000000004",
-    "raftkeeper.io/route-a": "true", "raftkeeper.io/route-b": "true", "raftkeeper.io/route-c": "true",
-    "raftkeeper.io/routed": "true"}}, "spec": {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution":
+  template-9e0e459810: '{"metadata": {"annotations": {"cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes":
+    "temporary"}, "labels": {"app.kubernetes.io/component": "member", "app.kubernetes.io/instance": "zoo",
+    "app.kubernetes.io/managed-by": "raftkeeper-operator", "app.kubernetes.io/name": "raftkeeper", "raftkeeper.io/cluster":
+    "zoo", "raftkeeper.io/route-a": "true", "raftkeeper.io/route-b": "true", "raftkeeper.io/route-c":
+    "true", "raftkeeper.io/routed": "true"}}, "spec": {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution":
     [{"labelSelector": {"matchExpressions": [{"key": "raftkeeper.io/zone", "operator": "NotIn", "values":
     ["observer"]}], "matchLabels": {"app.kubernetes.io/component": "member", "raftkeeper.io/cluster":
     "zoo"}}, "topologyKey": "kubernetes.io/hostname"}]}}, "automountServiceAccountToken": false, "containers":
@@ -394,9 +398,9 @@ data:
     ["observer"]}], "matchLabels": {"app.kubernetes.io/component": "member", "raftkeeper.io/cluster":
     "zoo"}}, "maxSkew": 1, "nodeTaintsPolicy": "Honor", "topologyKey": "topology.kubernetes.io/zone",
     "whenUnsatisfiable": "ScheduleAnyway"}], "volumes": [{"emptyDir": {"sizeLimit": "64Mi"}, "name": "temporary"},
-    {"configMap": {"defaultMode": 292, "name": "zoo-config-d87a389924"}, "name": "config"}, {"name": "admin",
+    {"configMap": {"defaultMode": 292, "name": "zoo-config-5da9f392c0"}, "name": "config"}, {"name": "admin",
     "secret": {"defaultMode": 288, "secretName": "zoo-admin"}}, {"name": "peer-tls", "secret": {"defaultMode":
     288, "secretName": "zoo-tls"}}]}}'
-  good: 1c3c0945e7
+  good: 9e0e459810
   goodFeatureLevel: '0'
   rejected: ''

@@ -140,7 +140,26 @@ def _grow_onto_an_unused_retired_volume(run: Run) -> None:
     want(run.world, replicas=5)
 
 
-SCRIPTS = {
+def _keep_a_member_unschedulable(run: Run) -> None:
+    run.world.kube.full_zones.add("")
+    run.move("delete pod", 1)
+    for _ in range(40):
+        run.world.tick()
+        run.step()
+
+
+def _shrink_while_a_member_is_down(run: Run) -> None:
+    want(run.world, replicas=5)
+    run.converge()
+    want(run.world, replicas=3)
+    run.step()
+    _keep_a_member_unschedulable(run)
+
+
+SCRIPTS: dict[str, Callable[[Run], None]] = {
+    "upgrade": lambda run: want(run.world, revision="v2"),
+    "full nodes": _keep_a_member_unschedulable,
+    "shrink": _shrink_while_a_member_is_down,
     "lost learner": _lose_the_node_of_a_learner,
     "regrow": _grow_onto_an_unused_retired_volume,
 }

@@ -131,6 +131,18 @@ class Api:
             if error.status != 404:
                 raise
 
+    def evict(self, pod: Object) -> bool:
+        """Request the eviction of a pod, and return False if a disruption budget forbids it."""
+        namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
+        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        try:
+            self.call("POST", f"{path_of('pods', namespace, name)}/eviction", body)
+        except ApiError as error:
+            if error.status != 429:
+                raise
+            return False
+        return True
+
     def watch(self, kind: str, version: str, *, seconds: int) -> Iterator[Object]:
         """Yield the watch events after resource version `version` for the given number of seconds."""
         query = {"watch": "1", "resourceVersion": version, "timeoutSeconds": str(seconds)}

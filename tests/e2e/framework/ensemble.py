@@ -140,6 +140,10 @@ class Ensemble:
         )
         return {name_of(claim): claim["metadata"]["uid"] for claim in claims}
 
+    def allowed_disruptions(self) -> int:
+        budget = self.api.find("poddisruptionbudgets", self.namespace, self.name) or {}
+        return int(budget.get("status", {}).get("disruptionsAllowed", 0))
+
     def addresses(self, port: int = CLIENT_PORT) -> list[str]:
         """Return the client address of each pod."""
         return [f"{pod['status']['podIP']}:{port}" for pod in self.pods()]

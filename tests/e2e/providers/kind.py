@@ -64,6 +64,11 @@ class KindCluster:
             "kind": "Cluster",
             "apiVersion": "kind.x-k8s.io/v1alpha4",
             "nodes": [{"role": "control-plane"}, *workers],
+            # Some tests crash the operator after every action, and the default backoff grows to five minutes.
+            "featureGates": {"KubeletCrashLoopBackOffMax": True},
+            "kubeadmConfigPatches": [
+                "kind: KubeletConfiguration\ncrashLoopBackOff: {maxContainerRestartPeriod: 1s}\n"
+            ],
         }
         path = home() / "kind.json"
         path.write_text(json.dumps(config))
