@@ -152,8 +152,9 @@ def _shrink_while_a_member_is_down(run: Run) -> None:
     want(run.world, replicas=5)
     run.converge()
     want(run.world, replicas=3)
+    run.world.kube.pods["x-4"].ready_since_ms = 0  # an unready member is removed without a drain
+    run.move("crash", 1)
     run.step()
-    _keep_a_member_unschedulable(run)
 
 
 SCRIPTS: dict[str, Callable[[Run], None]] = {
