@@ -1,6 +1,7 @@
 """Tests with the tools of a platform: a namespace restore, a node autoscaler and Helm's wait."""
 
 import json
+import shutil
 from functools import partial
 
 import pytest
@@ -142,13 +143,9 @@ def test_taints_and_evictions_empty_every_node_with_and_without_the_operator(
 
 
 def test_helm_waits_until_the_spec_is_reached(ensemble: Ensemble, provider: Provider) -> None:
-    helm = (
-        *provider.helm,
-        f"--kubeconfig={provider.kubeconfig}",
-        f"--namespace={ensemble.namespace}",
-    )
-    if run(*helm, "version", "--short").startswith("v3."):
-        raise Unsupported("only Helm 4 waits by the kstatus convention")
+    if not shutil.which("helm") or run("helm", "version", "--short").startswith("v3."):
+        raise Unsupported("Helm 4 is not in PATH, and older versions do not wait by kstatus")
+    helm = ("helm", f"--kubeconfig={provider.kubeconfig}", f"--namespace={ensemble.namespace}")
     repository, _, tag = ensemble.image.rpartition(":")
 
     def install(tag: str, timeout_s: int = TIMEOUT_S, **spec: object) -> None:
