@@ -9,7 +9,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -24,14 +23,13 @@ imagePullSecrets:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-efff79fb16
+  name: zoo-config-55bb25ae38
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: config
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -48,6 +46,7 @@ data:
     [client]
     listen = "::"
     port = 2181
+    advertise = false
     connections_max = 0
     connections_per_address_max = 0
     linearizable_reads = true
@@ -144,7 +143,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: members
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -183,7 +181,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -219,7 +216,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: discovery
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -271,7 +267,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -355,7 +350,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -391,7 +385,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -454,15 +447,6 @@ spec:
         raftkeeper_cluster: zoo
       annotations:
         summary: volume {{ $labels.persistentvolumeclaim }} of default/zoo is more than 85% full
-        runbook: docs/runbook/volume-nearly-full.md
-    - alert: RaftKeeperVolumeTooSmall
-      expr: max(raftkeeper_volume_too_small{namespace="default",raftkeeper_cluster="zoo"}) > 0
-      for: 1m
-      labels:
-        severity: warning
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: the data of default/zoo is about to outgrow a member's volume
         runbook: docs/runbook/volume-nearly-full.md
     - alert: RaftKeeperMemoryNearlyFull
       expr: max(raftkeeper_state_bytes{namespace="default",raftkeeper_cluster="zoo"} / (raftkeeper_state_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}
@@ -559,7 +543,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -591,7 +574,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -623,7 +605,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -655,7 +636,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -688,7 +668,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -721,7 +700,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -754,7 +732,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -787,7 +764,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -820,7 +796,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member-service
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -854,7 +829,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -864,7 +838,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
   annotations:
-    raftkeeper.io/stateful-set-digest: ae608418e5
+    raftkeeper.io/stateful-set-digest: b74efa2037
 spec:
   replicas: 2
   serviceName: zoo-members
@@ -886,7 +860,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         app.kubernetes.io/managed-by: raftkeeper-operator
-        raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/routed: 'true'
         raftkeeper.io/route-a: 'true'
         raftkeeper.io/route-b: 'true'
@@ -894,7 +867,8 @@ spec:
         team: storage
         raftkeeper.io/zone: b
       annotations:
-        raftkeeper.io/revision: 8879923ced
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
+        raftkeeper.io/revision: 7b08f1c81e
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -1084,7 +1058,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-efff79fb16
+          name: zoo-config-55bb25ae38
           defaultMode: 292
       - name: admin
         secret:
@@ -1131,7 +1105,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce
@@ -1148,7 +1121,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce
