@@ -15,6 +15,7 @@ from raftkeeper.server import limits
 from raftkeeper.storage import StorageOptions
 
 TICK_US = 25_000
+"""A quarter of the default, so that short faults cause elections."""
 ELECTION_TICKS = 10
 ELECTION_US = ELECTION_TICKS * TICK_US
 SHORT_LOG_STALL_MS = 1_000
@@ -205,8 +206,8 @@ def draw_options(seed: int) -> Options:
         log_stall_ms=int(limits.LOG_STALL_S * 1000) if incidents else SHORT_LOG_STALL_MS,
         batch_bytes_max=256_000 if incidents else 2_000,
         unequal_segments=unequal_segments,
-        mixed_volumes=RandomStream(seed).stream("sector sizes").happens(150),
-        small_volumes=RandomStream(seed).stream("volume sizes").happens(200),
+        mixed_volumes=RandomStream(seed).stream("sector sizes 1").happens(150),
+        small_volumes=RandomStream(seed).stream("volume sizes 16").happens(200),
     )
 
 

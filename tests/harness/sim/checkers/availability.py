@@ -20,6 +20,8 @@ room for two split votes.
 """
 RECOVERY_TIMEOUTS = 4
 """The number of election timeouts that a recovery may take from the time for which a member keeps its clients."""
+UNRENEWED_US_MAX = 2_000_000
+"""How long a member keeps its clients without a lease, beyond the grace period. See `front/limits.rs`."""
 
 
 class Availability(Checker):
@@ -28,16 +30,13 @@ class Availability(Checker):
     1. One of them acknowledges a write within `COMMIT_TIMEOUTS` election timeouts of the previous write, or of the last
        change in any member's health.
     2. Each keeps a client connected, unless faults have cut that member off from a quorum for about a third of the
-       client's session timeout (ADR 13).
-
-    The election timeout includes the backoff that was in effect when the members' health last changed.
+       client's session timeout, or for `UNRENEWED_US_MAX` (ADR 13).
     """
 
     def __init__(self) -> None:
         self._available: list[Machine] = []
         self._progress_us = 0
         self._sampled_us = 0
-        self._election_us = ELECTION_US
         self._closed_us: dict[Machine, int] = {}
         """When each machine last had a reason of its own to close all connections."""
         self._outages: dict[Machine, deque[tuple[int, int]]] = {}
@@ -48,14 +47,12 @@ class Availability(Checker):
         if available != self._available:
             world.log("available", " ".join(machine.name for machine in available) or "nobody")
             self._available, self._progress_us = available, now_us
-            factors = [one.node.core.backoff.factor for one in available if one.node is not None]
-            self._election_us = ELECTION_US * max(factors, default=1)
         for machine in world.machines:
             if machine not in available:
                 outage = (now_us, now_us - self._sampled_us)
                 self._outages.setdefault(machine, deque()).append(outage)
         self._sampled_us = now_us
-        if available and now_us - self._progress_us > COMMIT_TIMEOUTS * self._election_us:
+        if available and now_us - self._progress_us > COMMIT_TIMEOUTS * ELECTION_US:
             self.fail(
                 f"{', '.join(machine.name for machine in available)} are healthy and connected, but have "
                 f"acknowledged no write for {(now_us - self._progress_us) // 1000} ms"
@@ -79,8 +76,8 @@ class Availability(Checker):
             return
         since_us = self.world.loop.now_us - timeout_us
         outage_us = sum(us for end_us, us in self._outages.get(machine, ()) if end_us > since_us)
-        patience_us = min(timeout_us // 3, self.world.options.log_stall_ms * 1000)
-        if outage_us + RECOVERY_TIMEOUTS * self._election_us < patience_us:
+        patience_us = min(timeout_us // 3, UNRENEWED_US_MAX, self.world.options.log_stall_ms * 1000)
+        if outage_us + RECOVERY_TIMEOUTS * ELECTION_US < patience_us:
             self.fail(
                 f"{machine.name} disconnected a client with a {client.timeout_ms} ms session, although it "
                 f"lacked a healthy quorum for only {outage_us // 1000} ms: {reason}"

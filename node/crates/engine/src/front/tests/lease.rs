@@ -217,5 +217,19 @@ fn lease_checks_do_not_scan_idle_connections_on_every_tick() {
         renew(follower, &leader.front.merge_touches(&touches, leader.now_us).unwrap_or_default());
         examined += follower.front.check_leases(follower.now_us, 0);
     }
-    assert_eq!(examined, clients.len(), "once per third of the timeout");
+    assert_eq!(examined, 2 * clients.len(), "once per UNRENEWED_US_MAX");
+}
+
+#[test]
+fn isolated_member_releases_long_sessions_as_soon_as_short_ones() {
+    for timeout_ms in [6_000, 30_000, 90_000] {
+        let (mut leader, mut follower, client) = leased(timeout_ms);
+        let grant = report(&mut follower, &mut leader);
+        renew(&mut follower, &grant);
+        follower.front.check_leases(follower.now_us, 2_500_000);
+        follower.now_us += 4_400_000;
+        assert!(responds(&mut follower, client));
+        follower.now_us += 100_000;
+        assert!(!responds(&mut follower, client));
+    }
 }
