@@ -1,8 +1,11 @@
 """Tests of failure causes in the cluster status, and of write rejection when memory runs low."""
 
+import json
+import sys
 from pathlib import Path
 
 from e2e.framework.ensemble import Ensemble
+from e2e.framework.operator_release import Operator
 from e2e.load.outsider import run_program
 
 FILL = Path(__file__).parent / "load" / "fill.py"
@@ -46,3 +49,24 @@ def test_status_shows_why_a_keytab_is_unusable(ensemble: Ensemble) -> None:
     kerberos = {"keytab": {"name": "keytab", "key": "keytab"}}
     ensemble.apply(replicas=1, auth={"sasl": {"kerberos": kerberos}})
     ensemble.wait_for_message("Ready", "has no usable key")
+
+
+def test_deeply_nested_spec_fails_only_its_own_cluster(
+    ensemble: Ensemble, operator: Operator
+) -> None:
+    restarts, limit = operator.restarts(), sys.getrecursionlimit()
+    odd = Ensemble(ensemble.api, ensemble.namespace, "odd", ensemble.image)
+    sys.setrecursionlimit(10_000)  # this process must encode and decode the object too
+    try:
+        odd.apply(replicas=1, podTemplate={"spec": {"x": json.loads("[" * 1500 + "]" * 1500)}})
+        odd.wait_for_message("SpecAccepted", "more than 32 levels")
+        ensemble.apply(replicas=1)
+        ensemble.wait_settled(1)
+        ensemble.api.delete("raftkeeperclusters", odd.namespace, odd.name)
+        ensemble.wait(
+            "the deletion of the nested cluster",
+            lambda: len(ensemble.api.list("raftkeeperclusters", odd.namespace)) == 1,
+        )
+    finally:
+        sys.setrecursionlimit(limit)
+    assert operator.restarts() == restarts

@@ -162,7 +162,7 @@ def test_helm_waits_until_the_spec_is_reached(ensemble: Ensemble, provider: Prov
         assert ensemble.status()["ready"] == f"{replicas}/{replicas}"
     ensemble.wait(
         "a rollback target",
-        lambda: ensemble.api.get("configmaps", ensemble.namespace, "zoo-revisions")["data"].get(
+        lambda: ensemble.api.get("secrets", ensemble.namespace, "zoo-revisions")["data"].get(
             "good"
         ),
     )

@@ -30,6 +30,10 @@ log = structlog.get_logger(__name__)
 
 EXIT_CONFIGURATION = 78
 """Exit status for a configuration error that a restart will not fix (EX_CONFIG)."""
+RECURSION_MAX = 25_000
+"""The API server stores JSON of up to 10,000 levels. All namespaces share the lists and watches, so they must decode
+it. A much higher limit would let Python 3.11 overflow its C stack."""
+THREAD_STACK_BYTES = 16 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +45,8 @@ class _Components:
 
 def main() -> None:
     """Run the `raftkeeper-operator` command."""
+    sys.setrecursionlimit(RECURSION_MAX)
+    threading.stack_size(THREAD_STACK_BYTES)
     settings = read_settings(sys.argv[1:], os.environ)
     set_up_logging(level=settings.log_level, console=settings.log_format == "console")
     components = _Components(settings, Metrics(__version__), Progress())

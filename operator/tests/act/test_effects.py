@@ -8,7 +8,6 @@ from typing import Any, get_args
 import pytest
 from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
-from tests.flow.controllers import SPACE, Controllers, decode
 from tests.flow.keepers import Keepers, KeeperServers
 from tests.flow.saved_cluster import SavedCluster
 
@@ -25,6 +24,7 @@ from raftkeeper_operator.manifests.cluster_context import OperatorContext
 from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observation, Observer
+from raftkeeper_operator.observe.secret_data import decode
 from raftkeeper_operator.tls.authority import is_signed_by
 from raftkeeper_operator.tls.rotation import PROPAGATION_MS
 
@@ -402,9 +402,7 @@ async def test_template_is_recorded_before_stateful_set_update(env: Harness) -> 
         )
     )
     assert (await env.act(action, observed)).result is FAILED
-    assert (
-        f"template-{observed.template.revision}" in env.get("configmaps", "zoo-revisions")["data"]
-    )
+    assert f"template-{observed.template.revision}" in env.get("secrets", "zoo-revisions")["data"]
     env.api.faults.clear()
     assert (await env.act(action, observed)).result is DONE
 
@@ -414,7 +412,7 @@ async def test_set_pod_template_rejects_an_unrecorded_revision(
 ) -> None:
     action = plans.SetPodTemplate("zoo", "lost", env.version("statefulsets", "zoo"))
     report = await env.act(action)
-    assert (report.result, "is not in the revisions ConfigMap" in report.message) == (STALE, True)
+    assert (report.result, "is not in the revisions Secret" in report.message) == (STALE, True)
 
 
 async def test_rollback_restores_the_recorded_template(env: Harness) -> None:
@@ -427,30 +425,30 @@ async def test_rollback_restores_the_recorded_template(env: Harness) -> None:
         assert (await env.act(action, observed)).result is DONE
     assert env.get("statefulsets", "zoo")["spec"]["template"] == before
     # A lost template must not be replaced with that of an untested revision.
-    del env.get("configmaps", "zoo-revisions")["data"][f"template-{good}"]
-    record = plans.RecordGoodRevision(good, "", 1, env.version("configmaps", "zoo-revisions"))
+    del env.get("secrets", "zoo-revisions")["data"][f"template-{good}"]
+    record = plans.RecordGoodRevision(good, "", 1, env.version("secrets", "zoo-revisions"))
     assert (await env.act(record, observed)).result is DONE
-    assert f"template-{good}" not in env.get("configmaps", "zoo-revisions")["data"]
+    assert f"template-{good}" not in env.get("secrets", "zoo-revisions")["data"]
 
 
 async def test_repeated_revision_update_writes_nothing(env: Harness) -> None:
     revision = (await env.observe()).template.revision
     for action in (plans.RejectRevision("bad"), plans.RecordGoodRevision(revision, "bad", 1)):
-        observed = env.version("configmaps", "zoo-revisions")
+        observed = env.version("secrets", "zoo-revisions")
         once = replace(action, resource_version=observed)
         assert (await env.act(once)).result is DONE
-        version = env.version("configmaps", "zoo-revisions")
+        version = env.version("secrets", "zoo-revisions")
         await assert_stale(env, once, "modified concurrently")
         await assert_stale(env, action, "modified concurrently")
-        assert env.version("configmaps", "zoo-revisions") == version
+        assert env.version("secrets", "zoo-revisions") == version
     state = (await env.observe()).state
     assert (state.revisions.good, state.revisions.rejected) == (revision, "bad")
 
 
 async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) -> None:
-    """A leftover revisions ConfigMap from a deleted cluster with the same name must not be reused.
+    """A leftover revisions Secret from a deleted cluster with the same name must not be reused.
 
-    The ConfigMap is about to be garbage-collected, so anything written to it would be lost.
+    The Secret is about to be garbage-collected, so anything written to it would be lost.
     """
     object_labels = {labels.CLUSTER: "zoo", labels.MANAGED_BY: labels.MANAGER}
     meta = {
@@ -459,7 +457,7 @@ async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) 
         "labels": object_labels,
         "ownerReferences": [{"uid": "former", "controller": True}],
     }
-    empty.api.put({"kind": "ConfigMap", "metadata": meta, "data": {"good": "theirs"}})
+    empty.api.put({"kind": "Secret", "metadata": meta, "data": {"good": "theirs"}})
     observed = await empty.observe()
     revision = observed.template.revision
     for action in (
@@ -469,20 +467,20 @@ async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) 
     ):
         report = await empty.act(action, observed)
         assert (report.result, "previous cluster" in report.message) == (STALE, True), action
-    assert empty.get("configmaps", "zoo-revisions")["data"] == {"good": "theirs"}
+    assert empty.get("secrets", "zoo-revisions")["data"] == {"good": "theirs"}
     assert ("statefulsets", SPACE, "zoo") not in empty.api.objects.by_key
 
 
-async def test_deleted_revisions_config_map_is_recreated(env: Harness) -> None:
-    env.api.objects.delete(("configmaps", SPACE, "zoo-revisions"), {})
+async def test_deleted_revisions_secret_is_recreated(env: Harness) -> None:
+    env.api.objects.delete(("secrets", SPACE, "zoo-revisions"), {})
     await env.settle()
     revision = (await env.observe()).template.revision
-    data = env.get("configmaps", "zoo-revisions")["data"]
-    assert (data["good"], f"template-{revision}" in data) == (revision, True)
+    data = env.get("secrets", "zoo-revisions")["data"]
+    assert (decode({"data": data})["good"], f"template-{revision}" in data) == (revision, True)
     del data[f"template-{revision}"]
-    env.api.objects.touch(("configmaps", SPACE, "zoo-revisions"))
+    env.api.objects.touch(("secrets", SPACE, "zoo-revisions"))
     await env.settle()
-    assert f"template-{revision}" in env.get("configmaps", "zoo-revisions")["data"]
+    assert f"template-{revision}" in env.get("secrets", "zoo-revisions")["data"]
 
 
 async def test_disruption_budget_update_is_rejected_with_a_stale_resource_version(

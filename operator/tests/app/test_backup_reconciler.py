@@ -25,7 +25,15 @@ from raftkeeper_operator.observe.referenced_objects import find_restore
 from raftkeeper_operator.report.backup_status import backup_condition, last_backup
 
 Object = dict[str, Any]
-RESULT = {"index": 9, "term": 2, "zxid": 255, "znodes": 5, "bytes": 100, "sha256": "ab"}
+RESULT = {
+    "index": 9,
+    "term": 2,
+    "zxid": 255,
+    "znodes": 5,
+    "bytes": 100,
+    "sha256": "ab" * 32,
+    "location": "file:///backups/b.snap",
+}
 DESTINATION = {"volume": {"claimName": "backups"}}
 
 
@@ -88,9 +96,7 @@ async def test_backup_status_comes_from_the_termination_message(api: FakeApi, ku
     assert job is not None
     _, rest_s = await reconcile_backups(kube, observation())
     assert rest_s > 0
-    await end_job(
-        api, kube, "b-backup", json.dumps(RESULT | {"location": "file:///backups/b.snap"})
-    )
+    await end_job(api, kube, "b-backup", json.dumps(RESULT))
     await reconcile_backups(kube, observation())
     found = await status(kube)
     assert found["phase"] == "Succeeded"
@@ -283,11 +289,11 @@ async def test_restore_source_is_resolved_only_before_bootstrap(api: FakeApi, ku
     assert "does not exist" in (await find_restore(kube, cluster, Objects()))[1]
     body = put_backup(api)
     assert "has not completed successfully" in (await find_restore(kube, cluster, Objects()))[1]
-    api.put(body, status={"phase": "Succeeded", "file": "b.snap"})
+    api.put(body, status={"phase": "Succeeded", "file": "b.snap", "sha256": "ab" * 32})
     source, problem = await find_restore(kube, cluster, Objects())
     assert problem == ""
     assert source is not None
-    assert source.file == "b.snap"
+    assert (source.file, source.sha256) == ("b.snap", "ab" * 32)
     bootstrapped = build_closed_bootstrap_config(cluster, "c1")
     objects = Objects({"ConfigMap": {bootstrapped["metadata"]["name"]: bootstrapped}})
     assert await find_restore(kube, cluster, objects) == (None, "")

@@ -4,6 +4,7 @@ import errno
 import socket
 import urllib.error
 import urllib.request
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import pytest
@@ -143,3 +144,24 @@ def test_metrics_of_a_deleted_cluster_are_removed() -> None:
     page = metrics.page().decode()
     assert 'cluster="c"' not in page
     assert 'cluster="other"' in page
+
+
+def test_unfinished_requests_are_bounded_and_do_not_block_a_probe(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(health, "CONNECTIONS_MAX", 3)
+    monkeypatch.setattr(health, "CLIENT_TIMEOUT_S", 600)
+    server = HealthServer(("127.0.0.1", 0), Progress(), lambda: b"")
+    server.start()
+    with ExitStack() as stack:
+        stack.callback(server.stop)
+        address = ("127.0.0.1", server.port)
+        idle = [stack.enter_context(socket.create_connection(address, 60)) for _ in range(3)]
+        with urllib.request.urlopen(
+            f"http://127.0.0.1:{server.port}/health/live", timeout=60
+        ) as response:
+            assert response.status == 200
+        assert idle[0].recv(1) == b""
+        with suppress(ConnectionError):
+            idle[2].sendall(b"GET / HTTP/1.1\r\n" + b"A: a\r\n" * health.REQUEST_BYTES_MAX)
+            assert idle[2].recv(1) == b""

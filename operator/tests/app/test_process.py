@@ -1,5 +1,6 @@
 """Tests that run the operator as a subprocess against the fake API server."""
 
+import json
 import os
 import signal
 import subprocess
@@ -208,3 +209,27 @@ def test_invalid_settings_exit_with_a_configuration_error(
     operator = start("--failpoint=sometimes")
     assert operator.wait_for_exit() == 78
     assert "invalid failpoint" in operator.log.read_text()
+
+
+@pytest.mark.slow
+def test_deeply_nested_spec_fails_only_its_own_cluster(
+    api: FakeApi, start: Callable[..., Operator], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Insert the nesting as the fake API server encodes a response, because this process cannot recurse so deeply.
+    nested, encode = '{"a":[' * 4990 + "]}" * 4990, json.JSONEncoder.encode
+    monkeypatch.setattr(
+        json.JSONEncoder, "encode", lambda *given: encode(*given).replace('"NESTED"', nested)
+    )
+    kind, odd = (
+        {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"},
+        (CLUSTER[0], "tenant", "odd"),
+    )
+    spec = {"podTemplate": {"spec": {"x": "NESTED"}}}
+    api.put({**kind, "metadata": {"namespace": "tenant", "name": "odd"}, "spec": spec})
+    operator = start()
+    operator.wait_for(lambda: "more than 32 levels" in str(api.objects.get(odd).get("status")))
+    create_cluster(api)
+    operator.wait_for(lambda: exists(api, "statefulsets", "ns", "zoo"))
+    api.objects.delete(odd, {})
+    operator.wait_for(lambda: not exists(api, *odd))
+    assert "RecursionError" not in operator.log.read_text()

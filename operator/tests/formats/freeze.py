@@ -1,6 +1,6 @@
 """Writes the frozen sample of this version: `python -m tests.formats.freeze VERSION`, from the operator directory.
 
-The sample is a RaftKeeperCluster with its status, and the ConfigMaps in which the operator keeps its state. The
+The sample is a RaftKeeperCluster with its status, and the objects in which the operator keeps its state. The
 operator writes them against the fake Kubernetes of the flow tests. See docs/reference/versioning.md.
 """
 
@@ -50,7 +50,11 @@ async def run_cluster(api: FakeApi, directory: Path, version: str) -> list[Objec
         await servers.stop_all()
     await kube.close()
     config_maps = controllers.of("configmaps")
-    return [world.cluster(), config_maps["zoo-bootstrap"], config_maps["zoo-revisions"]]
+    return [
+        world.cluster(),
+        config_maps["zoo-bootstrap"],
+        controllers.of("secrets")["zoo-revisions"],
+    ]
 
 
 if __name__ == "__main__":

@@ -43,7 +43,13 @@ def command_lines() -> list[list[str]]:
     objects = [
         golden_objects(),
         build_removal_job(
-            live, template, "old", "uid", BackupSpec.model_validate(backup), sha256="00"
+            live,
+            template,
+            "old",
+            "uid",
+            BackupSpec.model_validate(backup),
+            file="old.snap",
+            sha256="00",
         ),
         build_inspection_job(stopped, template, 0),
         build_rehearsal_job(stopped, template, 0, ("zoo-0",), ""),

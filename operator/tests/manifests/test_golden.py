@@ -36,7 +36,7 @@ def golden_objects() -> dict[str, tuple[Object, ...]]:
     """Return the objects for each golden file."""
     small, large = make_cluster(), make_cluster(EVERYTHING)
     restore = BackupSource.model_validate(
-        {"s3": S3 | {"credentialsSecret": "s3"}, "file": "nightly-1.snap"}
+        {"s3": S3 | {"credentialsSecret": "s3"}, "file": "nightly-1.snap", "sha256": "ab" * 32}
     )
     backup = BackupSpec.model_validate(
         {"cluster": "zoo", "destination": {"volume": {"claimName": "backups", "path": "zoo"}}}
@@ -49,7 +49,9 @@ def golden_objects() -> dict[str, tuple[Object, ...]]:
         "observers.yaml": (stateful_set(large, "observer"),),
         "restore.yaml": (stateful_set(make_cluster(restore=restore), None),),
         "backup-job.yaml": (
-            build_backup_job(small, template, "nightly-1", "b1", backup, pods=("zoo-1", "zoo-0")),
+            build_backup_job(
+                small, template, "nightly-1", "b1", backup, cluster_id="c1", pods=("zoo-1", "zoo-0")
+            ),
         ),
         "bootstrap.yaml": (
             build_bootstrap_config(small, ((1, host),), 1_700_000_000_000),

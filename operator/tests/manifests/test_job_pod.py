@@ -1,5 +1,6 @@
 """Tests for the settings that Jobs and init containers share with the members."""
 
+from dataclasses import replace
 from typing import Any
 
 from tests.manifests.clusters import make_cluster
@@ -43,7 +44,7 @@ def job_pod(**spec: Any) -> Object:
     cluster = make_cluster(spec)
     backup = BackupSpec.model_validate({"cluster": "zoo", "destination": AZURE})
     template = build_pod_template(cluster).template
-    job = build_backup_job(cluster, template, "b", "uid", backup, pods=("zoo-0",))
+    job = build_backup_job(cluster, template, "b", "uid", backup, cluster_id="c1", pods=("zoo-0",))
     return dict(job["spec"]["template"])
 
 
@@ -135,3 +136,16 @@ def test_service_account_gets_the_annotations_from_the_spec() -> None:
 def test_azure_workload_identity_is_used_without_a_key() -> None:
     for pod in (job_pod(), restoring_pod()):
         assert pod["metadata"]["labels"]["azure.workload.identity/use"] == "true"
+
+
+def test_backup_file_name_depends_on_the_namespace_and_ensemble_but_not_the_uid() -> None:
+    def name(namespace: str, cluster_id: str, uid: str) -> str:
+        cluster = replace(make_cluster(), namespace=namespace)
+        spec = BackupSpec.model_validate({"cluster": "zoo", "destination": AZURE})
+        template = build_pod_template(cluster).template
+        job = build_backup_job(cluster, template, "b", uid, spec, pods=(), cluster_id=cluster_id)
+        arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
+        return str(arguments[arguments.index("--name") + 1])
+
+    assert name("a", "c1", "u1") == name("a", "c1", "u2")
+    assert name("a", "c1", "u1") not in {name("b", "c1", "u1"), name("a", "c2", "u1")}

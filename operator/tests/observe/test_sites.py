@@ -1,10 +1,11 @@
 """Tests of how an operator finds the leader at another site, and what it learns if there is none."""
 
+import asyncio
 from typing import Any, cast
 
 from raftkeeper_operator.api.names import Names
 from raftkeeper_operator.clients.keeper import UNREACHABLE, KeeperAccess, KeeperClient, KeeperError
-from raftkeeper_operator.observe.members import MemberResponses, query_members
+from raftkeeper_operator.observe.members import LEADERS_MAX, MemberResponses, query_members
 
 NAMES = Names("zoo", "ns", site_domain="a.example", other_sites=(("b", "b.a.example"),))
 ROWS = [
@@ -72,3 +73,17 @@ async def test_site_is_empty_only_if_every_one_of_its_pods_says_so() -> None:
     reports = [(await query({"10.0.0.1": EMPTY} | other)).other_sites[0] for other in others]
     assert [bool(report.problem) for report in reports] == [False, True, True, True]
     assert [report.has_ensemble for report in reports] == [False, False, False, True]
+
+
+async def test_pods_that_claim_to_lead_are_asked_at_once_and_only_a_few() -> None:
+    together, asked = asyncio.Barrier(LEADERS_MAX), []
+
+    class Silent(Network):
+        async def members(self, _access: KeeperAccess, _endpoint: str) -> dict[str, Any]:
+            asked.append(await asyncio.wait_for(together.wait(), 60))
+            raise KeeperError(UNREACHABLE, "no response")
+
+    pods = {f"zoo-{n}": f"zoo-{n}:8081" for n in range(30)}
+    keeper = cast("KeeperClient", Silent(dict.fromkeys(pods, member(2, 2))))
+    found = await query_members(keeper, KeeperAccess("token"), pods)
+    assert (found.leader, len(asked)) == (None, LEADERS_MAX)

@@ -1,10 +1,11 @@
-"""Tests for parsing the revisions ConfigMap."""
+"""Tests for parsing the revisions Secret."""
 
 import json
 from typing import Any
 
 from tests.manifests.clusters import make_cluster
 
+from raftkeeper_operator.manifests.credentials import build_revisions
 from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
 from raftkeeper_operator.manifests.supporting_objects import build_client_service
 from raftkeeper_operator.observe.stored_state import (
@@ -26,7 +27,7 @@ def template(memory: str, image: str = "one") -> dict[str, Any]:
 
 def record(good: str, **templates: dict[str, Any]) -> dict[str, Any]:
     data = {f"template-{name}": json.dumps(value) for name, value in templates.items()}
-    return {"data": {"good": good, **data}}
+    return build_revisions(make_cluster(), {"good": good, **data})
 
 
 def test_revisions_that_change_resource_requests_are_detected() -> None:
@@ -42,12 +43,12 @@ def test_no_scheduling_changes_are_reported_without_a_known_good_template() -> N
 
 
 def test_malformed_template_is_skipped() -> None:
-    assert templates_of({"data": {"template-v1": "{", "template-v2": "[]"}}) == {}
+    assert templates_of(kept(**{"template-v1": "{", "template-v2": "[]"})) == {}
 
 
 def kept(*templates: PodTemplate, **data: str) -> dict[str, Any]:
     found = {f"template-{each.revision}": json.dumps(each.template) for each in templates}
-    return {"metadata": {"resourceVersion": "1"}, "data": {**found, **data}}
+    return build_revisions(make_cluster(), found | data)
 
 
 def test_client_ports_include_those_of_running_pods_and_the_target_template() -> None:

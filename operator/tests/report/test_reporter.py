@@ -8,7 +8,7 @@ from tests.fake_api.objects import Object
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 
-from raftkeeper_operator.api.conditions import ConditionType
+from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.decide.rules import decide
@@ -54,7 +54,9 @@ async def test_invalid_spec_makes_conditions_unknown_but_keeps_the_member_list(
     await harness.report(healthy_cluster())
     before = harness.body()["status"]
     assert (before["phase"], before["plan"]["reason"]) == ("Running", "Reconciled")
-    await harness.reporter.report_invalid_spec(harness.body(), "spec.replicas: is not a number")
+    await harness.reporter.report_unobserved(
+        harness.body(), Reason.SPEC_INVALID, "spec.replicas: is not a number"
+    )
     status, conditions = harness.body()["status"], harness.conditions()
     assert set(conditions) == set(ConditionType) - BACKUP_CONDITIONS
     assert conditions["SpecAccepted"]["status"] == "False"
@@ -74,10 +76,14 @@ async def test_invalid_spec_is_reported_once_and_counted_as_blocked(
 ) -> None:
     harness = Harness(api, kube)
     await harness.report(healthy_cluster())
-    await harness.reporter.report_invalid_spec(harness.body(), "spec.replicas: is not a number")
+    await harness.reporter.report_unobserved(
+        harness.body(), Reason.SPEC_INVALID, "spec.replicas: is not a number"
+    )
     version = harness.body()["metadata"]["resourceVersion"]
     harness.now += 1800
-    await harness.reporter.report_invalid_spec(harness.body(), "spec.replicas: is not a number")
+    await harness.reporter.report_unobserved(
+        harness.body(), Reason.SPEC_INVALID, "spec.replicas: is not a number"
+    )
     assert harness.body()["metadata"]["resourceVersion"] == version
     page = harness.metrics.page().decode()
     assert "cluster_ready{" not in page

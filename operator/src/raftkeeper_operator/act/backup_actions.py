@@ -16,14 +16,14 @@ from raftkeeper_operator.decide.backup_plan import (
     FinishBackup,
     StartBackup,
 )
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.manifests.backup_job import (
     build_backup_job,
     build_removal_job,
-    file_name,
     job_name,
 )
 from raftkeeper_operator.observe.backup_reader import Bodies
-from raftkeeper_operator.observe.backup_record import encode_record
+from raftkeeper_operator.observe.backup_record import encode_record, status_of
 from raftkeeper_operator.observe.fields import Object, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
@@ -77,6 +77,7 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
         case DeleteBackupFile():
             spec = _spec_of(context, action.backup)
             cluster = context.observation.cluster
+            file = str(status_of(context.backups[action.backup]).get("file"))
             await context.kube.create(
                 build_removal_job(
                     cluster,
@@ -84,6 +85,7 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
                     action.backup,
                     action.uid,
                     spec,
+                    file=file.rpartition("/")[2],
                     sha256=action.sha256,
                 )
             )
@@ -109,6 +111,7 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
         action.uid,
         spec,
         pods=pods,
+        cluster_id=Facts(context.observation.state).cluster_id,
     )
     try:
         await context.kube.create(job)
@@ -147,7 +150,7 @@ async def _finish(context: BackupContext, action: FinishBackup) -> None:
     else:
         found = {key: action.result.get(source) for key, source in RESULT_FIELDS.items()}
         status |= {key: value for key, value in found.items() if value is not None}
-        status |= {"phase": "Succeeded", "file": file_name(action.backup)}
+        status |= {"phase": "Succeeded", "file": str(found["location"] or "").rpartition("/")[2]}
         if isinstance(action.result.get("zxid"), int):
             status["zxid"] = hex(action.result["zxid"])
         if (taken_at := action.result.get("taken_at")) and action.result.get("existed"):

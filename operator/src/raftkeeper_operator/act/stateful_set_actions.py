@@ -1,4 +1,4 @@
-"""Handlers for actions on StatefulSets and the revisions ConfigMap.
+"""Handlers for actions on StatefulSets and the revisions Secret.
 
 Updates are read-modify-write, conditional on the observed resource version, so concurrent changes
 are never lost.
@@ -15,7 +15,7 @@ from raftkeeper_operator.act.action_context import (
 )
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import zone_of_label
-from raftkeeper_operator.clients.resources import CONFIG_MAPS, STATEFUL_SETS
+from raftkeeper_operator.clients.resources import SECRETS, STATEFUL_SETS
 from raftkeeper_operator.decide.plan import (
     CreateStatefulSet,
     DeleteStatefulSet,
@@ -27,9 +27,11 @@ from raftkeeper_operator.decide.plan import (
     SetPodTemplate,
     UpdateStatefulSet,
 )
-from raftkeeper_operator.manifests.pod_template import build_revisions, for_stateful_set
+from raftkeeper_operator.manifests.credentials import build_revisions
+from raftkeeper_operator.manifests.pod_template import for_stateful_set
 from raftkeeper_operator.manifests.stateful_set import build_stateful_set
-from raftkeeper_operator.observe.fields import Object, get_field, label, version_of
+from raftkeeper_operator.observe.fields import Object, label, version_of
+from raftkeeper_operator.observe.secret_data import decode
 from raftkeeper_operator.observe.stored_state import (
     GOOD,
     GOOD_LEVEL,
@@ -143,9 +145,9 @@ async def delete_stateful_set(context: ActionContext, action: DeleteStatefulSet)
 
 
 async def record_good_revision(context: ActionContext, action: RecordGoodRevision) -> None:
-    """Record the last healthy pod template revision and the rolled-back revision in the revisions ConfigMap.
+    """Record the last healthy pod template revision and the rolled-back revision in the revisions Secret.
 
-    The ConfigMap keeps the pod templates of these two revisions and of the desired revision. Other templates are
+    The Secret keeps the pod templates of these two revisions and of the desired revision. Other templates are
     deleted.
     """
     wanted = context.observation.template
@@ -190,13 +192,13 @@ async def _change(
 
 
 async def _ensure_template_recorded(context: ActionContext, revision: str) -> Object:
-    """Return a revision's pod template. If the desired revision is not in the revisions ConfigMap, store it first."""
+    """Return a revision's pod template. If the desired revision is not in the revisions Secret, store it first."""
     kept = templates_of(await _revisions(context))
     if revision in kept:
         return kept[revision]
     if revision != context.observation.template.revision:
         raise PreconditionFailed(
-            f"the pod template of revision {revision} is not in the revisions ConfigMap"
+            f"the pod template of revision {revision} is not in the revisions Secret"
         )
     template = context.observation.template.template
 
@@ -212,21 +214,21 @@ def _as_text(template: Object) -> str:
 
 
 async def _revisions(context: ActionContext) -> Object | None:
-    return await get_owned(context, CONFIG_MAPS, context.observation.cluster.names.revisions_config)
+    return await get_owned(context, SECRETS, context.observation.cluster.names.revisions_secret)
 
 
 async def _record(
     context: ActionContext, change: Callable[[dict[str, str]], None], version: str | None = None
 ) -> None:
-    """Update the revisions ConfigMap. If `version` is given, fail unless it is the current resource version."""
+    """Update the revisions Secret. If `version` is given, fail unless it is the current resource version."""
     cluster, kube = context.observation.cluster, context.clients.kube
     body = await _revisions(context)
     if version is not None and version_of(body or {}) != version:
-        raise PreconditionFailed("the revisions ConfigMap was modified concurrently")
-    data = dict(get_field(body or {}, "data") or {})
+        raise PreconditionFailed("the revisions Secret was modified concurrently")
+    data = decode(body)
     before = dict(data)
     change(data)
     if body is None:
         await create_owned(context, build_revisions(cluster, data))
     elif data != before:
-        await kube.replace({**body, "data": data})
+        await kube.replace({**body, "data": build_revisions(cluster, data)["data"]})

@@ -105,6 +105,8 @@ class BackupSource(BackupDestination):
 
     file: Annotated[str, Field(min_length=1, max_length=512, pattern=r"^[^/][^ ]*$")]
     """Name of the backup file, as reported in `status.file` of its RaftKeeperBackup."""
+    sha256: Annotated[str, Field(max_length=64, pattern=r"^[0-9a-f]{64}$")] | None = None
+    """Checksum that the file must have, as reported in `status.sha256` of its RaftKeeperBackup."""
 
 
 class BackupSpec(ApiModel):

@@ -178,6 +178,8 @@ class Reason(StrEnum):
     """Some spec fields have no effect. The condition message lists them."""
     SPEC_INVALID = "SpecInvalid"
     """The spec is invalid."""
+    RECONCILE_FAILED = "ReconcileFailed"
+    """The operator cannot process the spec or the cluster's objects."""
     NAME_CONFLICT = "NameConflict"
     """An object that the cluster needs already exists and has a different owner."""
     # Reasons for the BackupHealthy condition

@@ -76,7 +76,7 @@ class Names:
     @property
     def generated_secrets(self) -> set[str]:
         """The Secrets that the operator generates, and that are deleted with the cluster."""
-        return {self.admin_secret, self.tls_secret} - {self.shared_secret}
+        return {self.admin_secret, self.tls_secret, self.revisions_secret} - {self.shared_secret}
 
     @property
     def ca_secret(self) -> str:
@@ -111,7 +111,8 @@ class Names:
         return f"{self.cluster}-bootstrap"
 
     @property
-    def revisions_config(self) -> str:
+    def revisions_secret(self) -> str:
+        """Name of the Secret with the recorded pod templates. Whoever can edit them can run any pod."""
         return f"{self.cluster}-revisions"
 
     @property

@@ -11,7 +11,7 @@ import structlog
 
 from raftkeeper_operator.act.backup_actions import BackupContext, act_on_backup, put_status
 from raftkeeper_operator.app.health import Key
-from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
+from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound, Rejected
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, SCHEDULES
 from raftkeeper_operator.decide.backup_plan import decide_backups, next_due_ms
@@ -114,7 +114,9 @@ async def report_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[
     now_ms = time.time_ns() // 1_000_000
     for resource, kind in ((BACKUPS, "Complete"), (SCHEDULES, "Scheduled")):
         for namespace in namespaces or ("",):
-            for body in await kube.list_objects(resource, namespace):
+            async for body in (
+                one async for page in kube.pages(resource, namespace) for one in page
+            ):
                 body_namespace = str(get_field(body, "metadata", "namespace"))
                 cluster = str(get_field(body, "spec", "cluster"))
                 if (body_namespace, cluster) in clusters:
@@ -130,3 +132,5 @@ async def report_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[
                     await put_status(kube, resource, body, dict(status), verdict, now_ms=now_ms)
                 except (Conflict, NotFound):
                     log.info("backups.orphan_not_found", name=name_of(body))
+                except Rejected as error:
+                    log.warning("status.write_failed", name=name_of(body), error=str(error))

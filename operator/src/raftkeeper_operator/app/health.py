@@ -5,14 +5,15 @@ task, which can happen when a watch silently stops delivering events. An unreach
 not make the operator unhealthy: a restart would not help, and the operator loses its Lease anyway.
 """
 
+import asyncio
 import errno
 import socket
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import Future
 from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 Key: TypeAlias = tuple[str, str]
 """A cluster's (namespace, name)."""
@@ -26,7 +27,10 @@ WITHOUT_TASK_S = 180.0
 NO_IPV6_ERRNOS = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
 """Errors from binding to `::` on an IPv4-only host."""
 CLIENT_TIMEOUT_S = 5.0
-"""Socket timeout for probe and scrape requests."""
+"""Deadline for a whole probe or scrape."""
+REQUEST_BYTES_MAX = 16 * 1024
+CONNECTIONS_MAX = 128
+"""A further connection replaces the oldest one, so that idle clients cannot keep a probe out."""
 
 
 class Progress:
@@ -96,49 +100,48 @@ class HealthServer:
     def __init__(
         self, address: tuple[str, int], progress: Progress, metrics_page: Callable[[], bytes]
     ) -> None:
-        class Handler(BaseHTTPRequestHandler):
-            timeout = CLIENT_TIMEOUT_S
-
-            def do_GET(self) -> None:
-                status, text = _respond(self.path, progress, metrics_page)
-                self.send_response(status)
-                self.send_header("Content-Type", "text/plain; charset=utf-8")
-                self.send_header("Content-Length", str(len(text)))
-                self.end_headers()
-                self.wfile.write(text)
-
-            def log_message(self, *_args: Any) -> None:
-                """Suppress access logging."""
-
-        self._server = _Server(bind(*address), Handler)
+        self._socket = bind(*address)
+        self._socket.listen()
+        self.port = int(self._socket.getsockname()[1])
+        self._progress = progress
+        self._metrics_page = metrics_page
+        self._connections: list[asyncio.StreamWriter] = []
+        self._stopped: Future[None] = Future()
         self._thread = threading.Thread(
-            target=self._server.serve_forever, name="health", daemon=True
+            target=lambda: asyncio.run(self._run()), name="health", daemon=True
         )
-
-    @property
-    def port(self) -> int:
-        return int(self._server.server_address[1])
 
     def start(self) -> None:
         self._thread.start()
 
     def stop(self) -> None:
-        self._server.shutdown()
+        self._stopped.set_result(None)
         self._thread.join(CLIENT_TIMEOUT_S)
-        self._server.server_close()
 
+    async def _run(self) -> None:
+        server = await asyncio.start_server(self._serve, sock=self._socket, limit=REQUEST_BYTES_MAX)
+        await asyncio.wrap_future(self._stopped)
+        server.close()
 
-class _Server(ThreadingHTTPServer):
-    """HTTP server on an already bound socket."""
-
-    daemon_threads = True
-
-    def __init__(self, sock: socket.socket, handler: type[BaseHTTPRequestHandler]) -> None:
-        super().__init__(sock.getsockname()[:2], handler, bind_and_activate=False)
-        self.socket.close()
-        self.socket = sock
-        self.server_address = sock.getsockname()
-        self.server_activate()
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._connections.append(writer)
+        for oldest in self._connections[:-CONNECTIONS_MAX]:
+            oldest.transport.abort()
+        try:
+            async with asyncio.timeout(CLIENT_TIMEOUT_S):
+                _, path, _ = (await reader.readuntil(b"\r\n\r\n")).split(b" ", 2)
+                status, text = _respond(path.decode(), self._progress, self._metrics_page)
+                head = (
+                    f"HTTP/1.0 {status.value} {status.phrase}\r\n"
+                    f"Content-Type: text/plain; charset=utf-8\r\nContent-Length: {len(text)}\r\n\r\n"
+                )
+                writer.write(head.encode() + text)
+                writer.close()
+                await writer.wait_closed()
+        except (OSError, EOFError, ValueError, asyncio.LimitOverrunError):
+            writer.transport.abort()
+        finally:
+            self._connections.remove(writer)
 
 
 def bind(host: str, port: int) -> socket.socket:

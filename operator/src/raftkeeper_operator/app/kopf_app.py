@@ -17,6 +17,7 @@ import kopf
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.app.reconcile_loop import ReconcileLoops
 from raftkeeper_operator.app.wakeups import Wakeups
+from raftkeeper_operator.clients.kube import PAGE_OBJECTS
 from raftkeeper_operator.clients.kube_access import KubeAccess
 from raftkeeper_operator.clients.resources import BACKUPS, CLUSTERS, SCHEDULES
 
@@ -111,6 +112,7 @@ def _configure(settings: kopf.OperatorSettings) -> None:
     settings.persistence.diffbase_storage = kopf.AnnotationsDiffBaseStorage(prefix=labels.GROUP)
     settings.background.cancellation_polling = DELETION_POLL_S
     settings.background.instant_exit_timeout = INSTANT_S
+    settings.watching.chunk_size = PAGE_OBJECTS
     settings.watching.server_timeout = 300
     settings.watching.client_timeout = 310
     settings.watching.connect_timeout = 10

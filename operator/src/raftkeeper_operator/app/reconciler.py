@@ -5,10 +5,12 @@ from dataclasses import replace
 import structlog
 
 from raftkeeper_operator.act.executor import Executor, Report, Result
+from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.app.backup_reconciler import reconcile_backups
 from raftkeeper_operator.app.failure_tracker import FailureTracker
 from raftkeeper_operator.app.health import Key
 from raftkeeper_operator.app.reconcile_loop import ReconcileResult
+from raftkeeper_operator.clients.errors import KubeError, Rejected
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import CLUSTERS
 from raftkeeper_operator.decide.plan import FinishDeletion, Plan
@@ -53,9 +55,18 @@ class ClusterReconciler:
     async def __call__(self, key: Key) -> ReconcileResult:
         """Reconcile one cluster, and return a result that determines when it is reconciled next."""
         try:
-            observation = await self._observer.observe(*key)
+            return await self._reconcile(key)
         except InvalidSpec as error:
             return await self._handle_invalid_spec(key, error)
+        except Exception as error:
+            is_transient = isinstance(error, KubeError) and not isinstance(error, Rejected)
+            if not is_transient and (body := await self._kube.get(CLUSTERS, *key)):
+                message = f"the reconcile failed with {type(error).__name__}: {error}"
+                await self._reporter.report_unobserved(body, Reason.RECONCILE_FAILED, message)
+            raise
+
+    async def _reconcile(self, key: Key) -> ReconcileResult:
+        observation = await self._observer.observe(*key)
         if observation is None:
             self._forget(key)
             return ReconcileResult(IMMEDIATE_S, finished=True)
@@ -83,7 +94,7 @@ class ClusterReconciler:
             self._forget(key)
             return ReconcileResult(IMMEDIATE_S, finished=True)
         log.warning("reconcile.spec_invalid", namespace=key[0], cluster=key[1], error=str(error))
-        await self._reporter.report_invalid_spec(body, str(error))
+        await self._reporter.report_unobserved(body, Reason.SPEC_INVALID, str(error))
         return ReconcileResult(INVALID_SPEC_S)
 
     def _forget(self, key: Key) -> None:

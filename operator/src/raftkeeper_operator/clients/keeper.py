@@ -23,10 +23,8 @@ OPERATION_DEADLINE_S = 10.0
 """Server-side timeout for admin operations. When it expires, the member responds even if the outcome is unknown."""
 GRACE_S = 2.0
 """Allowance for network latency on top of the operation timeout."""
-RESPONSE_BYTES_MAX = 1024 * 1024
+RESPONSE_BYTES_MAX = 256 * 1024
 """Maximum response size, in case the endpoint is not a RaftKeeper node. Real responses are a few kilobytes."""
-CONNECTIONS_MAX = 64
-"""Maximum number of simultaneous admin API connections, across all clusters."""
 
 UNREACHABLE = "UNREACHABLE"
 
@@ -75,7 +73,8 @@ def trust(ca_pem: str) -> ssl.SSLContext:
 
 def open_session() -> aiohttp.ClientSession:
     """Create an HTTP session for `KeeperClient`. The caller must close it."""
-    connector = aiohttp.TCPConnector(limit=CONNECTIONS_MAX)
+    # Each reconcile limits its own connections. With a shared limit, slow pods would make other clusters time out.
+    connector = aiohttp.TCPConnector(limit=0)
     return aiohttp.ClientSession(connector=connector, auto_decompress=False)
 
 
@@ -291,7 +290,7 @@ async def _read_bounded(response: aiohttp.ClientResponse) -> bytes:
 def _parse_response(endpoint: str, status: int, text: bytes) -> JsonObject:
     try:
         body = json.loads(text)
-    except ValueError:
+    except (ValueError, RecursionError):
         body = None
     if not isinstance(body, dict):
         raise KeeperError(

@@ -15,10 +15,11 @@ from raftkeeper_operator.clients.kube_access import (
     FIELD_MANAGER,
     JSON_PATCH,
     MERGE_PATCH,
+    ByteBudget,
     Call,
     KubeAccess,
 )
-from raftkeeper_operator.clients.resources import PODS, Resource, resource_of
+from raftkeeper_operator.clients.resources import CLUSTERS, PODS, Resource, resource_of
 
 Object = dict[str, Any]
 
@@ -28,8 +29,9 @@ DEADLINE_S = 10.0
 """Timeout for one request."""
 THREAD_GRACE_S = 5.0
 """Extra time that the event loop waits for a worker thread, so that the request's own timeout fires first."""
-PAGE_OBJECTS = 500
-PAGES_MAX = 200
+PAGE_OBJECTS = 50
+"""Pages are small, because each object can have 1.5 MB."""
+PAGES_MAX = 2000
 """Maximum number of pages in one list, as a safeguard against unbounded memory use."""
 
 
@@ -51,11 +53,25 @@ class Kube:
             return None
 
     async def list_objects(
-        self, resource: Resource, namespace: str = "", *, labels: str = "", fields: str = ""
+        self,
+        resource: Resource,
+        namespace: str = "",
+        *,
+        labels: str = "",
+        fields: str = "",
+        budget: ByteBudget | None = None,
     ) -> list[Object]:
-        """List the objects that match the label and field selectors. An empty `namespace` means all namespaces."""
+        """List the objects that match the label and field selectors. An empty `namespace` means all namespaces.
+
+        A list in one namespace counts against `budget`, or one of its own. The clusters are exempt, because the
+        operator cannot serve any namespace without listing them.
+        """
+        if budget is None and namespace and resource is not CLUSTERS:
+            budget = ByteBudget()
         found: list[Object] = []
-        async for page in self.pages(resource, namespace, labels=labels, fields=fields):
+        async for page in self.pages(
+            resource, namespace, labels=labels, fields=fields, budget=budget
+        ):
             found += page
         return found
 
@@ -67,6 +83,7 @@ class Kube:
         labels: str = "",
         fields: str = "",
         objects: int = 0,
+        budget: ByteBudget | None = None,
     ) -> AsyncIterator[list[Object]]:
         """Yield the matching objects one page at a time, to bound memory use. `objects` is the page size."""
         limit = objects or PAGE_OBJECTS
@@ -76,7 +93,7 @@ class Kube:
         path, continue_token = resource.path(namespace), ""
         for _ in range(PAGES_MAX):
             more = [("continue", continue_token)] if continue_token else []
-            page = await self._call(Call("GET", path, [*query, *more]))
+            page = await self._call(Call("GET", path, [*query, *more], budget=budget))
             yield page.get("items") or []
             continue_token = page.get("metadata", {}).get("continue", "")
             if not continue_token:

@@ -13,13 +13,15 @@ from typing import Any
 import urllib3
 from kubernetes import client, config, watch
 
-from raftkeeper_operator.clients.errors import KubeError, Unreachable, from_status
+from raftkeeper_operator.clients.errors import KubeError, Rejected, Unreachable, from_status
 
 FIELD_MANAGER = "raftkeeper-operator"
 CONNECT_TIMEOUT_S = 5.0
 """Timeout for establishing a connection."""
 MESSAGE_CHARACTERS_MAX = 500
 """Maximum number of bytes to keep from a non-JSON error body, such as a proxy's error page."""
+LISTED_BYTES_MAX = 16 << 20
+"""Limit on what one tenant's lists load into the shared operator at a time. It fits about a thousand pods."""
 
 JSON = "application/json"
 MERGE_PATCH = "application/merge-patch+json"
@@ -32,6 +34,13 @@ Count = Callable[[str, str, float], None]
 Query = Sequence[tuple[str, str]]
 
 
+@dataclass(slots=True)
+class ByteBudget:
+    """The size of the responses to a group of requests, which may not exceed `LISTED_BYTES_MAX`."""
+
+    used: int = 0
+
+
 @dataclass(frozen=True, slots=True)
 class Call:
     """The method, path, query and body of a request to the Kubernetes API server."""
@@ -41,6 +50,7 @@ class Call:
     query: Query = ()
     body: Any = None
     content_type: str = JSON
+    budget: ByteBudget | None = None
 
 
 class KubeAccess:
@@ -108,7 +118,7 @@ class KubeAccess:
     def _round_trip(self, call: Call, deadline_s: float) -> Any:
         response = self._send(call, deadline_s)
         try:
-            body = response.read()
+            body = _read_body(call, response.response)
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise _unreachable(call, error) from error
         return _parse_response(call, response.status, body)
@@ -184,6 +194,21 @@ class KubeAccess:
             OSError,
         ) as error:
             raise _unreachable(call, error) from error
+
+
+def _read_body(call: Call, response: urllib3.HTTPResponse) -> bytes:
+    chunks = []
+    for chunk in response.stream():
+        chunks.append(chunk)
+        if call.budget is not None:
+            call.budget.used += len(chunk)
+            if call.budget.used > LISTED_BYTES_MAX:
+                response.close()
+                response.release_conn()
+                chunks.clear()  # the traceback keeps this frame alive
+                problem = f"the listed objects exceed {LISTED_BYTES_MAX} bytes"
+                raise Rejected(0, "TooLarge", f"{call.method} {call.path}: {problem}")
+    return b"".join(chunks)
 
 
 def _parse_response(call: Call, status: int, body: bytes) -> Any:

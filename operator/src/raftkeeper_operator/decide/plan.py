@@ -177,7 +177,7 @@ class RecordGoodRevision:
     level: int = 0
     """Feature level of the nodes running this revision."""
     resource_version: str = ""
-    """Observed resource version of the revisions ConfigMap, or '' if it did not exist."""
+    """Observed resource version of the revisions Secret, or '' if it did not exist."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,7 +188,7 @@ class RejectRevision:
     why: str = field(default="", compare=False)
     """Human-readable reason for the rejection."""
     resource_version: str = ""
-    """Observed resource version of the revisions ConfigMap, or '' if it did not exist."""
+    """Observed resource version of the revisions Secret, or '' if it did not exist."""
 
 
 @dataclass(frozen=True, slots=True)

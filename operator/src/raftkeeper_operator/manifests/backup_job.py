@@ -28,6 +28,8 @@ REMOVAL_JOB_TTL_S: Final = 3_600
 If the Job failed, the deletion is retried after this time.
 """
 REMOVAL_TIMEOUT_S: Final = 600
+FILE_PREFIX_MAX: Final = 180
+"""Number of characters of a backup's name that its file name keeps. The node accepts names of about 200."""
 NAME_CHARACTERS_MAX: Final = 52
 """Maximum length of a Job name. The name must fit in a label value and leave room for the pod name suffix."""
 
@@ -60,6 +62,7 @@ def build_backup_job(
     spec: BackupSpec,
     *,
     pods: tuple[str, ...],
+    cluster_id: str,
 ) -> Object:
     """Build the Job that creates a backup.
 
@@ -67,14 +70,15 @@ def build_backup_job(
     are the members to back up from. The backup command prefers a follower.
     """
     storage = backup_storage_of(spec.destination)
+    # Namespaces and ensembles can share a location. Omit the UID, so that a recreated object finds its file.
+    origin = hashlib.sha256(f"{cluster.namespace}/{backup}/{cluster_id}".encode()).hexdigest()
+    name = f"{backup[:FILE_PREFIX_MAX]}-{origin[:12]}"
     return _job(
         cluster,
         (backup, uid, job_name(backup)),
         max(1, spec.timeout_ms // 1_000),
         JOB_TTL_S,
-        _pod(
-            cluster, template, backup, _arguments(cluster, storage.address, backup, pods), storage
-        ),
+        _pod(cluster, template, backup, _arguments(cluster, storage.address, name, pods), storage),
     )
 
 
@@ -85,11 +89,12 @@ def build_removal_job(
     uid: str,
     spec: BackupSpec,
     *,
+    file: str,
     sha256: str,
 ) -> Object:
     """Build the Job that deletes a backup's file if it has the checksum `sha256`. It succeeds if there is none."""
     storage = backup_storage_of(spec.destination)
-    arguments = ["backup", "delete", f"{storage.address}/{file_name(backup)}", f"--sha256={sha256}"]
+    arguments = ["backup", "delete", f"{storage.address}/{file}", f"--sha256={sha256}"]
     return _job(
         cluster,
         (backup, uid, removal_name(backup)),
@@ -97,11 +102,6 @@ def build_removal_job(
         REMOVAL_JOB_TTL_S,
         _pod(cluster, template, backup, arguments, storage),
     )
-
-
-def file_name(backup: str) -> str:
-    """Return the name of a backup's file."""
-    return f"{backup}.snap"
 
 
 def _job(

@@ -65,6 +65,7 @@ def add_restore(
             "--to-data-dir",
             DATA_DIR,
             "--bootstrap-only",
+            *([f"--sha256={source.sha256}"] if source.sha256 else []),
         ],
         "env": [*environment, NO_PEER_PORT, *storage.environment],
         "volumeMounts": storage.mounts,

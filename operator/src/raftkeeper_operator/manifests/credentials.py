@@ -45,6 +45,11 @@ def build_authority_bundle(cluster: ClusterContext, certificates: str) -> Object
     }
 
 
+def build_revisions(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
+    """Build the Secret that records pod templates and rollout outcomes. See `observe.stored_state`."""
+    return _secret(cluster, cluster.names.revisions_secret, data, "Opaque")
+
+
 def _secret(cluster: ClusterContext, name: str, data: Mapping[str, str], kind: str) -> Object:
     return {
         "apiVersion": "v1",

@@ -5,7 +5,6 @@ is therefore enough to roll them all back.
 """
 
 import copy
-from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -328,13 +327,3 @@ def _volumes(cluster: ClusterContext) -> list[Object]:
 
 def _secret(volume: str, name: str, *keys: str) -> dict[str, Any]:
     return {"name": volume, **secret_source(name, *keys)}
-
-
-def build_revisions(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
-    """Build the ConfigMap that records pod templates and rollout outcomes. See `observe.stored_state`."""
-    return {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": cluster.metadata(cluster.names.revisions_config, component="revisions"),
-        "data": dict(data),
-    }

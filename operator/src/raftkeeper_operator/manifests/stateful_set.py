@@ -22,7 +22,7 @@ def build_stateful_set(
     """Build the StatefulSet for a zone, or the cluster's only voter StatefulSet if `zone` is None.
 
     `template` and `revision` are either the desired pod template and its revision, or an earlier
-    pair from the revisions ConfigMap. `data_bytes` and `log_bytes` override the volume sizes in the
+    pair from the revisions Secret. `data_bytes` and `log_bytes` override the volume sizes in the
     spec.
     """
     retention = cluster.spec.storage.retention

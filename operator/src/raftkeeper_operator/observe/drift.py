@@ -149,7 +149,7 @@ def _unused_pod_services(cluster: ClusterContext, objects: Objects) -> list[str]
 
 def _unused_configs(cluster: ClusterContext, objects: Objects) -> list[str]:
     """Return the node configuration ConfigMaps that no revision, pod or StatefulSet references."""
-    revisions = objects.get(CONFIG_MAPS, cluster.names.revisions_config)
+    revisions = objects.get(SECRETS, cluster.names.revisions_secret)
     used = {node_config_name(cluster)}
     for template in templates_of(revisions).values():
         used |= config_maps_in(template)

@@ -5,7 +5,7 @@ no membership is reported.
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -23,6 +23,11 @@ from raftkeeper_operator.observe.ensemble import (
 )
 from raftkeeper_operator.observe.fields import get_field
 from raftkeeper_operator.observe.observed_import import ImportRecord
+
+PODS_MAX = 64
+"""Maximum number of pods that are queried in one site, which is more than a spec can ask for."""
+LEADERS_MAX = 3
+"""Maximum number of nodes that are asked to confirm their claim to lead."""
 
 
 class AdminPort(NamedTuple):
@@ -61,8 +66,12 @@ async def query_members(
 
     If the leader is not among the pods, look for it where they say it is, and then in all other sites.
     """
+    if len(endpoints) > PODS_MAX:
+        raise ValueError(f"{len(endpoints)} pods are labeled as members; the limit is {PODS_MAX}")
     names = access.names
-    answers = await _ask(keeper, (AdminPort(access, endpoint) for endpoint in endpoints.values()))
+    answers = await _ask(
+        keeper.status, (AdminPort(access, endpoint) for endpoint in endpoints.values())
+    )
     by_pod = {pod: answers[AdminPort(access, endpoint)] for pod, endpoint in endpoints.items()}
     nodes = {pod: read_status(one, names) for pod, one in by_pod.items() if isinstance(one, dict)}
     errors = {pod: str(one) for pod, one in by_pod.items() if pod not in nodes}
@@ -70,9 +79,9 @@ async def query_members(
     reports: list[SiteReport] = []
     if leader is None and names is not None:
         followed = (m for node in nodes.values() for m in node.config if m.id == node.leader_id)
-        hosts = {member.pod for member in followed if member.is_foreign}
+        hosts = sorted({member.pod for member in followed if member.is_foreign})[:LEADERS_MAX]
         ports = (AdminPort(replace(access, server_name=h), admin_endpoint(h)) for h in hosts)
-        ensemble, leader = await _find_leader(keeper, await _ask(keeper, ports))
+        ensemble, leader = await _find_leader(keeper, await _ask(keeper.status, ports))
     if leader is None and names is not None:
         asked = await asyncio.gather(*(_ask_site(keeper, access, *s) for s in names.other_sites))
         reports = [report for report, _ in asked]
@@ -81,10 +90,12 @@ async def query_members(
     return MemberResponses(nodes, errors, ensemble, leader, tuple(reports))
 
 
-async def _ask(keeper: KeeperClient, ports: Iterable[AdminPort]) -> Answers:
+async def _ask(
+    query: Callable[[KeeperAccess, str], Awaitable[JsonObject]], ports: Iterable[AdminPort]
+) -> Answers:
     async def ask(port: AdminPort) -> tuple[AdminPort, JsonObject | KeeperError]:
         try:
-            return port, await keeper.status(*port)
+            return port, await query(*port)
         except KeeperError as error:
             return port, error
 
@@ -96,12 +107,11 @@ async def _find_leader(
 ) -> tuple[Ensemble | None, AdminPort | None]:
     statuses = {port: answer for port, answer in answers.items() if isinstance(answer, dict)}
     leaders = [port for port, status in statuses.items() if status.get("role") == "leader"]
-    for port in sorted(leaders, key=lambda port: -int(statuses[port].get("term") or 0)):
-        try:
-            response = await keeper.members(*port)
-        except KeeperError:
-            continue
-        return read_ensemble(response, statuses[port], port.access.names), port
+    leaders.sort(key=lambda port: -int(statuses[port].get("term") or 0))
+    # Ask them at once, so that they share one deadline.
+    for port, response in (await _ask(keeper.members, leaders[:LEADERS_MAX])).items():
+        if isinstance(response, dict):
+            return read_ensemble(response, statuses[port], port.access.names), port
     return None, None
 
 
@@ -109,11 +119,13 @@ async def _ask_site(
     keeper: KeeperClient, access: KeeperAccess, name: str, domain: str
 ) -> tuple[SiteReport, Answers]:
     try:
-        addresses = await keeper.resolve(domain)
+        addresses = (await keeper.resolve(domain))[:PODS_MAX]
     except KeeperError as error:
         return SiteReport(name, str(error)), {}
     access = replace(access, server_name=domain)
-    answers = await _ask(keeper, (AdminPort(access, admin_endpoint(one)) for one in addresses))
+    answers = await _ask(
+        keeper.status, (AdminPort(access, admin_endpoint(one)) for one in addresses)
+    )
     nodes = [read_status(answer) for answer in answers.values() if isinstance(answer, dict)]
     if any(node.member_id for node in nodes):
         return SiteReport(name, "it has members, but no leader", has_ensemble=True), answers

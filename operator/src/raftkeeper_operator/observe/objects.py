@@ -13,6 +13,7 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import Names
 from raftkeeper_operator.clients.errors import KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
+from raftkeeper_operator.clients.kube_access import ByteBudget
 from raftkeeper_operator.clients.resources import (
     BUDGETS,
     CERTIFICATES,
@@ -70,21 +71,30 @@ class Objects:
 
 async def read_objects(kube: Kube, namespace: str, cluster: str, uid: str) -> Objects:
     """List the objects that the cluster owns, and all volume claims labeled with its name."""
+    budget = ByteBudget()
+
+    async def list_kind(resource: Resource) -> list[Object]:
+        managed = "" if resource is VOLUME_CLAIMS else f",{labels.MANAGED_BY}={labels.MANAGER}"
+        selector = f"{labels.CLUSTER}={cluster}{managed}"
+        return await kube.list_objects(resource, namespace, labels=selector, budget=budget)
+
     # List the StatefulSets before their pods. If one is being orphaned, its pods then never appear to be another's.
-    listed = await kube.list_objects(STATEFUL_SETS, namespace, labels=f"{labels.CLUSTER}={cluster}")
+    listed = await list_kind(STATEFUL_SETS)
     stateful_sets = {name_of(item): item for item in listed if is_owned(item, cluster, uid)}
     controllers = (uid, *map(uid_of, stateful_sets.values()))
     kinds = [kind for kind in (*CORE, *OPTIONAL) if kind is not STATEFUL_SETS]
-    found = await asyncio.gather(*(_list(kube, kind, namespace, cluster) for kind in kinds))
+    found = await asyncio.gather(*map(list_kind, kinds), return_exceptions=True)
     by_kind = {STATEFUL_SETS.kind: stateful_sets}
     absent, unreadable = set(), {}
     for resource, items in zip(kinds, found, strict=True):
-        if isinstance(items, NotFound):
+        if resource in OPTIONAL and isinstance(items, NotFound):
             absent.add(resource.kind)
             continue
-        if isinstance(items, KubeError):
+        if resource in OPTIONAL and isinstance(items, KubeError):
             unreadable[resource.kind] = str(items)
             continue
+        if isinstance(items, BaseException):
+            raise items
         by_kind[resource.kind] = {
             name_of(item): item
             for item in items
@@ -106,15 +116,3 @@ def find_orphans(objects: Objects, names: Names) -> tuple[tuple[str, str], ...]:
         if not (controller_of(item) or is_deleting(item))
         and (kind != SECRETS.kind or name in names.generated_secrets)
     )
-
-
-async def _list(
-    kube: Kube, resource: Resource, namespace: str, cluster: str
-) -> list[Object] | KubeError:
-    """List one kind. For optional kinds, return the error instead of raising it."""
-    try:
-        return await kube.list_objects(resource, namespace, labels=f"{labels.CLUSTER}={cluster}")
-    except KubeError as error:
-        if resource in OPTIONAL:
-            return error
-        raise

@@ -80,6 +80,10 @@ from raftkeeper_operator.observe.volume_claims import is_lost, is_member_claim, 
 from raftkeeper_operator.observe.warning_events import creation_error
 from raftkeeper_operator.observe.workloads import read_pod, read_stateful_set, revision_of
 
+SPEC_DEPTH_MAX = 32
+SPEC_VALUES_MAX = 20_000
+"""Limits for a spec, whose pod templates have no schema. Every reconcile copies and hashes them."""
+
 
 class InvalidSpec(Exception):
     """The spec cannot be parsed, or refers to a backup that cannot be restored."""
@@ -176,9 +180,9 @@ class Observer:
             superuser_fingerprint=credentials.superuser_fingerprint,
         )
         template = build_pod_template(cluster)
-        revisions_config = objects.get(CONFIG_MAPS, cluster.names.revisions_config)
-        revisions = read_revisions(revisions_config, template)
-        target = target_template(template, revisions, revisions_config)
+        revisions_secret = objects.get(SECRETS, cluster.names.revisions_secret)
+        revisions = read_revisions(revisions_secret, template)
+        target = target_template(template, revisions, revisions_secret)
         cluster = replace(cluster, served=client_ports_of(target, pods))
         endpoints = {pod: host for pod, item in pods.items() if (host := _endpoint(item))}
         access, problem = await self._access(cluster, objects)
@@ -210,7 +214,7 @@ class Observer:
             responses,
             access,
             endpoints,
-            last_good=last_good_template(revisions, revisions_config),
+            last_good=last_good_template(revisions, revisions_secret),
             referenced_secrets=secrets,
         )
         kube_nodes = await self._infrastructure.kube_nodes()
@@ -229,6 +233,7 @@ class Observer:
 
     def _cluster(self, body: Object) -> ClusterContext:
         meta = body["metadata"]
+        _check_size(body.get("spec"))
         try:
             spec = ClusterSpec.model_validate(body.get("spec") or {})
         except pydantic.ValidationError as error:
@@ -375,6 +380,18 @@ def members_of(objects: Objects) -> dict[str, Object]:
         for name, pod in sorted(objects.of(PODS).items())
         if label(pod, labels.COMPONENT) == MEMBER_COMPONENT
     }
+
+
+def _check_size(spec: object) -> None:
+    level, values = [spec], 0
+    for _ in range(SPEC_DEPTH_MAX):
+        parents = (one for one in level if isinstance(one, dict | list))
+        level = [v for one in parents for v in (one.values() if isinstance(one, dict) else one)]
+        values += len(level)
+    if level or values > SPEC_VALUES_MAX:
+        raise InvalidSpec(
+            f"spec: it has more than {SPEC_DEPTH_MAX} levels or {SPEC_VALUES_MAX} values; check its pod templates"
+        )
 
 
 def _pods(

@@ -34,7 +34,7 @@ STARTED = frozenset(
     {Reason.ROLLING_OUT, Reason.POD_NOT_RUNNING, Reason.UPGRADE_STALLED, Reason.ROLLED_BACK}
 )
 """Values of the Upgraded condition's reason that indicate a rollout in progress, in a cluster that is still pending."""
-REJECTED = frozenset({Reason.VERSION_SKEW, Reason.SPEC_INVALID})
+REJECTED = frozenset({Reason.VERSION_SKEW, Reason.SPEC_INVALID, Reason.RECONCILE_FAILED})
 """Values of the Upgraded condition's reason that indicate a rejected rollout."""
 
 

@@ -139,5 +139,8 @@ async def find_restore(
     if status_of(body).get("phase") != "Succeeded":
         return None, f"{where} has not completed successfully"
     destination = BackupSpec.model_validate(body["spec"]).destination
-    file = str(status_of(body).get("file") or "")
-    return BackupSource(**dict(destination), file=file), ""
+    file, sha256 = (str(status_of(body).get(key) or "") for key in ("file", "sha256"))
+    try:
+        return BackupSource(**dict(destination), file=file, sha256=sha256), ""
+    except ValueError:
+        return None, f"{where} has no valid status.file and status.sha256"

@@ -1,4 +1,4 @@
-"""Parsing of the state that the operator stores in ConfigMaps: bootstrap settings and pod template revisions.
+"""Parsing of the state that the operator stores: bootstrap settings and pod template revisions.
 
 Services, NetworkPolicies and backups are configured from the running pods and the target template. If they followed
 the spec directly, they would change before the pods do, and would not match the pods after a rollback.
@@ -22,11 +22,12 @@ from raftkeeper_operator.manifests.pod_template import PodTemplate
 from raftkeeper_operator.manifests.scheduling_requirements import requirements_of
 from raftkeeper_operator.observe.fields import Object, get_field, version_of
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, RecoveryOrder, Revisions
+from raftkeeper_operator.observe.secret_data import decode
 
 GOOD, GOOD_LEVEL = "good", "goodFeatureLevel"
 REJECTED, WHY_REJECTED = "rejected", "whyRejected"
 TEMPLATE_PREFIX = "template-"
-"""Prefix of the revisions ConfigMap keys (`template-<revision>`) that hold pod templates as JSON."""
+"""Prefix of the revisions Secret keys (`template-<revision>`) that hold pod templates as JSON."""
 
 CLIENT_PORTS = frozenset({CLIENT_PORT, CLIENT_TLS_PORT})
 
@@ -49,8 +50,8 @@ def read_bootstrap_config(body: Mapping[str, Any] | None) -> BootstrapConfig | N
 
 
 def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = None) -> Revisions:
-    """Parse the revisions ConfigMap. `wanted` is the desired template, which may not be recorded yet."""
-    data = get_field(body or {}, "data") or {}
+    """Parse the revisions Secret. `wanted` is the desired template, which may not be recorded yet."""
+    data = decode(body)
     good, level = str(data.get(GOOD) or ""), str(data.get(GOOD_LEVEL) or "")
     recorded = templates_of(body)
     templates = dict(recorded) if wanted is None else {**recorded, wanted.revision: wanted.template}
@@ -75,7 +76,7 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
 def templates_of(body: Mapping[str, Any] | None) -> dict[str, Object]:
     """Return the recorded pod template of each revision, skipping malformed entries."""
     found: dict[str, Object] = {}
-    for key, text in (get_field(body or {}, "data") or {}).items():
+    for key, text in decode(body).items():
         if key.startswith(TEMPLATE_PREFIX):
             try:
                 template = json.loads(text)
@@ -93,7 +94,7 @@ def config_maps_in(template: Mapping[str, Any]) -> set[str]:
 
 
 def target_template(wanted: PodTemplate, revisions: Revisions, recorded: Object | None) -> Object:
-    """Return the template that all pods should converge to. `recorded` is the revisions ConfigMap."""
+    """Return the template that all pods should converge to. `recorded` is the revisions Secret."""
     return templates_of(recorded).get(revisions.target(wanted.revision), wanted.template)
 
 

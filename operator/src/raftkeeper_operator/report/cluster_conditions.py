@@ -53,15 +53,15 @@ def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdic
     return phase_of(facts), [*verdicts, *(evaluate(facts) for evaluate in EVALUATORS)]
 
 
-def invalid_spec_conditions(message: str) -> list[Verdict]:
-    """Return the conditions of a cluster that could not be observed because its spec is invalid."""
+def unobserved_conditions(reason: R, message: str) -> list[Verdict]:
+    """Return the conditions of a cluster that could not be observed, such as one with an invalid spec."""
     found: list[Verdict] = [
-        (C.SPEC_ACCEPTED.value, "False", R.SPEC_INVALID.value, message),
-        (C.RECONCILING.value, "True", R.BLOCKED.value, f"invalid spec: {message}"),
+        (C.SPEC_ACCEPTED.value, "False", reason.value, message),
+        (C.RECONCILING.value, "True", R.BLOCKED.value, message),
     ]
-    not_observed = "not observed while the spec is invalid; members keep running"
+    not_observed = "not observed until the spec is accepted; members keep running"
     kinds = (C.READY, *EVALUATED_TYPES)
-    return found + [(kind.value, "Unknown", R.SPEC_INVALID.value, not_observed) for kind in kinds]
+    return found + [(kind.value, "Unknown", reason.value, not_observed) for kind in kinds]
 
 
 def phase_of(facts: Facts) -> str:

@@ -48,6 +48,7 @@ WARNINGS = frozenset(
         "RolloutRestartIgnored",
         "SiteIsolated",
         "SpecInvalid",
+        "ReconcileFailed",
         "StartingRecovery",
         "UpgradeStalled",
         "VersionSkew",

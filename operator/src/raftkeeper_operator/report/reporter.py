@@ -24,7 +24,7 @@ from raftkeeper_operator.observe.fields import Object, condition, get_field, nam
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.acceptance import with_acceptance_conditions
 from raftkeeper_operator.report.backup_status import backup_condition, last_backup
-from raftkeeper_operator.report.cluster_conditions import evaluate_cluster, invalid_spec_conditions
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster, unobserved_conditions
 from raftkeeper_operator.report.cluster_status import (
     PlanResult,
     bounded,
@@ -89,14 +89,14 @@ class Reporter:
             plan = replace(plan, message=f"{plan.message}: {report.message}")
         await self._write(observation, PlanResult(plan, failure, done), report)
 
-    async def report_invalid_spec(self, body: Object, message: str) -> None:
-        """Report an invalid spec, keeping the last known member status."""
-        plan = wait("SpecInvalid", message)
+    async def report_unobserved(self, body: Object, reason: Reason, message: str) -> None:
+        """Report why a cluster cannot be reconciled, keeping the last known member status."""
+        plan = wait(reason.value, message)
         await self._events.record(body, plan)
-        self._update_metrics_for_invalid_spec(body)
+        self._update_metrics_for_unobserved(body, reason)
         before, now_ms = get_field(body, "status") or {}, time.time_ns() // 1_000_000
         generation = int(get_field(body, "metadata", "generation") or 0)
-        verdicts = with_stalled(invalid_spec_conditions(message))
+        verdicts = with_stalled(unobserved_conditions(reason, message))
         verdicts.append(backup_condition(None, condition(body, "BackupHealthy")))
         known = before.get("conditions") or []
         status = {
@@ -164,12 +164,12 @@ class Reporter:
             return False
         return True
 
-    def _update_metrics_for_invalid_spec(self, body: Object) -> None:
-        """Report a cluster with an invalid spec as blocked, and remove its other gauges, which are now stale."""
+    def _update_metrics_for_unobserved(self, body: Object, reason: Reason) -> None:
+        """Report a cluster as blocked, and remove its other gauges, which are now stale."""
         cluster = (str(get_field(body, "metadata", "namespace")), name_of(body))
         self._metrics.forget(*cluster)
-        self._metrics.blocked_seconds.labels(*cluster, "SpecInvalid").set(
-            self._blocked_for(uid_of(body), "SpecInvalid")
+        self._metrics.blocked_seconds.labels(*cluster, reason.value).set(
+            self._blocked_for(uid_of(body), reason.value)
         )
 
     def _blocked_for(self, uid: str, reason: str) -> float:

@@ -17,7 +17,7 @@ STALLING = frozenset(
         *(Reason.SPEC_INVALID, Reason.NAME_CONFLICT, Reason.SCHEDULE_INVALID),
         *(Reason.ROLLED_BACK, Reason.UPGRADE_STALLED, Reason.VERSION_SKEW),
         *(Reason.CLUSTER_ID_MISMATCH, Reason.ADDRESS_CHANGED, Reason.PERMANENT_QUORUM_LOSS),
-        *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED),
+        *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED, Reason.RECONCILE_FAILED),
     }
 )
 """The reasons for which a resource cannot reach its spec until someone intervenes."""

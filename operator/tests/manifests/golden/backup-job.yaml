@@ -92,7 +92,7 @@ spec:
         - --admin-ca
         - /etc/raftkeeper/peer-tls/ca.crt
         - --name
-        - nightly-1
+        - nightly-1-63c9e5f922b9
         - --if-absent
         - --result-file
         - /dev/termination-log

@@ -23,7 +23,7 @@ imagePullSecrets:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-55bb25ae38
+  name: zoo-config-efff79fb16
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -46,7 +46,6 @@ data:
     [client]
     listen = "::"
     port = 2181
-    advertise = false
     connections_max = 0
     connections_per_address_max = 0
     linearizable_reads = true
@@ -447,6 +446,15 @@ spec:
         raftkeeper_cluster: zoo
       annotations:
         summary: volume {{ $labels.persistentvolumeclaim }} of default/zoo is more than 85% full
+        runbook: docs/runbook/volume-nearly-full.md
+    - alert: RaftKeeperVolumeTooSmall
+      expr: max(raftkeeper_volume_too_small{namespace="default",raftkeeper_cluster="zoo"}) > 0
+      for: 1m
+      labels:
+        severity: warning
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: the data of default/zoo is about to outgrow a member's volume
         runbook: docs/runbook/volume-nearly-full.md
     - alert: RaftKeeperMemoryNearlyFull
       expr: max(raftkeeper_state_bytes{namespace="default",raftkeeper_cluster="zoo"} / (raftkeeper_state_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}
@@ -868,7 +876,7 @@ spec:
         raftkeeper.io/zone: b
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: 7b08f1c81e
+        raftkeeper.io/revision: 6117af4d68
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -1058,7 +1066,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-55bb25ae38
+          name: zoo-config-efff79fb16
           defaultMode: 292
       - name: admin
         secret:

@@ -21,7 +21,7 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-261682ff10
+  name: zoo-config-43ccefd085
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -44,7 +44,6 @@ data:
     [client]
     listen = "::"
     port = 2181
-    advertise = false
     connections_max = 0
     connections_per_address_max = 0
     linearizable_reads = false
@@ -63,8 +62,8 @@ data:
     retain = 3
 
     [ensemble]
-    tick_ms = 50
-    election_ticks = 20
+    tick_ms = 100
+    election_ticks = 10
     preferred_zones = []
 
     [peer]
@@ -355,7 +354,7 @@ spec:
         raftkeeper.io/zone: default
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: 2d1fe75da6
+        raftkeeper.io/revision: d3ba5cb884
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -523,7 +522,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-261682ff10
+          name: zoo-config-43ccefd085
           defaultMode: 292
       - name: admin
         secret:

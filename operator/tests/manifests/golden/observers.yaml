@@ -49,7 +49,7 @@ spec:
         raftkeeper.io/zone: observer
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: 7b08f1c81e
+        raftkeeper.io/revision: 6117af4d68
         raftkeeper.io/placement: 0c712374ca
     spec:
       serviceAccountName: zoo
@@ -241,7 +241,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-55bb25ae38
+          name: zoo-config-efff79fb16
           defaultMode: 292
       - name: admin
         secret:

@@ -19,7 +19,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
   annotations:
-    raftkeeper.io/stateful-set-digest: a600bbc61c
+    raftkeeper.io/stateful-set-digest: a8dbc597ac
 spec:
   replicas: 2
   serviceName: zoo-members
@@ -48,7 +48,7 @@ spec:
         raftkeeper.io/zone: default
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: 2d1fe75da6
+        raftkeeper.io/revision: d3ba5cb884
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -216,7 +216,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-261682ff10
+          name: zoo-config-43ccefd085
           defaultMode: 292
       - name: admin
         secret:
@@ -250,6 +250,7 @@ spec:
         - --to-data-dir
         - /var/lib/raftkeeper/data
         - --bootstrap-only
+        - --sha256=abababababababababababababababababababababababababababababababab
         env:
         - name: POD_NAME
           valueFrom:
