@@ -455,6 +455,9 @@ class Engine:
             EngineError: There is no state, or the zxid epochs are exhausted.
         """
 
+    def replace_secret(self, secret: bytes) -> None:
+        """Replace the 32-byte secret behind session passwords. Only for an offline copy of the state."""
+
     def restore_step(self, znodes: int) -> bool:
         """Verify about `znodes` more znodes of the restored snapshot, and return whether any remain.
 

@@ -29,6 +29,7 @@ from raftkeeper.backup.repository import open_repository
 from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.wire import EPHEMERAL
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
@@ -356,3 +357,33 @@ def test_backup_does_not_spend_its_timeout_on_a_hung_member(
         endpoints = f"127.0.0.1:{hung.getsockname()[1]}", f"{node.host}:{node.admin_port}"
         create_backup(AdminClient(Access(endpoints, TOKEN, timeout_s=300)), repository)
     assert len(repository.names()) == 1
+
+
+@pytest.mark.slow
+def test_largest_znode_is_restored_and_migrated_or_fails_the_dry_run(tmp_path: Path) -> None:
+    def admin(node: Node) -> tuple[object, ...]:
+        return "--endpoints", f"{node.host}:{node.admin_port}", "--token-file", node.token_file
+
+    source, target = (Node(tmp_path / name, admin=True) for name in "ab")
+    small = Node(tmp_path / "c", admin=True, client_unsent_bytes_max=4 << 20)
+    restore = ("restore", "/big", "--from-backup", tmp_path / "b.snap")
+    migrate = ("migrate", f"{source.host}:{source.port}")
+    with source, target, small:
+        with RawClient(source.port, 60).handshake(40_000) as client:
+            client.get("/keeper/feature_flags")  # identifies a ClickHouse client
+            limit = int.from_bytes(client.call(wire.IMPORT_STATUS, b"").body[1:5])
+            size = limit - 8 - len(wire.set_body("/big", b""))
+            client.create("/big")
+            assert client.set("/big", bytes(size)).error == wire.OK
+        run("backup", "create", tmp_path / "b.snap", *admin(source))
+        for command in ((*restore, *admin(small)), (*migrate, f"{small.host}:{small.port}")):
+            assert "/big needs a request of" in run(*command, "--dry-run", code=1)[1]
+        assert "was replaced" in run(*restore, *admin(target), "--sha256=ab", code=1)[1]
+        for command in (
+            (*migrate, f"{target.host}:{target.port}", "--cut-over"),
+            (*restore, *admin(target), "--yes"),
+        ):
+            run(*command)
+            with RawClient(target.port, 60).handshake(40_000) as client:
+                assert wire.parse_stat(client.exists("/big").body).data_length == size
+                assert client.call(wire.DELETE, wire.delete_request("/big")[4:]).error == wire.OK

@@ -46,6 +46,7 @@ def test_commands_need_no_flags(tmp_path: Path, requires: str) -> None:
             ("delete /app", ""),
             (f"restore /app --zxid {zxid} --yes", "/app"),
             ("ls /", "app"),
+            ("shell -c whoami", "super"),
             ("shell -c whoami --auth sasl:ann:secret", "sasl: ann"),
             ("bench --duration 0.1 --warm-up 0 --connections 1 --znodes 5", "mixed"),
         ):

@@ -81,6 +81,7 @@ impl Engine {
             min_session_timeout_ms,
             max_session_timeout_ms,
             frame_bytes_max,
+            large_write_bytes_max: 0,
             batch_bytes_max,
             connection_outstanding_max,
             outstanding_max,
@@ -458,6 +459,10 @@ impl Engine {
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
     fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
         self.with(|front| front.fork_cluster(cluster_id, secret, now_ms)).map_err(to_py)
+    }
+
+    fn replace_secret(&mut self, secret: [u8; 32]) {
+        self.with(|front| front.replace_secret(secret));
     }
 
     fn snapshot_begin(&mut self) -> PyResult<(u64, i64)> {

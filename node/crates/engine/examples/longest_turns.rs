@@ -136,6 +136,7 @@ impl Node {
             min_session_timeout_ms: 2000,
             max_session_timeout_ms: 40_000,
             frame_bytes_max: 0xF_FFFF,
+            large_write_bytes_max: 0,
             batch_bytes_max: 1 << 20,
             connection_outstanding_max: 100_000,
             outstanding_max: 100_000,

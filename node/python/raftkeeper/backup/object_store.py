@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from obstore.exceptions import BaseError
+from obstore.exceptions import AlreadyExistsError, BaseError
 from obstore.store import AzureStore, GCSStore, S3Store
 
 if TYPE_CHECKING:
@@ -90,20 +90,36 @@ class Bucket:
         with self._translate_errors("read", key):
             return self._store.head(key)["size"]
 
+    def exists(self, key: str) -> bool:
+        with self._translate_errors("read", key), _ignoring_missing_key():
+            return bool(self._store.head(key))
+        return False
+
     def get(self, key: str) -> bytes | None:
         """Return the content of a small object, or None if it does not exist."""
-        with self._translate_errors("read", key):
-            try:
-                return bytes(self._store.get(key).bytes())
-            except FileNotFoundError as error:
-                if any(code in str(error) for code in _MISSING_BUCKET_CODES):
-                    raise
-                return None
+        with self._translate_errors("read", key), _ignoring_missing_key():
+            return bytes(self._store.get(key).bytes())
+        return None
 
     def put(self, key: str, data: bytes) -> None:
         """Write a small object atomically."""
         with self._translate_errors("write", key):
             self._store.put(key, data, use_multipart=False)
+
+    def create(self, key: str, data: bytes) -> bool:
+        """Write a small object, or return False if it exists. This is atomic if the store has conditional writes."""
+        if self.exists(key):
+            return False
+        with self._translate_errors("write", key):
+            try:
+                self._store.put(key, data, mode="create", use_multipart=False)
+            except AlreadyExistsError:
+                return False
+            except BaseError as error:
+                if "501 Not Implemented" not in str(error):
+                    raise
+                self.put(key, data)
+        return True
 
     def download(self, key: str, target: Path, progress: Callable[[int, int], None]) -> None:
         """Stream an object to a file, calling `progress(done, total)` after each chunk."""
@@ -114,8 +130,12 @@ class Bucket:
                 file.write(chunk)
                 progress(file.tell(), size)
 
-    def upload(self, key: str, source: Path, progress: Callable[[int, int], None]) -> None:
-        """Copy a file to an object, which becomes visible only when it is complete."""
+    def upload(self, key: str, source: Path, progress: Callable[[int, int], None]) -> bool:
+        """Copy a file to an object, which becomes visible only when it is complete.
+
+        A file of one part is written with `create`, and returns its result. obstore has no conditional form of a
+        multipart upload.
+        """
         with self._translate_errors("upload", key), source.open("rb") as file:
             size = source.stat().st_size
             part_bytes = max(PART_BYTES, -(-size // PARTS_MAX))
@@ -125,22 +145,21 @@ class Bucket:
                     yield part
                     progress(file.tell(), size)
 
+            if size <= part_bytes:
+                return self.create(key, b"".join(parts()))
             self._store.put(
                 key,
-                parts() if size > part_bytes else b"".join(parts()),
-                use_multipart=size > part_bytes,
+                parts(),
+                use_multipart=True,
                 chunk_size=part_bytes,
                 max_concurrency=UPLOAD_CONCURRENCY,
             )
+        return True
 
     def delete(self, key: str) -> None:
         """Delete an object if it exists."""
-        with self._translate_errors("delete", key):
-            try:
-                self._store.delete(key)
-            except FileNotFoundError as error:
-                if any(code in str(error) for code in _MISSING_BUCKET_CODES):
-                    raise
+        with self._translate_errors("delete", key), _ignoring_missing_key():
+            self._store.delete(key)
 
     @contextmanager
     def _translate_errors(self, action: str, key: str) -> Iterator[None]:
@@ -150,6 +169,15 @@ class Bucket:
             raise ObjectStoreError(
                 f"cannot {action} {self.url}/{key}: {_describe(error)}"
             ) from error
+
+
+@contextmanager
+def _ignoring_missing_key() -> Iterator[None]:
+    try:
+        yield
+    except FileNotFoundError as error:
+        if any(code in str(error) for code in _MISSING_BUCKET_CODES):
+            raise
 
 
 def _open_store(

@@ -31,16 +31,16 @@ from raftkeeper.backup.repository import (
     no_progress,
 )
 from raftkeeper.backup.selection import find_backup
-from raftkeeper.backup.subtree import extract_subtree
+from raftkeeper.backup.subtree import extract_subtree, write_snapshot
 from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.diagnostics.fanout import probe
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.serving_state import Service, ServingState
-from raftkeeper.raft import Member, Membership
+from raftkeeper.raft import Member, Membership, MembershipTooNew
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.state.forced_recovery import begin_in
+from raftkeeper.server.state.forced_recovery import SECRET_BYTES, begin_in
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import Identity, SnapshotMeta, StorageError
 from raftkeeper.storage.files import RealFiles, opened
@@ -97,22 +97,22 @@ def create_backup(
         AdminError: No member provided a snapshot.
         BackupError: The snapshot is corrupt or could not be stored. No backup was added.
     """
-    if name and repository.record(name) is not None:
-        raise BackupError(f"backup {name} already exists in {repository.url}")
+    if name:
+        repository.check_absent(name)
     try:
         with TemporaryDirectory(prefix="raftkeeper-backup-", dir=work_dir) as directory:
             file = Path(directory) / "snapshot"
             deadline = time.monotonic() + client.access.timeout_s
             while True:
                 try:
-                    status, sha256 = _fetch_from_any(client, file, progress)
+                    status = _fetch_from_any(client, file, progress)
                     break
                 except AdminError:
                     if time.monotonic() > deadline:
                         raise
                 time.sleep(RETRY_S)
             progress("Verifying", 0, 0)
-            file, record = prepare_backup(file, path, name, sha256=sha256)
+            file, record = prepare_backup(file, path, name)
             member_id = status["identity"]["member_id"]
             record = replace(record, member_id=member_id, version=status["version"])
             repository.store(record, file, progress)
@@ -134,7 +134,7 @@ def reuse_backup(
         BackupError: The backup is unreadable or corrupt.
     """
     record = repository.record(name)
-    if record is None or record.path != path:
+    if record is None or record.path != path or not repository.has_snapshot(name):
         return None
     statuses = [
         one for one in probe(client.access, routes.STATUS).values() if isinstance(one, dict)
@@ -147,12 +147,11 @@ def reuse_backup(
 
 
 def prepare_backup(
-    file: Path, path: str, name: str, *, taken_ms: int | None = None, sha256: str = ""
+    file: Path, path: str, name: str, *, taken_ms: int | None = None
 ) -> tuple[Path, BackupRecord]:
-    """Verify a snapshot in a temporary directory and reduce it to the subtree at `path`.
+    """Verify a snapshot in a temporary directory, remove its session secret, and reduce it to the subtree at `path`.
 
-    The backup is dated `taken_ms`, or now by default. Pass the file's `sha256`, if it is known, to avoid
-    hashing the file again.
+    The backup is dated `taken_ms`, or now by default.
 
     Returns:
         The file to store, and its record without the member's ID and version.
@@ -161,9 +160,14 @@ def prepare_backup(
         BackupError: The snapshot is corrupt, or `path` does not exist in it.
     """
     snapshot = read_snapshot(file)
-    if path != "/":
-        file = extract_subtree(snapshot.engine, snapshot.meta, path, file.parent / "part")
-        snapshot, sha256 = read_snapshot(file), ""
+    file.unlink()  # make room for the copy
+    snapshot.engine.replace_secret(os.urandom(SECRET_BYTES))
+    if path == "/":
+        file = write_snapshot(snapshot.engine, snapshot.meta, file.parent / "backup")
+    else:
+        file = extract_subtree(snapshot.engine, snapshot.meta, path, file.parent / "backup")
+    del snapshot  # free the tree before the copy is verified
+    snapshot = read_snapshot(file)
     meta = snapshot.meta
     taken = datetime.now(UTC) if taken_ms is None else datetime.fromtimestamp(taken_ms / 1000, UTC)
     return file, BackupRecord(
@@ -173,7 +177,7 @@ def prepare_backup(
         zxid=meta.zxid,
         znodes=snapshot.znodes,
         file_bytes=file.stat().st_size,
-        sha256=sha256 or _sha256(file),
+        sha256=_sha256(file),
         cluster_id=meta.cluster_id.hex(),
         taken_at=f"{taken:%Y-%m-%dT%H:%M:%SZ}",
         path=path,
@@ -221,8 +225,8 @@ def load_engine(source: Path) -> Engine:
     return engine
 
 
-def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> tuple[Status, str]:
-    """Download a new snapshot from the best member that has one. Return that member's status and the file's SHA-256."""
+def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> Status:
+    """Download a new snapshot from the best member that has one. Return that member's status."""
     progress("Taking snapshot", 0, 0)
     statuses = probe(client.access, routes.STATUS)
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
@@ -230,8 +234,8 @@ def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> tupl
     for endpoint in sorted(ready, key=lambda e: _rank_as_source(ready[e])):
         try:
             taken = client.take_snapshot(endpoint)
-            sha256 = client.download(endpoint, taken["id"], file, partial(progress, "Downloading"))
-            return ready[endpoint], sha256
+            client.download(endpoint, taken["id"], file, partial(progress, "Downloading"))
+            return ready[endpoint]
         except AdminError as error:
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
@@ -272,6 +276,7 @@ def restore_member(
     *,
     skip_if_used: bool = False,
     cluster_id: str = "",
+    sha256: str = "",
     dry_run: bool = False,
     progress: Progress = no_progress,
 ) -> dict[str, Any]:
@@ -282,6 +287,7 @@ def restore_member(
         source: URL of a backup, or of a repository to use its newest full backup.
         skip_if_used: Do nothing, instead of failing, if the directory already belongs to a member.
         cluster_id: The ensemble whose newest backup to use, if the repository has several.
+        sha256: The checksum that the backup must have, or ''.
         dry_run: Only select the backup.
         progress: Receives progress reports.
 
@@ -299,11 +305,16 @@ def restore_member(
     selected = {"name": name, "location": f"{repository.url}/{name}.snap"}
     if dry_run:
         record = repository.record(name)
+        if record is not None:
+            _check_sha256(selected["location"], record.sha256, sha256)
         origin = {"from_cluster_id": record.cluster_id, "znodes": record.znodes} if record else {}
         return {"restored": False, **selected, **origin, "reason": "dry run"}
     with _work_directory(target.data_dir) as work:
         file = Path(work) / "snapshot"
-        created = create_member(target, fetch_backup(repository, name, file, progress))
+        snapshot = fetch_backup(repository, name, file, progress, sha256)
+        if not (found := snapshot.meta.cluster_id.hex()).startswith(cluster_id.lower()):
+            raise BackupError(f"backup {name} is of ensemble {found}, not {cluster_id}")
+        created = create_member(target, snapshot) | {"path": snapshot.meta.subtree}
     return {"restored": True, **selected, **created}
 
 
@@ -368,16 +379,17 @@ def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
 
 
 def fetch_backup(
-    repository: Repository, name: str, file: Path, progress: Progress
+    repository: Repository, name: str, file: Path, progress: Progress, sha256: str = ""
 ) -> LoadedSnapshot:
-    """Download a backup to `file`, verify it against its metadata record, and load it."""
+    """Download a backup to `file`, verify it against its metadata record and any `sha256`, and load it."""
     record = repository.record(name)
     repository.fetch(name, file, progress)
     progress("Verifying", 0, 0)
-    if record is not None and (sha256 := _sha256(file)) != record.sha256:
+    _check_sha256(f"{repository.url}/{name}.snap", found := _sha256(file), sha256)
+    if record is not None and found != record.sha256:
         raise BackupError(
             f"corrupt backup: the SHA-256 of {repository.url}/{name}.snap does not match its metadata file: "
-            f"found {sha256}, expected {record.sha256}"
+            f"found {found}, expected {record.sha256}"
         )
     snapshot = read_snapshot(file)
     if record is not None and (record.index, record.znodes) != (
@@ -394,11 +406,21 @@ def fetch_backup(
 
 def _membership(snapshot: LoadedSnapshot, identity: Identity, target: RestoreTarget) -> Membership:
     """Build the restored member's single-voter membership, keeping the backup's next member ID and feature level."""
-    before = Membership.decode(snapshot.meta.membership)
     me = Member(
         identity.member_id, identity.incarnation, target.address, target.zone, target.priority
     )
-    return Membership.of([me.id], details=[me], next_id=before.next_id, level=before.level)
+    try:
+        before = Membership.decode(snapshot.meta.membership)
+        return Membership.of([me.id], details=[me], next_id=before.next_id, level=before.level)
+    except (ValueError, TypeError, RecursionError, MembershipTooNew) as error:
+        raise BackupError(f"cannot use the membership in the backup's header: {error}") from error
+
+
+def _check_sha256(url: str, found: str, expected: str) -> None:
+    if expected.lower() not in {"", found}:
+        raise BackupError(
+            f"{url} was replaced or is corrupt: its SHA-256 is {found}, expected {expected}"
+        )
 
 
 def _sha256(file: Path) -> str:

@@ -2,20 +2,22 @@
 
 A backup consists of two files:
 
-    20261123T190000Z-42-3.snap        the snapshot, as the node wrote it
+    20261123T190000Z-42-3.snap        the snapshot
     20261123T190000Z-42-3.snap.json   the record, which holds its metadata
 
-The record is written last and deleted first, so a partial backup is never listed. Backups are
+The record is written first and deleted last. It reserves the name for one ensemble, which the snapshot cannot do,
+because a large upload is not conditional. A backup is listed only if it has both files. Backups are
 ordered by the time in their records, not by name. A backup's name is that of its files, which users may rename.
 """
 
 import io
 import json
 import re
+import secrets
 import shutil
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
@@ -23,6 +25,7 @@ from typing import Any, BinaryIO, Protocol
 from urllib.parse import unquote, urlsplit
 
 from raftkeeper.backup.object_store import SCHEMES, Bucket, ObjectStoreError
+from raftkeeper.private_files import create_private
 from raftkeeper.storage.files import RealFiles, UnsupportedFileSystem, sync_to_disk
 
 SNAPSHOT, RECORD = ".snap", ".snap.json"
@@ -30,6 +33,9 @@ SNAPSHOT, RECORD = ".snap", ".snap.json"
 RECORD_VERSION = 1
 
 COPY_BUFFER_BYTES = 1024 * 1024
+
+FILE_MODE = 0o640
+"""The group may read a backup, because a restore pod can have another UID than the Job that wrote it."""
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,200}")
 
@@ -124,11 +130,40 @@ class Repository(Protocol):
     def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
         """Copy a backup's snapshot to `target` without verifying it."""
 
-    def store(self, record: BackupRecord, file: Path, progress: Progress = no_progress) -> None:
-        """Store a backup durably. Fails if a backup with the same name exists."""
+    def has_snapshot(self, name: str) -> bool:
+        """Return whether a backup's snapshot file exists."""
 
     def delete(self, name: str) -> None:
         """Delete a backup if it exists."""
+
+    def _write_record(self, record: BackupRecord, *, overwrite: bool) -> bool:
+        """Write a record atomically. Return False if it exists and must not be overwritten."""
+
+    def _create_snapshot(self, name: str, file: Path, progress: Progress) -> bool:
+        """Write a snapshot file atomically. Return False if it exists."""
+
+    def check_absent(self, name: str) -> None:
+        """Fail if a backup of this name exists."""
+        self.record(name)  # unlike the HEAD request below, this reports why a store denies access
+        if self.has_snapshot(name):
+            raise BackupError(f"backup {name} already exists in {self.url}")
+
+    def store(self, record: BackupRecord, file: Path, progress: Progress = no_progress) -> None:
+        """Store a backup durably under an unused name, or the name of the same ensemble's interrupted attempt."""
+        name = record.name
+        self.check_absent(name)
+        if not self._write_record(record, overwrite=False):
+            other = self.record(name)
+            self.check_absent(name)
+            if other is None or other.cluster_id != record.cluster_id:
+                raise BackupError(
+                    f"another ensemble has already started backup {name} in {self.url}; choose another name"
+                )
+            self._write_record(record, overwrite=True)
+        if not self._create_snapshot(name, file, progress):
+            raise BackupError(f"another process has already stored backup {name} in {self.url}")
+        if self.record(name) != record:  # a concurrent attempt took this one for interrupted
+            self._write_record(record, overwrite=True)
 
 
 def open_repository(url: str) -> tuple[Repository, str]:
@@ -191,7 +226,7 @@ def check_name(name: str) -> str:
     return name
 
 
-class DirectoryRepository:
+class DirectoryRepository(Repository):
     """A repository in a local directory, which is created by the first backup."""
 
     def __init__(self, directory: Path) -> None:
@@ -230,45 +265,61 @@ class DirectoryRepository:
         except OSError as error:
             raise BackupError(f"cannot copy {path} to {target}: {error.strerror}") from error
 
-    def store(self, record: BackupRecord, file: Path, progress: Progress = no_progress) -> None:
-        record_file = self._directory / f"{record.name}{RECORD}"
-        progress("Copying", 0, 0)
-        try:
-            self._directory.mkdir(parents=True, exist_ok=True)
-            if record_file.exists():
-                raise BackupError(f"backup {record.name} already exists in {self.url}")
-            with file.open("rb") as source:
-                self._write_atomically(self._directory / f"{record.name}{SNAPSHOT}", source)
-            self._write_atomically(record_file, io.BytesIO(record.encode()))
-        except OSError as error:
-            raise BackupError(f"{error.filename or self._directory}: {error.strerror}") from error
+    def has_snapshot(self, name: str) -> bool:
+        with self._translate_errors():
+            return (self._directory / f"{name}{SNAPSHOT}").exists()
 
     def delete(self, name: str) -> None:
-        try:
-            for suffix in (RECORD, SNAPSHOT):
+        with self._translate_errors(), suppress(FileNotFoundError):  # there may be no directory
+            for suffix in (SNAPSHOT, RECORD):
                 (self._directory / f"{name}{suffix}").unlink(missing_ok=True)
-                self._sync_directory()
-        except FileNotFoundError:
-            return  # the directory does not exist
-        except OSError as error:
-            raise BackupError(f"{error.filename or self._directory}: {error.strerror}") from error
+                self._sync_directory(self._directory)
 
-    def _write_atomically(self, path: Path, source: BinaryIO) -> None:
-        temporary = path.with_name(path.name + ".part")
+    def _write_record(self, record: BackupRecord, *, overwrite: bool) -> bool:
+        with self._translate_errors():
+            for directory in (*reversed(self._directory.parents), self._directory):
+                if not directory.exists():
+                    directory.mkdir(exist_ok=True)
+                    self._sync_directory(directory.parent)
+            content = io.BytesIO(record.encode())
+            return self._write_atomically(record.name + RECORD, content, overwrite=overwrite)
+
+    def _create_snapshot(self, name: str, file: Path, progress: Progress) -> bool:
+        progress("Copying", 0, 0)
+        with self._translate_errors(), file.open("rb") as source:
+            for leftover in self._directory.glob(f"{name}{SNAPSHOT}~*"):
+                leftover.unlink(missing_ok=True)
+            return self._write_atomically(name + SNAPSHOT, source, overwrite=False)
+
+    def _write_atomically(self, file_name: str, source: BinaryIO, *, overwrite: bool) -> bool:
+        path = self._directory / file_name
+        temporary = path.with_name(f"{file_name}~{secrets.token_hex(8)}")
         try:
-            with temporary.open("wb") as copy:
+            with create_private(temporary, FILE_MODE) as copy:
                 shutil.copyfileobj(source, copy, COPY_BUFFER_BYTES)
                 copy.flush()
                 sync_to_disk(copy.fileno())
-            temporary.replace(path)
-        except OSError:
-            temporary.unlink(missing_ok=True)  # free disk space for a retry
-            raise
-        self._sync_directory()
+            try:
+                path.hardlink_to(temporary)
+            except OSError as error:  # the file exists, or the file system has no hard links
+                if not overwrite and (isinstance(error, FileExistsError) or path.exists()):
+                    return False
+                temporary.replace(path)
+        finally:
+            temporary.unlink(missing_ok=True)
+        self._sync_directory(self._directory)
+        return True
 
-    def _sync_directory(self) -> None:
+    @contextmanager
+    def _translate_errors(self) -> Iterator[None]:
         try:
-            RealFiles().sync_directory(self._directory)
+            yield
+        except OSError as error:
+            raise BackupError(f"{error.filename or self._directory}: {error.strerror}") from error
+
+    def _sync_directory(self, directory: Path) -> None:
+        try:
+            RealFiles().sync_directory(directory)
         except UnsupportedFileSystem as error:
             # Network shares are a common place for backups, and a backup with this risk is better than none.
             if not self._has_warned:
@@ -284,7 +335,7 @@ def _object_store_errors() -> Iterator[None]:
         raise BackupError(str(error)) from error
 
 
-class ObjectStoreRepository:
+class ObjectStoreRepository(Repository):
     """A repository under a prefix in a bucket."""
 
     def __init__(self, bucket: Bucket, prefix: str) -> None:
@@ -312,16 +363,25 @@ class ObjectStoreRepository:
         self._bucket.download(self._key(name, SNAPSHOT), target, partial(progress, "Downloading"))
 
     @_object_store_errors()
-    def store(self, record: BackupRecord, file: Path, progress: Progress = no_progress) -> None:
-        if self.record(record.name) is not None:
-            raise BackupError(f"backup {record.name} already exists in {self.url}")
-        self._bucket.upload(self._key(record.name, SNAPSHOT), file, partial(progress, "Uploading"))
-        self._bucket.put(self._key(record.name, RECORD), record.encode())
+    def has_snapshot(self, name: str) -> bool:
+        return self._bucket.exists(self._key(name, SNAPSHOT))
 
     @_object_store_errors()
     def delete(self, name: str) -> None:
-        for suffix in (RECORD, SNAPSHOT):
+        for suffix in (SNAPSHOT, RECORD):
             self._bucket.delete(self._key(name, suffix))
+
+    @_object_store_errors()
+    def _write_record(self, record: BackupRecord, *, overwrite: bool) -> bool:
+        key = self._key(record.name, RECORD)
+        if not overwrite:
+            return self._bucket.create(key, record.encode())
+        self._bucket.put(key, record.encode())
+        return True
+
+    @_object_store_errors()
+    def _create_snapshot(self, name: str, file: Path, progress: Progress) -> bool:
+        return self._bucket.upload(self._key(name, SNAPSHOT), file, partial(progress, "Uploading"))
 
     def _key(self, name: str, suffix: str) -> str:
         return f"{self._prefix}{name}{suffix}"

@@ -111,7 +111,7 @@ def select_expired(
     Each subtree is counted separately, so that subtree backups cannot displace full ones. If the times and the log
     indexes disagree about which are the newest, both sets are kept. A backup whose time cannot be parsed never expires.
     """
-    dated = [(time, record) for record in records if (time := _parse_time(record)) is not None]
+    dated = [(time, record) for record in records if (time := parse_time(record)) is not None]
     dated.sort(key=lambda pair: (pair[0], pair[1].index))
     kept: set[BackupRecord] = set()
     for path in {record.path for _, record in dated}:
@@ -124,7 +124,9 @@ def select_expired(
 def delete_unchanged(repository: Repository, step: Step) -> bool:
     """Delete the backup that a step names, unless another one has taken its name. Return whether it is gone."""
     record = repository.record(step.subject)
-    if record is not None and record.sha256 != step.precondition:
+    if record is None:
+        return not repository.has_snapshot(step.subject)
+    if record.sha256 != step.precondition:
         return False
     repository.delete(step.subject)
     return True
@@ -155,7 +157,8 @@ def _describe(records: Iterable[BackupRecord]) -> str:
     )
 
 
-def _parse_time(record: BackupRecord) -> datetime | None:
+def parse_time(record: BackupRecord) -> datetime | None:
+    """Return when a backup was taken, or None if its record has no valid time."""
     try:
         time = datetime.fromisoformat(record.taken_at)
     except ValueError:

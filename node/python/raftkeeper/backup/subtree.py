@@ -38,7 +38,7 @@ def extract_subtree(engine: Engine, meta: SnapshotMeta, root: str, directory: Pa
                 _delete(client, path)
         parent = f"{parent}/{name}"
     client.call(wire.request(wire.CLOSE_SESSION, b""))
-    return write_snapshot(engine, meta, directory)
+    return write_snapshot(engine, replace(meta, subtree=root), directory)
 
 
 def write_snapshot(state: Engine | Replay, meta: SnapshotMeta, directory: Path) -> Path:

@@ -25,7 +25,7 @@ def load_node_config(file: str) -> Config:
 
 
 def connect_locally(config: Config, given: Server) -> Server:
-    """Address the node, and add the TLS settings and credentials that it requires and that `given` lacks."""
+    """Address the node, and add its TLS settings and superuser token unless `given` has its own."""
     client, identities = config.client, given.identities
     tls = given.tls or (None if client.plaintext else _trust_own_certificate(config))
     port = client.tls_port if tls and client.tls_port else client.port
@@ -33,7 +33,7 @@ def connect_locally(config: Config, given: Server) -> Server:
     if host in {"0.0.0.0", "::"}:
         address = "127.0.0.1"
         host = host_of(config.peer.address) if config.peer.address else address
-    if config.auth.required_schemes and not identities:
+    if not identities:
         # Imported lazily, because the import is slow.
         from raftkeeper.server.superuser_token import read_token
 

@@ -25,7 +25,7 @@ from raftkeeper.cli.connection import (
     parse_credentials,
     parse_servers,
 )
-from raftkeeper.cli.output import print_result, print_text, terminal_safe, write_result_file
+from raftkeeper.cli.output import print_result, terminal_safe, write_result_file
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls, read_token
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
@@ -441,4 +441,4 @@ async def _show_progress(migration: AnyMigration) -> None:
 def log(line: str) -> None:
     """Print a progress message to standard error."""
     with suppress(OSError):  # an abort must continue without a terminal
-        print_text(line, file=sys.stderr)
+        print(terminal_safe(line, multiline=True), file=sys.stderr)

@@ -50,9 +50,9 @@ def fail(
     message: str, *, hint: str = "", exit_code: int = EXIT_FAILED, result_file: Path | None = None
 ) -> NoReturn:
     """Report an error and exit."""
-    print_text(f"raftkeeper: {message}", file=sys.stderr)
+    print(terminal_safe(f"raftkeeper: {message}", multiline=True), file=sys.stderr)
     if hint:
-        print_text(f"hint: {hint}", file=sys.stderr)
+        print(terminal_safe(f"hint: {hint}", multiline=True), file=sys.stderr)
     write_result_file(result_file, {"error": f"{message}; {hint}" if hint else message})
     raise typer.Exit(exit_code)
 

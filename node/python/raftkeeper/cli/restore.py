@@ -157,6 +157,9 @@ def restore(
             help="The ensemble whose backup or history to restore. Default: the ensemble that is written to.",
         ),
     ] = "",
+    sha256: Annotated[
+        str, typer.Option(metavar="HEX", help="Fail unless the backup has this checksum.")
+    ] = "",
     dry_run: DryRunOption = False,
     live: Annotated[LiveOptions, OptionGroup(_live_options)],
     to_backup: Annotated[
@@ -201,6 +204,8 @@ def restore(
         raise typer.BadParameter(
             "--deletion cannot be combined with --replace, --to-backup or --to-data-dir; use --zxid"
         )
+    if sha256 and not isinstance(state, str):
+        raise typer.BadParameter("--sha256 requires --from-backup")
     if bootstrap_only and not (to_data_dir and isinstance(state, str)):
         raise typer.BadParameter("--bootstrap-only requires --from-backup and --to-data-dir")
     if to_backup and (to_data_dir or isinstance(state, str)):
@@ -208,7 +213,9 @@ def restore(
             "--to-backup cannot be combined with --to-data-dir or --from-backup"
         )
     if isinstance(state, ZxidRange) or not (to_backup or to_data_dir):
-        _restore_live(path, state, cluster_id, live, sources, dry_run=dry_run, as_json=as_json)
+        _restore_live(
+            path, state, cluster_id, live, sources, sha256=sha256, dry_run=dry_run, as_json=as_json
+        )
         return
     if live.mode != "create" or live.server.addresses or live.digest:
         raise typer.BadParameter(
@@ -235,6 +242,7 @@ def restore(
                     state,
                     skip_if_used=bootstrap_only,
                     cluster_id=cluster_id,
+                    sha256=sha256,
                     dry_run=dry_run,
                     progress=progress,
                 )
@@ -269,6 +277,7 @@ def _restore_live(
     live: LiveOptions,
     sources: Sources,
     *,
+    sha256: str,
     dry_run: bool,
     as_json: bool,
 ) -> None:
@@ -289,7 +298,9 @@ def _restore_live(
                 repository, name = find_backup(
                     state, cluster_id=wanted, strict=live.mode != "create"
                 )
-                load = history.load_backup(repository, name, path, sources.work_dir, progress)
+                load = history.load_backup(
+                    repository, name, path, sources.work_dir, progress, sha256=sha256
+                )
             else:
                 load = history.load_point(sources.source, path, state, sources.work_dir, progress)
             earlier = loaded.enter_context(load)

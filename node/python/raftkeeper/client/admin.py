@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from raftkeeper.client.dial import dial
+from raftkeeper.private_files import create_private
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import ADMIN_PORT, split_address
 from raftkeeper.protocol.admin_models import ensemble as models
@@ -329,7 +330,7 @@ def _save(
     part = target.with_name(target.name + ".part")
     digest = hashlib.sha256()
     try:
-        with part.open("wb") as file:
+        with create_private(part) as file:
             while chunk := response.read(CHUNK_BYTES):
                 digest.update(chunk)
                 file.write(chunk)

@@ -4,13 +4,13 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import datetime
 from pathlib import Path
 
 from raftkeeper._engine import Replay
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import fetch_backup, read_snapshot
 from raftkeeper.backup.repository import BackupError, Progress, Repository, no_progress
+from raftkeeper.backup.selection import parse_time
 from raftkeeper.history.changes import replay_changes
 from raftkeeper.history.deletions import DeletionFinder
 from raftkeeper.history.model import Change, HistoryError, Point, ZxidRange, format_time
@@ -90,19 +90,18 @@ def load_backup(
     path: str,
     work_dir: Path | None = None,
     progress: Progress = no_progress,
+    *,
+    sha256: str = "",
 ) -> Iterator[Earlier]:
     """Load a subtree from a backup. Raise BackupError or HistoryError if it is corrupt or lacks the subtree."""
     record = repository.record(name)
-    if record is not None and not is_within(path, record.path):
-        raise HistoryError(f"backup {name} contains only the subtree {record.path}, not {path}")
     with work_directory(work_dir) as directory:
-        snapshot = fetch_backup(repository, name, directory / "snapshot", progress)
+        snapshot = fetch_backup(repository, name, directory / "snapshot", progress, sha256)
     meta = snapshot.meta
-    time_ms = (
-        round(datetime.fromisoformat(record.taken_at).timestamp() * 1000)
-        if record
-        else meta.time_ms
-    )
+    if not is_within(path, meta.subtree):
+        raise HistoryError(f"backup {name} contains only the subtree {meta.subtree}, not {path}")
+    taken = parse_time(record) if record else None
+    time_ms = round(taken.timestamp() * 1000) if taken else meta.time_ms
     origin = EnsembleRef(meta.cluster_id.hex(), f"{repository.url}/{name}.snap")
     description = f"from the backup of {format_time(time_ms)} (zxid {meta.zxid:#x})"
     client = EngineClient(snapshot.engine)

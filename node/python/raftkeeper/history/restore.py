@@ -194,8 +194,8 @@ def restore_backup(
     check_restorable(path)
     try:
         repository, name = open_repository(location)
-        if name and repository.record(check_name(name)) is not None:
-            raise HistoryError(f"backup {name} already exists in {repository.url}")
+        if name:
+            repository.check_absent(check_name(name))
         with work_directory(work_dir) as directory:
             state = rebuild(source, point, directory, progress)
             progress("Verifying", 0, 0)

@@ -27,6 +27,7 @@ _HEADER = struct.Struct("<4sIII")
 _CHUNK = struct.Struct("<III")
 _TRAILER = struct.Struct("<IQQQI")
 _MAGIC = b"RKSN"
+_TIME_MS_MAX = 1 << 47  # in the year 6429, which `datetime` can still represent
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +50,8 @@ class SnapshotMeta:
     """The index of the entry that holds the membership, or 0 if the header does not record it."""
     time_ms: int = 0
     """When the snapshot was taken, or 0 if the header does not record it."""
+    subtree: str = "/"
+    """The root of the znodes that the snapshot contains. Only a backup can have less than the whole tree."""
 
 
 class Summary:
@@ -84,6 +87,7 @@ def encode_header(meta: SnapshotMeta) -> bytes:
             "installed": meta.installed,
             "time_ms": meta.time_ms,
         }
+        | ({} if meta.subtree == "/" else {"subtree": meta.subtree})
     ).encode()
     return _HEADER.pack(_MAGIC, FORMAT_VERSION, len(body), crc32c(body)) + body
 
@@ -203,10 +207,13 @@ def _decode_meta(body: bytes) -> SnapshotMeta:
         installed=value["installed"],
         config_index=value.get("config_index", 0),
         time_ms=value.get("time_ms", 0),
+        subtree=value.get("subtree", "/"),
     )
     numbers = (meta.index, meta.term, meta.zxid, meta.config_index, meta.time_ms)
-    if any(type(number) is not int for number in numbers):
-        raise TypeError("index, term, zxid, config_index and time_ms must be integers")
+    if any(type(number) is not int or not 0 <= number < 1 << 63 for number in numbers):
+        raise ValueError("a number is not a non-negative 64-bit integer")
+    if meta.time_ms > _TIME_MS_MAX or not meta.subtree.startswith("/"):
+        raise ValueError("the time or the subtree is invalid")
     return meta
 
 

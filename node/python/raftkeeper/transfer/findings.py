@@ -38,6 +38,8 @@ class PathReport:
 
     def lines(self) -> list[str]:
         shown = [f"  {path}{': ' if reason else ''}{reason}" for path, reason in self.paths.items()]
+        # A name from another server may contain line feeds or terminal controls.
+        shown = [line if line.isprintable() else ascii(line)[1:-1] for line in shown]
         more = len(self) - len(shown)
         return [*shown, f"  and {more} more"] if more > 0 else shown
 

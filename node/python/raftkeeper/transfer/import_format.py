@@ -72,6 +72,11 @@ def encode_znode(path: str, head: ZnodeMetadata, content: bytes, counter_min: in
     return Record(path, body, digest, max(czxid, mzxid, pzxid))
 
 
+def metadata_bytes(path: str, head: ZnodeMetadata) -> int:
+    """Return the size of a znode's record without its data."""
+    return 2 * _LENGTH.size + len(path.encode()) + _VERSIONS.size + _COUNTERS.size + len(head.acl)
+
+
 def encode_deletion(path: str) -> Record:
     """Encode the deletion of a znode. The record must be sent with the DELETE flag."""
     return Record(path, wire.buffer(path.encode()), 0, 0)

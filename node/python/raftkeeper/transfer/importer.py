@@ -126,6 +126,14 @@ async def identify(server: Server) -> str:
     return ""
 
 
+def check_fits(path: str, head: wire.ZnodeMetadata, request_bytes_max: int) -> None:
+    """Raise ClientError if an `Importer` could not write a znode, even in two requests."""
+    room = request_bytes_max - HEADER_BYTES - OPTIONS_BYTES_MAX
+    room -= import_format.metadata_bytes(path, head)
+    if (excess := head.stat.data_length - room) > min(room, SPLIT_BYTES_MAX):
+        raise _too_large(path, excess, request_bytes_max)
+
+
 class Importer:
     """Writes import records to the migration target through one session. Create it with `begin`."""
 
@@ -237,10 +245,7 @@ class Importer:
         excess = len(record.body) - bytes_max
         parts = import_format.split_data(record, excess)
         if parts is None or excess > SPLIT_BYTES_MAX or len(parts[0]) > bytes_max:
-            raise ClientError(
-                f"{record.path} needs a request of {self._request_bytes_max + excess} bytes, but the target accepts"
-                f" at most {self._request_bytes_max}; raise its client.frame_bytes_max"
-            )
+            raise _too_large(record.path, excess, self._request_bytes_max)
         # The second request is conditional on the record's own stamp, which NEW_WRITE would change.
         plain = bytes([options[0] & ~import_format.NEW_WRITE]) + options[1:]
         (first,) = await self._send([plain + parts[0]])
@@ -288,6 +293,13 @@ class Importer:
 
 def _next_epoch(zxid: int) -> int:
     return (max(zxid, 0) >> EPOCH_SHIFT) + 1
+
+
+def _too_large(path: str, excess: int, request_bytes_max: int) -> ClientError:
+    return ClientError(
+        f"{path} needs a request of {request_bytes_max + excess} bytes, but the target accepts"
+        f" at most {request_bytes_max}; raise its client.frame_bytes_max"
+    )
 
 
 def _out_of_space(what: str) -> CannotWrite:

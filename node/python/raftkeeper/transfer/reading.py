@@ -1,11 +1,12 @@
 """Bulk reads of znodes, from the source or the target."""
 
+import struct
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Final
 
-from raftkeeper.client.errors import ConnectionLost
+from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CannotReach, RequestSender, Server, connected
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import CONFIG, KEEPER, is_server_metadata
@@ -75,7 +76,8 @@ class TreeReader:
         """Return the ACL and Stat of each znode, or an error code."""
         operation = wire.GET_ACL_AND_TYPE if self.dialect.reveals_types else wire.GET_ACL
         found = await self._read([wire.path_request(operation, path) for path in paths])
-        return [body if isinstance(body, int) else self._parse_head(body) for body in found]
+        with _parsing("an ACL"):
+            return [body if isinstance(body, int) else self._parse_head(body) for body in found]
 
     async def contents(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, bytes]:
         """Return the getData response of each znode that still exists. The caller must limit the total data size."""
@@ -87,7 +89,10 @@ class TreeReader:
     async def names(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, list[str]]:
         """Return the children of each znode that still exists."""
         found = await self._read([wire.read_request(wire.GET_CHILDREN, path) for path in paths])
-        return {path: wire.parse_names(body) for path, body in _readable(paths, found, unreadable)}
+        with _parsing("a list of children"):
+            return {
+                path: wire.parse_names(body) for path, body in _readable(paths, found, unreadable)
+            }
 
     def _parse_head(self, body: bytes) -> ZnodeMetadata:
         start = COUNTER_BYTES if self.dialect.reveals_types else 0
@@ -106,9 +111,18 @@ class TreeReader:
         for body in await self._read([wire.multi_data_request(paths[part]) for part in parts]):
             if isinstance(body, int):
                 return None
-            found += wire.parse_multi_data(body)
+            with _parsing("a multiRead response"):
+                found += wire.parse_multi_data(body)
         _check_served(found)
         return found
+
+
+@contextmanager
+def _parsing(what: str) -> Iterator[None]:
+    try:
+        yield
+    except (struct.error, ValueError) as error:
+        raise ClientError(f"the server sent {what} that is malformed: {error}") from error
 
 
 def _check_served(found: Sequence[bytes | int]) -> None:

@@ -20,7 +20,7 @@ from raftkeeper.protocol.system_paths import is_reserved
 from raftkeeper.protocol.wire import STAT_BYTES, ZnodeMetadata
 from raftkeeper.transfer import import_format as records
 from raftkeeper.transfer.findings import PathList, PathReport, SubtreeRestore
-from raftkeeper.transfer.importer import Importer, Write
+from raftkeeper.transfer.importer import Importer, Write, check_fits, read_status
 from raftkeeper.transfer.reading import PIECE_BYTES, Dialect, TreeReader
 from raftkeeper.transfer.walk import CHUNK_ZNODES, Visit, Walk, visit_all
 from raftkeeper.wording import count
@@ -147,6 +147,10 @@ class SubtreeMerge:
         await visit_all(walk, visit)
         if self.failures:
             raise ClientError("cannot read some znodes:\n" + "\n".join(self.failures.lines()))
+        status = await read_status(target.session)
+        for write in self._writes:
+            if write.action in {"create", "overwrite"}:
+                check_fits(write.path, write.head, status.request_bytes_max)
 
     async def apply(self, importer: Importer) -> None:
         """Execute the steps. Those whose znode has changed are skipped, and added to `failures`."""

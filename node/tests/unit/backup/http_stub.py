@@ -13,6 +13,7 @@ class Request:
     line: str
     authorization: str
     body: bytes
+    is_conditional: bool
 
 
 @contextmanager
@@ -28,16 +29,21 @@ def http_stub(
     class Handler(BaseHTTPRequestHandler):
         def handle_request(self) -> None:
             content = self.rfile.read(int(self.headers.get("Content-Length", "0")))
-            request = Request(self.requestline, self.headers.get("Authorization", ""), content)
+            request = Request(
+                self.requestline,
+                self.headers.get("Authorization", ""),
+                content,
+                "If-None-Match" in self.headers,
+            )
             requests.append(request)
             status, body = respond(request)
             self.send_response(status)
             self.send_header("Content-Length", str(len(body)))
             self.send_header("ETag", '"etag"')
             self.end_headers()
-            self.wfile.write(body)
+            self.wfile.write(b"" if self.command == "HEAD" else body)
 
-        do_GET = do_PUT = do_POST = do_DELETE = handle_request  # noqa: N815
+        do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = handle_request  # noqa: N815
 
         def log_message(self, *_: object) -> None:
             pass

@@ -12,7 +12,7 @@ from tests.unit.backup.http_stub import Request, http_stub
 from tests.unit.backup.s3_server import BUCKET, S3Server, run_s3_server, set_environment
 
 from raftkeeper.backup import object_store
-from raftkeeper.backup.object_store import Bucket, ObjectStoreError
+from raftkeeper.backup.object_store import RETRY, Bucket, ObjectStoreError
 
 PART_BYTES = 5 * 1024 * 1024
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
@@ -184,3 +184,18 @@ def test_gcs_and_azure_use_their_own_environment_variables(
         set_environment(monkeypatch, variables)
         assert Bucket(scheme, BUCKET).get("a") is None
     assert [request.line for request in requests] == ["GET /backups/a HTTP/1.1"]
+
+
+@pytest.mark.parametrize(("status", "is_created"), [(412, False), (501, True)])
+def test_create_is_conditional_if_the_store_supports_it(
+    monkeypatch: pytest.MonkeyPatch, status: int, is_created: bool
+) -> None:
+    def respond(request: Request) -> tuple[int, bytes]:
+        if request.line.startswith("HEAD"):
+            return 404, b""
+        return (status if request.is_conditional else 200), b""
+
+    monkeypatch.setitem(RETRY, "max_retries", 0)
+    with http_stub(respond) as (url, _):
+        set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": url})
+        assert Bucket("s3", BUCKET).create("key", b"data") == is_created

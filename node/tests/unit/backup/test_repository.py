@@ -1,5 +1,8 @@
 """Tests for backup repositories, retention, and the cleanup of failed restores."""
 
+import errno
+import os
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -18,6 +21,7 @@ from raftkeeper.backup.repository import (
 )
 from raftkeeper.backup.selection import find_backup, select_expired
 from raftkeeper.cli.main import main
+from raftkeeper.server.peers.authentication import make_secret_file
 
 RECORD = BackupRecord("20261123T190000Z-42-3", 42, 3, 40, 7, 4, "ab" * 32, "cd" * 16, "t")
 
@@ -108,15 +112,64 @@ def test_partial_backups_are_not_listed(tmp_path: Path) -> None:
     assert repository.names() == []
 
 
-def test_full_disk_leaves_no_partial_file(tmp_path: Path, file: Path) -> None:
-    part = tmp_path / f"{RECORD.name}.snap.part"
-    part.symlink_to("/dev/full")
+def test_full_disk_leaves_no_partial_file(
+    tmp_path: Path, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(_fd: int) -> None:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
     repository, _ = open_repository(str(tmp_path))
     with pytest.raises(BackupError, match="No space left"):
-        repository.store(RECORD, file)
-    assert not part.is_symlink()
+        repository.store(RECORD, file, lambda *_: monkeypatch.setattr(os, "fsync", fail))
+    monkeypatch.undo()
+    assert {path.name for path in tmp_path.iterdir()} == {"file", f"{RECORD.name}.snap.json"}
     repository.store(RECORD, file)
     assert repository.names() == [RECORD.name]
+
+
+@pytest.mark.parametrize("cluster_id", [RECORD.cluster_id, "ef" * 16])
+def test_only_one_of_two_overlapping_backups_succeeds(
+    repository: Repository, file: Path, cluster_id: str
+) -> None:
+    (other := file.with_name("other")).write_bytes(b"more")
+    second, stored = replace(RECORD, cluster_id=cluster_id, index=43), []
+
+    def overlap(*_: object) -> None:
+        with suppress(BackupError):
+            repository.store(second, other)
+            stored.append((second, b"more"))
+
+    with suppress(BackupError):
+        repository.store(RECORD, file, overlap)
+        stored.append((RECORD, b"snap"))
+    repository.fetch(RECORD.name, file)
+    assert stored == [(repository.record(RECORD.name), file.read_bytes())]
+
+
+def test_only_the_same_ensemble_repeats_an_interrupted_backup(
+    repository: Repository, file: Path
+) -> None:
+    with pytest.raises(BackupError, match="No such file"):
+        repository.store(RECORD, file.with_name("absent"))
+    assert repository.names() == []
+    with pytest.raises(BackupError, match="another ensemble"):
+        repository.store(replace(RECORD, cluster_id="ef" * 16), file)
+    repository.store(later := replace(RECORD, index=43), file)
+    assert read_records(repository) == {RECORD.name: later}
+
+
+def test_new_backup_and_secret_are_private_and_durable(
+    tmp_path: Path, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    synced: set[int] = set()
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.add(os.fstat(fd).st_ino))
+    directory = tmp_path / "a/b"
+    open_repository(str(directory))[0].store(RECORD, file)
+    assert {path.stat().st_ino for path in (tmp_path, directory.parent, directory)} <= synced
+    synced.clear()
+    make_secret_file(directory / "secret")
+    assert directory.stat().st_ino in synced
+    assert [path.stat().st_mode & 0o027 for path in directory.iterdir()] == [0, 0, 0]
 
 
 def test_backup_metadata_error_names_the_file(tmp_path: Path) -> None:

@@ -487,7 +487,7 @@ impl Front {
     /// Raises the write size limit for ClickHouse clients from `frame_bytes_max` to `bytes_max`. A log record
     /// must be able to hold a write of that size together with a full batch.
     pub const fn allow_large_writes(&mut self, bytes_max: usize) {
-        self.proposals.allow_large_writes(bytes_max);
+        self.config.large_write_bytes_max = bytes_max;
     }
 
     /// Sets the token with which clients can authenticate as the superuser.

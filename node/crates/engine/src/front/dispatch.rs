@@ -267,12 +267,14 @@ impl Front {
         {
             return self.close(id, Action::Close, HELD);
         }
+        let mut may_be_large = op == ops::IMPORT;
         if let Some(connection) = self.connections.get_mut(id) {
             connection.is_clickhouse_client |= is_extension(op);
+            may_be_large |= connection.is_clickhouse_client;
             connection.resumption = connection.resumption.after(op, body, connection.xid_width);
         }
         if frame.length > self.config.frame_bytes_max
-            && frame.length > self.proposals.request_bytes_max(op, &self.config)
+            && (!may_be_large || frame.length > self.config.large_request_bytes_max(op))
         {
             self.metrics.large_requests_rejected += 1;
             let response = StatusResponse::error(ErrorCode::BAD_ARGUMENTS);
@@ -410,7 +412,7 @@ impl Front {
         }
     }
 
-    fn is_superuser(&self, id: u64) -> bool {
+    pub(super) fn is_superuser(&self, id: u64) -> bool {
         self.connections.get(id).is_some_and(|c| is_superuser(&self.config, self.auth.ids(c.auth)))
     }
 

@@ -183,14 +183,16 @@ impl Front {
                 rest = &[];
                 break (None, 0);
             };
-            let max = if connection.is_clickhouse_client {
-                self.config.clickhouse_frame_bytes_max()
-            } else {
-                self.config.frame_bytes_max
-            };
             let uncounted =
                 if connection.state == State::Handshake { uncounted_bytes(rest) } else { 0 };
-            let frame = match Frame::peek(rest, max, connection.xid_width, uncounted) {
+            let mut max = self.config.frame_bytes_max;
+            let mut peeked = Frame::peek(rest, max, connection.xid_width, uncounted);
+            // A superuser must be able to import whatever a ClickHouse client could write.
+            if peeked.is_err() && (connection.is_clickhouse_client || self.is_superuser(id)) {
+                max = self.config.clickhouse_frame_bytes_max();
+                peeked = Frame::peek(rest, max, connection.xid_width, uncounted);
+            }
+            let frame = match peeked {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break (None, 0),
                 Err(BadLength(length)) => {

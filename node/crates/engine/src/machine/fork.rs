@@ -46,6 +46,13 @@ const FIRST_EPOCH_MS: i64 = 1_767_225_600_000;
 const SESSIONS_SKIPPED: i64 = 1 << 32;
 
 impl Machine {
+    /// Replaces the secret behind session passwords, so that a copy of this state cannot take over live sessions.
+    pub const fn replace_secret(&mut self, secret: [u8; 32]) {
+        if let Some(identity) = &mut self.sessions.identity {
+            identity.secret = secret;
+        }
+    }
+
     /// Starts a new zxid epoch under a new cluster identity, keeping the tree.
     ///
     /// Existing sessions cannot be resumed. They keep their ephemeral znodes until they time out, which gives lock

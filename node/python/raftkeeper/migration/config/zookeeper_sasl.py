@@ -140,6 +140,4 @@ def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
             f"copy the keytab of zookeeper/HOST@REALM to {KEYTAB}, or set auth.sasl_users_file "
             "instead if clients authenticate with passwords"
         )
-    translation.add_task(
-        "install the node with the Kerberos extra, raftkeeper[kerberos]", TaskKind.PACKAGES
-    )
+    translation.add_task("install the gssapi package for Kerberos", TaskKind.PACKAGES)

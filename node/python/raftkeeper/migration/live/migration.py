@@ -239,7 +239,7 @@ class Migration:
                 ):
                     readers = TreeReader(sessions, self._dialect)
                     if self.options.dry_run:
-                        await self._dry_run(readers)
+                        await self._dry_run(readers, target)
                         return
                     if self.outcome.cutover is None:
                         importer = await self._copy(source, readers, target)
@@ -263,14 +263,14 @@ class Migration:
                 self._notify(notice)
         self._must_check_source = False
 
-    async def _dry_run(self, readers: TreeReader) -> None:
+    async def _dry_run(self, readers: TreeReader, target: Session) -> None:
         """Run the preflight checks and count what would be copied."""
         await check_readable(readers, self.options.root)
         # Support for multiRead is detected by sending addWatch, because ZooKeeper 3.6 added both. A dry run sets no
         # watches, so assume that multiRead is not supported.
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
-        await count_all(readers, self.options.root, self.outcome.findings)
+        await count_all(readers, target, self.options.root, self.outcome.findings)
 
     async def _copy(self, source: Session, readers: TreeReader, target: Session) -> Importer:
         root = self.options.root

@@ -6,11 +6,13 @@ The verification does not read the target, because clients may already be writin
 from array import array
 from collections.abc import Callable, Sequence
 
+from raftkeeper.client.session import RequestSender
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import QUOTA, is_reserved, is_server_metadata
 from raftkeeper.protocol.wire import NO_NODE, OPEN_ACL, ZnodeMetadata
 from raftkeeper.transfer.findings import Findings, PathReport
 from raftkeeper.transfer.import_format import stamp_of
+from raftkeeper.transfer.importer import check_fits, read_status
 from raftkeeper.transfer.ledger import BUCKETS, Ledger, add_to_bucket
 from raftkeeper.transfer.reading import PIECE_BYTES, TreeReader, select_for_copy
 from raftkeeper.transfer.reconciliation import SERVER_METADATA, Reconciliation
@@ -24,12 +26,17 @@ RESERVED_PATH = "user data at a reserved path"
 Heads = list[tuple[str, ZnodeMetadata]]
 
 
-async def count_all(source: TreeReader, root: str, findings: Findings) -> None:
-    """Count what a migration would copy."""
+async def count_all(
+    source: TreeReader, target: RequestSender, root: str, findings: Findings
+) -> None:
+    """Count what a migration would copy. Raise ClientError if a znode is too large for the target."""
+    status = await read_status(target)
 
     def count(heads: Heads) -> None:
         findings.created += len(heads)
-        findings.data_bytes += sum(head.stat.data_length for _, head in heads)
+        for path, head in heads:
+            check_fits(path, head, status.request_bytes_max)
+            findings.data_bytes += head.stat.data_length
 
     await _scan(source, root, findings, count)
 

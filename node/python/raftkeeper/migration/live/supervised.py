@@ -12,11 +12,12 @@ from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CannotReach, RequestSender, SingleSession, connected
 from raftkeeper.migration.live.migration import FIRST_CONNECT_TIMEOUT_S, Migration
 from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, CONNECT_TIMEOUT_S, Ownership
-from raftkeeper.migration.live.source_scan import QUOTAS
+from raftkeeper.migration.live.source_scan import QUOTAS, count_all
 from raftkeeper.protocol.import_record import Phase
 from raftkeeper.transfer.findings import Findings, Outcome
 from raftkeeper.transfer.importer import connected_as_superuser
 from raftkeeper.transfer.preparation import check_is_empty, copy_once
+from raftkeeper.transfer.reading import Dialect, TreeReader
 
 REPORT_S: Final = 2.0
 """Minimum interval between progress reports, each of which is a write to the target."""
@@ -83,6 +84,8 @@ async def import_tree(
     ):
         return ALREADY_COMPLETE
     if dry_run:
+        async with connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target:
+            await count_all(TreeReader(tree, Dialect(reveals_types=True)), target, root, findings)
         return f"{origin} can be imported; nothing was written"
 
     def copied() -> int:

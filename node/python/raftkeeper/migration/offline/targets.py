@@ -7,6 +7,7 @@ from pathlib import Path
 from raftkeeper._engine import Engine, EngineError, StateImport, ZookeeperSnapshot
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.zookeeper_source import SNAPSHOT, VERSION_DIRECTORY
+from raftkeeper.private_files import create_private
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.state.forced_recovery import begin_in
@@ -51,7 +52,7 @@ def write_zookeeper(engine: Engine, directory: Path) -> tuple[Path, int, list[st
     unfinished = directory / "unfinished"
     try:
         files.make_directory(directory)
-        with unfinished.open("wb") as file:
+        with create_private(unfinished) as file:
             for chunk in snapshot:
                 file.write(chunk)
             file.flush()

@@ -27,6 +27,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Final, Protocol
 
+from raftkeeper.private_files import create_private
 from raftkeeper.protocol.sasl import AuthenticationFailed
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
@@ -43,7 +44,7 @@ from raftkeeper.server.peers.handshake import (
 from raftkeeper.server.peers.peer_connection import PeerConnection
 from raftkeeper.server.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
 from raftkeeper.server.tls import PeerTls
-from raftkeeper.storage.files import sync_to_disk
+from raftkeeper.storage.files import RealFiles, UnsupportedFileSystem, sync_to_disk
 
 log = get_logger(__name__)
 
@@ -95,14 +96,15 @@ def make_secret_file(path: Path) -> None:
     """
     temporary = path.with_name(f".{path.name}.{secrets.token_hex(4)}")
     try:
-        temporary.touch(mode=0o600)
-        with temporary.open("w", encoding="ascii") as file:
-            file.write(f"{secrets.token_urlsafe(NEW_BYTES)}\n")
+        with create_private(temporary) as file:
+            file.write(f"{secrets.token_urlsafe(NEW_BYTES)}\n".encode())
             file.flush()
             sync_to_disk(file.fileno())  # otherwise a power loss could leave an empty file
         path.hardlink_to(temporary)
     finally:
         temporary.unlink(missing_ok=True)
+    with suppress(UnsupportedFileSystem):
+        RealFiles().sync_directory(path.parent)
 
 
 def ensure_user_secret() -> Path:
@@ -110,7 +112,9 @@ def ensure_user_secret() -> Path:
     path = Path("~") / USER_SECRET_FILE
     try:
         path = path.expanduser()
-        path.parent.mkdir(mode=0o700, exist_ok=True)
+        with suppress(FileExistsError, UnsupportedFileSystem):
+            path.parent.mkdir(mode=0o700)
+            RealFiles().sync_directory(path.parent.parent)
         if not path.exists():
             with suppress(FileExistsError):  # another member created the file concurrently
                 make_secret_file(path)

@@ -58,7 +58,7 @@ def open_mechanisms(auth: "Auth") -> Mechanisms:
             kerberos = KerberosMechanism(Path(auth.kerberos_keytab), rules)
     except ImportError as error:
         raise NodeError(
-            f"auth.kerberos_keytab requires the gssapi package ({error}): pip install 'raftkeeper[kerberos]'"
+            f"auth.kerberos_keytab requires the gssapi package ({error}): pip install gssapi"
         ) from error
     except UNUSABLE as error:
         raise NodeError(f"cannot load SASL credentials: {error}") from error

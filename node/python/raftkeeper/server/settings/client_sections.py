@@ -302,7 +302,7 @@ class Auth(Section):
         "",
         description="Keytab that enables Kerberos (SASL GSSAPI) authentication of clients. It must contain "
         "the key for `zookeeper/HOST@REALM`, where HOST is the name that clients use for this "
-        "node. Requires the gssapi package: `pip install 'raftkeeper[kerberos]'`.",
+        "node. Requires the gssapi package: `pip install gssapi`.",
     )
     kerberos_remove_host: bool = Field(
         False,

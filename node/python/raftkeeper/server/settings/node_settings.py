@@ -65,7 +65,7 @@ def open_tickets(peer: Peer) -> Tickets:
         )
     except ImportError as error:
         raise NodeError(
-            f"peer.kerberos_keytab requires the gssapi package ({error}): pip install 'raftkeeper[kerberos]'"
+            f"peer.kerberos_keytab requires the gssapi package ({error}): pip install gssapi"
         ) from error
     except (OSError, AuthenticationFailed) as error:
         raise NodeError(

@@ -21,10 +21,8 @@ use queue::ProposalQueue;
 
 use super::auth::sets::AuthSets;
 use super::config::Config;
-use super::opcode::is_write;
 use crate::entry::{BatchBuilder, Rules};
 use crate::machine::Machine;
-use crate::ops;
 
 /// The writes that this node has accepted and not applied yet.
 pub struct Proposals {
@@ -48,8 +46,6 @@ pub struct Proposals {
     rules: Rules,
     /// The reason why writes are being rejected, or `None` while they are accepted.
     rejection: Option<Box<str>>,
-    /// The size limit for writes of ClickHouse clients.
-    large_write_bytes_max: usize,
 }
 
 impl Proposals {
@@ -67,7 +63,6 @@ impl Proposals {
             entry_time: EntryTime::default(),
             rules: Rules::default(),
             rejection: None,
-            large_write_bytes_max: 0,
         }
     }
 
@@ -118,24 +113,6 @@ impl Proposals {
     /// Sets whether the entries that this node builds as leader enforce hard quotas.
     pub const fn set_quota_enforcement(&mut self, enabled: bool) {
         self.rules.enforces_quotas = enabled;
-    }
-
-    pub const fn allow_large_writes(&mut self, bytes_max: usize) {
-        self.large_write_bytes_max = bytes_max;
-    }
-
-    /// Returns the size limit for requests of type `op` if they are allowed to exceed `frame_bytes_max`, and 0
-    /// otherwise.
-    pub fn request_bytes_max(&self, op: i32, config: &Config) -> usize {
-        match op {
-            ops::MULTI_READ => config.clickhouse_frame_bytes_max(),
-            // Limit a write to half of `unsent_bytes_max`, so that the response to a later read of the same data
-            // does not exceed that limit.
-            _ if is_write(op) && op != ops::RECONFIG => {
-                self.large_write_bytes_max.min(config.unsent_bytes_max / 2)
-            }
-            _ => 0,
-        }
     }
 
     /// Returns the reason why writes are being rejected, or `None` while they are accepted.

@@ -16,6 +16,7 @@
 use super::ReadContext;
 use crate::front::config::Config;
 use crate::front::limits::BUDGET_FRAMES_MIN;
+use crate::front::opcode::is_write;
 use crate::jute::{Malformed, Reader, Writer};
 use crate::machine::{Listing, Query, ReadRequest, put_stat, read_header};
 use crate::ops;
@@ -120,6 +121,20 @@ pub fn has_extension(body: &[u8]) -> Result<bool, Malformed> {
 }
 
 impl Config {
+    /// Returns the size limit for a request of type `op` from a client that may exceed `frame_bytes_max`.
+    pub(crate) fn large_request_bytes_max(&self, op: i32) -> usize {
+        let bytes = match op {
+            ops::MULTI_READ => usize::MAX,
+            // Limit a write to half of `unsent_bytes_max`, so that the response to a later read of the same data
+            // does not exceed that limit.
+            _ if is_write(op) && op != ops::RECONFIG => {
+                self.large_write_bytes_max.min(self.unsent_bytes_max / 2)
+            }
+            _ => 0,
+        };
+        bytes.min(self.clickhouse_frame_bytes_max()).max(self.frame_bytes_max)
+    }
+
     /// Returns the maximum frame length for a ClickHouse client, which is never below the general limit
     /// `frame_bytes_max`.
     pub(crate) const fn clickhouse_frame_bytes_max(&self) -> usize {

@@ -1,0 +1,80 @@
+"""Tests of what a backup's file contains, and of restoring a file that is not the expected one."""
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.unit.backup.test_subtree import create
+from tests.unit.migration.live.fake_server import bootstrapped_engine
+
+from raftkeeper.backup.local_engine import EngineClient
+from raftkeeper.backup.operations import (
+    RestoreTarget,
+    prepare_backup,
+    read_snapshot,
+    restore_member,
+)
+from raftkeeper.backup.repository import BackupError, open_repository
+from raftkeeper.backup.subtree import write_snapshot
+from raftkeeper.history import HistoryError, load_backup
+from raftkeeper.raft import Member, Membership
+from raftkeeper.storage import SnapshotMeta
+
+SECRET = bytes(range(100, 132))
+
+
+def snapshot(directory: Path, **header: Any) -> Path:
+    engine = bootstrapped_engine()
+    engine.fork_cluster(cluster_id=bytes(16), secret=SECRET, now_ms=0)
+    create(EngineClient(engine), "/app", "/other")
+    meta = SnapshotMeta(0, 1, 0, Membership.initial([Member(1, bytes(16), "")]).encode(), bytes(16))
+    return write_snapshot(engine, replace(meta, **header), directory / "source")
+
+
+@pytest.mark.parametrize("path", ["/", "/app"])
+def test_backup_lacks_the_session_secret(tmp_path: Path, path: str) -> None:
+    def has_secret(file: Path) -> bool:
+        engine = read_snapshot(file).engine
+        engine.snapshot_begin()
+        return SECRET in b"".join(iter(lambda: engine.snapshot_next(1 << 20) or b"", b""))
+
+    file = snapshot(tmp_path)
+    assert has_secret(file)
+    assert not has_secret(prepare_backup(file, path, "b")[0])
+
+
+def test_subtree_backup_without_its_record_does_not_pass_for_a_full_one(tmp_path: Path) -> None:
+    file, _ = prepare_backup(snapshot(tmp_path), "/app", "b")
+    with (
+        pytest.raises(HistoryError, match="only the subtree /app"),
+        load_backup(*open_repository(str(file)), "/"),
+    ):
+        pass
+
+
+def test_restore_accepts_only_the_expected_content(tmp_path: Path) -> None:
+    file, record = prepare_backup(snapshot(tmp_path), "/", "b")
+    target = RestoreTarget(tmp_path / "data", "")
+    with pytest.raises(BackupError, match="was replaced"):
+        restore_member(target, str(file), sha256="ab" * 32)
+    with pytest.raises(BackupError, match="is of ensemble 00"):
+        restore_member(target, str(file), cluster_id="ab")
+    assert restore_member(target, str(file), sha256=record.sha256)["restored"]
+
+
+@pytest.mark.parametrize(
+    "header",
+    [
+        {"membership": b"{}"},
+        {"membership": b"[" * 200_000},
+        {"term": -1},
+        {"term": 1 << 64},
+        {"time_ms": 1 << 62},
+        {"subtree": 7},
+    ],
+)
+def test_invalid_header_is_reported(tmp_path: Path, header: dict[str, Any]) -> None:
+    file = snapshot(tmp_path, **header)
+    with pytest.raises(BackupError, match=r"membership|metadata is invalid"):
+        restore_member(RestoreTarget(tmp_path / "data", ""), str(file))
