@@ -129,7 +129,7 @@ jobs:
           name: dist
           path: dist
       - run: mkdir packages && cp dist/*.whl dist/*.tar.gz packages
-      - uses: pypa/gh-action-pypi-publish@release/v1
+      - uses: pypa/gh-action-pypi-publish@dc37677b2e1c63e2034f94d8a5b11f265b73ba33 # v1.14.2
         with:
           packages-dir: packages
           skip-existing: true # so that the job can be run again after a partial upload

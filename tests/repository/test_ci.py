@@ -167,4 +167,4 @@ def test_workflows_run_every_stage(workflow: str, stages: tuple[Stage, ...]) -> 
 def test_actions_are_pinned_by_commit() -> None:
     text = "".join(file.read_text() for file in (ROOT / ".github").rglob("*.yml"))
     unpinned = set(re.findall(r"uses: ([\w/-]+)@(?![0-9a-f]{40} # v)", text))
-    assert unpinned <= {"pypa/gh-action-pypi-publish"}  # see docs/internals/releasing.md
+    assert not unpinned
