@@ -8,6 +8,7 @@ from typing import Any, get_args
 import pytest
 from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
+from tests.flow.controllers import SPACE, Controllers
 from tests.flow.keepers import Keepers, KeeperServers
 from tests.flow.saved_cluster import SavedCluster
 

@@ -17,7 +17,7 @@ INTRODUCTION = """\
 - `--ca`, `--certificate`, `--key` and `--auth` are for the client port. `--admin-ca`, `--admin-certificate`,
   `--admin-key` and `--token-file` are for the admin port.
 - If `RAFTKEEPER_NODE_CONFIG` names a node's configuration file, commands without `--server` connect to that node.
-  If it requires TLS, they trust its certificate and present it on demand. If it requires authentication and there
+  If it requires TLS, they trust its certificate and present it on demand. If there
   is no `--auth`, they use its superuser token, which bypasses ACLs.
 - [Sizes and durations](configuration.md#sizes-and-durations) are values such as `2Gi`, `90s` or `1d`. A number without
   a unit is in bytes or seconds, unless the option says otherwise.

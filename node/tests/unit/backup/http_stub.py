@@ -13,7 +13,7 @@ class Request:
     line: str
     authorization: str
     body: bytes
-    is_conditional: bool
+    is_conditional: bool = False
 
 
 @contextmanager
