@@ -162,10 +162,13 @@ def prepare_backup(
     snapshot = read_snapshot(file)
     file.unlink()  # make room for the copy
     snapshot.engine.replace_secret(os.urandom(SECRET_BYTES))
-    if path == "/":
-        file = write_snapshot(snapshot.engine, snapshot.meta, file.parent / "backup")
-    else:
-        file = extract_subtree(snapshot.engine, snapshot.meta, path, file.parent / "backup")
+    try:
+        if path == "/":
+            file = write_snapshot(snapshot.engine, snapshot.meta, file.parent / "backup")
+        else:
+            file = extract_subtree(snapshot.engine, snapshot.meta, path, file.parent / "backup")
+    except StorageError as error:
+        raise BackupError(str(error)) from error
     del snapshot  # free the tree before the copy is verified
     snapshot = read_snapshot(file)
     meta = snapshot.meta

@@ -206,14 +206,15 @@ def _decode_meta(body: bytes) -> SnapshotMeta:
         cluster_id=bytes.fromhex(value["cluster_id"]),
         installed=value["installed"],
         config_index=value.get("config_index", 0),
-        time_ms=value.get("time_ms", 0),
+        # A wrong clock must not make a snapshot unreadable.
+        time_ms=min(max(value.get("time_ms", 0), 0), _TIME_MS_MAX),
         subtree=value.get("subtree", "/"),
     )
     numbers = (meta.index, meta.term, meta.zxid, meta.config_index, meta.time_ms)
     if any(type(number) is not int or not 0 <= number < 1 << 63 for number in numbers):
         raise ValueError("a number is not a non-negative 64-bit integer")
-    if meta.time_ms > _TIME_MS_MAX or not meta.subtree.startswith("/"):
-        raise ValueError("the time or the subtree is invalid")
+    if not meta.subtree.startswith("/"):
+        raise ValueError("the subtree is not a path")
     return meta
 
 

@@ -20,6 +20,7 @@ from raftkeeper.backup.subtree import write_snapshot
 from raftkeeper.history import HistoryError, load_backup
 from raftkeeper.raft import Member, Membership
 from raftkeeper.storage import SnapshotMeta
+from raftkeeper.storage.snapshot_file import encode_header
 
 SECRET = bytes(range(100, 132))
 
@@ -70,11 +71,15 @@ def test_restore_accepts_only_the_expected_content(tmp_path: Path) -> None:
         {"membership": b"[" * 200_000},
         {"term": -1},
         {"term": 1 << 64},
-        {"time_ms": 1 << 62},
+        {"time_ms": "now"},
         {"subtree": 7},
     ],
 )
 def test_invalid_header_is_reported(tmp_path: Path, header: dict[str, Any]) -> None:
-    file = snapshot(tmp_path, **header)
+    if "membership" in header:
+        file = snapshot(tmp_path, **header)
+    else:  # the snapshot writer would reject this header
+        file = tmp_path / "b.snap"
+        file.write_bytes(encode_header(replace(SnapshotMeta(1, 1, 0, b"{}", bytes(16)), **header)))
     with pytest.raises(BackupError, match=r"membership|metadata is invalid"):
         restore_member(RestoreTarget(tmp_path / "data", ""), str(file))

@@ -1,11 +1,13 @@
 """Tests for the admin API client's error handling and retries."""
 
+import errno
 import socket
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -45,9 +47,11 @@ def test_truncated_response_is_reported_as_unreachable() -> None:
 
 
 @pytest.mark.parametrize("full", [False, True], ids=["truncated", "disk full"])
-def test_failed_download_leaves_no_file(tmp_path: Path, full: bool) -> None:
+def test_failed_download_leaves_no_file(
+    tmp_path: Path, full: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     if full:
-        (tmp_path / "snapshot.part").symlink_to("/dev/full")
+        monkeypatch.setattr("os.fsync", Mock(side_effect=OSError(errno.ENOSPC, "No space left")))
     with one_shot_server(TRUNCATED_RESPONSE) as endpoint:
         client = AdminClient(Access((endpoint,), timeout_s=5.0))
         with pytest.raises(AdminError, match="No space" if full else "is incomplete or corrupt"):

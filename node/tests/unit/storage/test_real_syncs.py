@@ -78,19 +78,19 @@ def test_written_or_received_snapshot_is_synced_before_its_name(
     assert take_synced_file() == written
 
 
-def test_backup_is_synced_before_its_record(tmp_path: Path, syncs: Syncs) -> None:
+def test_backup_is_synced_after_its_directory_and_record(tmp_path: Path, syncs: Syncs) -> None:
     record = BackupRecord("one", 7, 1, 0, 0, 5, sha256="", cluster_id="", taken_at="")
     (tmp_path / "source").write_bytes(b"state")
-    (tmp_path / "backups").mkdir()
     DirectoryRepository(tmp_path / "backups").store(record, tmp_path / "source")
-    assert syncs == [
-        ("backups/one.snap.part", b"state"),
-        ("backups", ["one.snap"]),
-        ("backups/one.snap.json.part", record.encode()),
+    assert [(name.partition("~")[0], contents) for name, contents in syncs] == [
+        (".", ["backups", "source"]),
+        ("backups/one.snap.json", record.encode()),
+        ("backups", ["one.snap.json"]),
+        ("backups/one.snap", b"state"),
         ("backups", ["one.snap", "one.snap.json"]),
     ]
 
 
 def test_peer_secret_is_synced(tmp_path: Path, syncs: Syncs) -> None:
     make_secret_file(tmp_path / "secret")
-    assert (tmp_path / "secret").read_bytes() in dict(syncs).values()
+    assert [contents for _, contents in syncs] == [(tmp_path / "secret").read_bytes(), ["secret"]]
