@@ -2213,6 +2213,12 @@ spec:
                             maxLength: 512
                             description: Name of the backup file, as reported in `status.file` of its
                               RaftKeeperBackup.
+                          sha256:
+                            type: string
+                            pattern: ^[0-9a-f]{64}$
+                            maxLength: 64
+                            description: Checksum that the file must have, as reported in `status.sha256`
+                              of its RaftKeeperBackup.
                         x-kubernetes-validations:
                         - rule: '[has(self.volume), has(self.s3), has(self.gcs), has(self.azure)].exists_one(x,
                             x)'
