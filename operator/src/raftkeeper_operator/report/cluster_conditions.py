@@ -53,7 +53,7 @@ def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdic
     return phase_of(facts), [*verdicts, *(evaluate(facts) for evaluate in EVALUATORS)]
 
 
-def unobserved_conditions(reason: R, message: str) -> list[Verdict]:
+def unobserved_conditions(reason: Reason, message: str) -> list[Verdict]:
     """Return the conditions of a cluster that could not be observed, such as one with an invalid spec."""
     found: list[Verdict] = [
         (C.SPEC_ACCEPTED.value, "False", reason.value, message),
