@@ -185,14 +185,13 @@ impl Front {
             };
             let uncounted =
                 if connection.state == State::Handshake { uncounted_bytes(rest) } else { 0 };
+            let peek = |max| Frame::peek(rest, max, connection.xid_width, uncounted);
             let mut max = self.config.frame_bytes_max;
-            let mut peeked = Frame::peek(rest, max, connection.xid_width, uncounted);
             // A superuser must be able to import whatever a ClickHouse client could write.
-            if peeked.is_err() && (connection.is_clickhouse_client || self.is_superuser(id)) {
+            if connection.is_clickhouse_client || (peek(max).is_err() && self.is_superuser(id)) {
                 max = self.config.clickhouse_frame_bytes_max();
-                peeked = Frame::peek(rest, max, connection.xid_width, uncounted);
             }
-            let frame = match peeked {
+            let frame = match peek(max) {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break (None, 0),
                 Err(BadLength(length)) => {
