@@ -50,7 +50,10 @@ SEGMENT_BYTES = 16 << 20
 
 @pytest.fixture(scope="module")
 def ensemble(tmp_path_factory: pytest.TempPathFactory) -> Iterator[AdminEnsemble]:
-    with AdminEnsemble(tmp_path_factory.mktemp("ensemble")) as started:
+    # This limits an import to 1 MiB, so that an ordinary client can write a value that needs two requests.
+    with AdminEnsemble(
+        tmp_path_factory.mktemp("ensemble"), client_unsent_bytes_max=2 << 20
+    ) as started:
         yield started
 
 
