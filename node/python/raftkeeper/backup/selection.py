@@ -111,7 +111,7 @@ def select_expired(
     Each subtree is counted separately, so that subtree backups cannot displace full ones. If the times and the log
     indexes disagree about which are the newest, both sets are kept. A backup whose time cannot be parsed never expires.
     """
-    dated = [(time, record) for record in records if (time := parse_time(record)) is not None]
+    dated = [(time, record) for record in records if (time := time_taken(record)) is not None]
     dated.sort(key=lambda pair: (pair[0], pair[1].index))
     kept: set[BackupRecord] = set()
     for path in {record.path for _, record in dated}:
@@ -157,7 +157,7 @@ def _describe(records: Iterable[BackupRecord]) -> str:
     )
 
 
-def parse_time(record: BackupRecord) -> datetime | None:
+def time_taken(record: BackupRecord) -> datetime | None:
     """Return when a backup was taken, or None if its record has no valid time."""
     try:
         time = datetime.fromisoformat(record.taken_at)

@@ -10,7 +10,7 @@ from raftkeeper._engine import Replay
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import fetch_backup, read_snapshot
 from raftkeeper.backup.repository import BackupError, Progress, Repository, no_progress
-from raftkeeper.backup.selection import parse_time
+from raftkeeper.backup.selection import time_taken
 from raftkeeper.history.changes import replay_changes
 from raftkeeper.history.deletions import DeletionFinder
 from raftkeeper.history.model import Change, HistoryError, Point, ZxidRange, format_time
@@ -100,7 +100,7 @@ def load_backup(
     meta = snapshot.meta
     if not is_within(path, meta.subtree):
         raise HistoryError(f"backup {name} contains only the subtree {meta.subtree}, not {path}")
-    taken = parse_time(record) if record else None
+    taken = time_taken(record) if record else None
     time_ms = round(taken.timestamp() * 1000) if taken else meta.time_ms
     origin = EnsembleRef(meta.cluster_id.hex(), f"{repository.url}/{name}.snap")
     description = f"from the backup of {format_time(time_ms)} (zxid {meta.zxid:#x})"
