@@ -2,7 +2,14 @@
 
 import pytest
 
-from e2e.framework.ensemble import AvailabilityWatch, Ensemble, image_of, is_ready, name_of
+from e2e.framework.ensemble import (
+    DEFAULTS,
+    AvailabilityWatch,
+    Ensemble,
+    image_of,
+    is_ready,
+    name_of,
+)
 from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
@@ -72,7 +79,7 @@ def test_bad_image_is_rolled_back_after_the_first_pod(
 ) -> None:
     load.start(ensemble.host, NODE_IMAGE)
     previous = image_of(ensemble.pods()[0])
-    ensemble.change(image={"tag": "no-such-image"})
+    ensemble.change(image={"tag": "no-such-image"}, upgrade={"progressDeadline": "15s"})
     touched: set[str] = set()
 
     def rolled_back() -> bool:
@@ -87,7 +94,7 @@ def test_bad_image_is_rolled_back_after_the_first_pod(
         lambda: [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [previous] * 3,
     )
     load.wait_for_progress()
-    ensemble.change(image={"tag": other_image.rpartition(":")[2]})
+    ensemble.change(image={"tag": other_image.rpartition(":")[2]}, upgrade=DEFAULTS["upgrade"])
     ensemble.wait(
         "all pods to run the new image",
         lambda: [image_of(pod) for pod in ensemble.pods() if is_ready(pod)] == [other_image] * 3,
