@@ -8,7 +8,7 @@ from typing import Any, get_args
 import pytest
 from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
-from tests.flow.controllers import SPACE, Controllers, decode
+from tests.flow.controllers import SPACE, Controllers
 from tests.flow.keepers import Keepers, KeeperServers
 from tests.flow.saved_cluster import SavedCluster
 
@@ -25,6 +25,7 @@ from raftkeeper_operator.manifests.cluster_context import OperatorContext
 from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observation, Observer
+from raftkeeper_operator.observe.secret_data import decode
 from raftkeeper_operator.tls.authority import is_signed_by
 from raftkeeper_operator.tls.rotation import PROPAGATION_MS
 
@@ -153,17 +154,23 @@ async def test_name_conflict_with_an_unrelated_object_is_reported(
     name, action = {
         "StatefulSet": ("zoo", plans.CreateStatefulSet("zoo", "", 3, revision, 1)),
         "ConfigMap": ("zoo-bootstrap", plans.CreateBootstrapConfig(((1, "a:1"),))),
-        "PodDisruptionBudget": ("zoo", plans.SetDisruptionBudget("")),
+        "PodDisruptionBudget": ("zoo", plans.SetDisruptionBudget(2)),
     }[kind]
     for cluster, result, foreign in (("other", REJECTED, True), ("zoo", STALE, False)):
-        object_labels = {labels.CLUSTER: cluster, labels.CLUSTER_UID: "another"}
-        meta = {"namespace": SPACE, "name": name, "labels": object_labels}
+        object_labels = {labels.CLUSTER: cluster, labels.MANAGED_BY: labels.MANAGER}
+        meta = {
+            "namespace": SPACE,
+            "name": name,
+            "labels": object_labels,
+            "ownerReferences": [{"uid": "former", "controller": True}],
+        }
         theirs = empty.api.put({"kind": kind, "metadata": meta, "spec": {}})
         theirs["metadata"]["labels"] = object_labels
         report = await empty.act(action)
         assert (report.result, report.foreign) == (result, foreign)
         problem = "exists and does not belong" if foreign else "belongs to a previous cluster"
         assert f"{kind} {name} {problem}" in report.message
+        assert "delete" not in report.message, "the object may own volumes"
 
 
 async def test_object_that_the_spec_does_not_require_is_not_written(empty: Harness) -> None:
@@ -396,9 +403,7 @@ async def test_template_is_recorded_before_stateful_set_update(env: Harness) -> 
         )
     )
     assert (await env.act(action, observed)).result is FAILED
-    assert (
-        f"template-{observed.template.revision}" in env.get("configmaps", "zoo-revisions")["data"]
-    )
+    assert f"template-{observed.template.revision}" in env.get("secrets", "zoo-revisions")["data"]
     env.api.faults.clear()
     assert (await env.act(action, observed)).result is DONE
 
@@ -408,7 +413,7 @@ async def test_set_pod_template_rejects_an_unrecorded_revision(
 ) -> None:
     action = plans.SetPodTemplate("zoo", "lost", env.version("statefulsets", "zoo"))
     report = await env.act(action)
-    assert (report.result, "is not in the revisions ConfigMap" in report.message) == (STALE, True)
+    assert (report.result, "is not in the revisions Secret" in report.message) == (STALE, True)
 
 
 async def test_rollback_restores_the_recorded_template(env: Harness) -> None:
@@ -421,34 +426,39 @@ async def test_rollback_restores_the_recorded_template(env: Harness) -> None:
         assert (await env.act(action, observed)).result is DONE
     assert env.get("statefulsets", "zoo")["spec"]["template"] == before
     # A lost template must not be replaced with that of an untested revision.
-    del env.get("configmaps", "zoo-revisions")["data"][f"template-{good}"]
-    record = plans.RecordGoodRevision(good, "", 1, env.version("configmaps", "zoo-revisions"))
+    del env.get("secrets", "zoo-revisions")["data"][f"template-{good}"]
+    record = plans.RecordGoodRevision(good, "", 1, env.version("secrets", "zoo-revisions"))
     assert (await env.act(record, observed)).result is DONE
-    assert f"template-{good}" not in env.get("configmaps", "zoo-revisions")["data"]
+    assert f"template-{good}" not in env.get("secrets", "zoo-revisions")["data"]
 
 
 async def test_repeated_revision_update_writes_nothing(env: Harness) -> None:
     revision = (await env.observe()).template.revision
     for action in (plans.RejectRevision("bad"), plans.RecordGoodRevision(revision, "bad", 1)):
-        observed = env.version("configmaps", "zoo-revisions")
+        observed = env.version("secrets", "zoo-revisions")
         once = replace(action, resource_version=observed)
         assert (await env.act(once)).result is DONE
-        version = env.version("configmaps", "zoo-revisions")
+        version = env.version("secrets", "zoo-revisions")
         await assert_stale(env, once, "modified concurrently")
         await assert_stale(env, action, "modified concurrently")
-        assert env.version("configmaps", "zoo-revisions") == version
+        assert env.version("secrets", "zoo-revisions") == version
     state = (await env.observe()).state
     assert (state.revisions.good, state.revisions.rejected) == (revision, "bad")
 
 
 async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) -> None:
-    """A leftover revisions ConfigMap from a deleted cluster with the same name must not be reused.
+    """A leftover revisions Secret from a deleted cluster with the same name must not be reused.
 
-    The ConfigMap is about to be garbage-collected, so anything written to it would be lost.
+    The Secret is about to be garbage-collected, so anything written to it would be lost.
     """
-    object_labels = {labels.CLUSTER: "zoo", labels.CLUSTER_UID: "former"}
-    meta = {"namespace": SPACE, "name": "zoo-revisions", "labels": object_labels}
-    empty.api.put({"kind": "ConfigMap", "metadata": meta, "data": {"good": "theirs"}})
+    object_labels = {labels.CLUSTER: "zoo", labels.MANAGED_BY: labels.MANAGER}
+    meta = {
+        "namespace": SPACE,
+        "name": "zoo-revisions",
+        "labels": object_labels,
+        "ownerReferences": [{"uid": "former", "controller": True}],
+    }
+    empty.api.put({"kind": "Secret", "metadata": meta, "data": {"good": "theirs"}})
     observed = await empty.observe()
     revision = observed.template.revision
     for action in (
@@ -458,20 +468,20 @@ async def test_revisions_of_a_previous_cluster_are_not_modified(empty: Harness) 
     ):
         report = await empty.act(action, observed)
         assert (report.result, "previous cluster" in report.message) == (STALE, True), action
-    assert empty.get("configmaps", "zoo-revisions")["data"] == {"good": "theirs"}
+    assert empty.get("secrets", "zoo-revisions")["data"] == {"good": "theirs"}
     assert ("statefulsets", SPACE, "zoo") not in empty.api.objects.by_key
 
 
-async def test_deleted_revisions_config_map_is_recreated(env: Harness) -> None:
-    env.api.objects.delete(("configmaps", SPACE, "zoo-revisions"), {})
+async def test_deleted_revisions_secret_is_recreated(env: Harness) -> None:
+    env.api.objects.delete(("secrets", SPACE, "zoo-revisions"), {})
     await env.settle()
     revision = (await env.observe()).template.revision
-    data = env.get("configmaps", "zoo-revisions")["data"]
-    assert (data["good"], f"template-{revision}" in data) == (revision, True)
+    data = env.get("secrets", "zoo-revisions")["data"]
+    assert (decode({"data": data})["good"], f"template-{revision}" in data) == (revision, True)
     del data[f"template-{revision}"]
-    env.api.objects.touch(("configmaps", SPACE, "zoo-revisions"))
+    env.api.objects.touch(("secrets", SPACE, "zoo-revisions"))
     await env.settle()
-    assert f"template-{revision}" in env.get("configmaps", "zoo-revisions")["data"]
+    assert f"template-{revision}" in env.get("secrets", "zoo-revisions")["data"]
 
 
 async def test_disruption_budget_update_is_rejected_with_a_stale_resource_version(
@@ -480,18 +490,18 @@ async def test_disruption_budget_update_is_rejected_with_a_stale_resource_versio
     """A PodDisruptionBudget computed from stale state could allow two voters to be evicted."""
     version = env.version("poddisruptionbudgets", "zoo")
     for stale, reason in (
-        (plans.SetDisruptionBudget("zoo-0", ""), "changed since it was observed"),
-        (plans.SetDisruptionBudget("zoo-0", "1"), "changed since it was observed"),
+        (plans.SetDisruptionBudget(3, ""), "changed since it was observed"),
+        (plans.SetDisruptionBudget(3, "1"), "changed since it was observed"),
         (plans.DeleteDisruptionBudget("1"), "resourceVersion is"),
     ):
         await assert_stale(env, stale, reason)
-    assert "zoo-0" not in str(env.get("poddisruptionbudgets", "zoo")["spec"])
-    assert (await env.act(plans.SetDisruptionBudget("zoo-0", version))).result is DONE
-    assert "zoo-0" in str(env.get("poddisruptionbudgets", "zoo")["spec"])
-    await assert_stale(env, plans.SetDisruptionBudget("", version), "changed since it was observed")
+    assert env.get("poddisruptionbudgets", "zoo")["spec"]["minAvailable"] == 2
+    assert (await env.act(plans.SetDisruptionBudget(3, version))).result is DONE
+    assert env.get("poddisruptionbudgets", "zoo")["spec"]["minAvailable"] == 3
+    await assert_stale(env, plans.SetDisruptionBudget(2, version), "changed since it was observed")
     version = env.version("poddisruptionbudgets", "zoo")
     assert (await env.act(plans.DeleteDisruptionBudget(version))).result is DONE
-    assert (await env.act(plans.SetDisruptionBudget(""))).result is DONE
+    assert (await env.act(plans.SetDisruptionBudget(2))).result is DONE
 
 
 async def test_disruption_budget_that_changes_after_the_check_is_not_overwritten(
@@ -502,9 +512,7 @@ async def test_disruption_budget_that_changes_after_the_check_is_not_overwritten
             env.api.objects.touch(("poddisruptionbudgets", SPACE, "zoo"))
 
     env.api.faults.append(race)
-    report = await env.act(
-        plans.SetDisruptionBudget("zoo-0", env.version("poddisruptionbudgets", "zoo"))
-    )
+    report = await env.act(plans.SetDisruptionBudget(3, env.version("poddisruptionbudgets", "zoo")))
     assert (report.result, "has been modified" in report.message) == (STALE, True)
 
 
@@ -538,7 +546,6 @@ async def test_deleting_a_stateful_set_keeps_the_volumes_it_owns(env: Harness) -
 
 
 async def test_pod_deletion_and_eviction_require_a_matching_uid(env: Harness) -> None:
-    await env.act(plans.SetDisruptionBudget("zoo-0", env.version("poddisruptionbudgets", "zoo")))
     await assert_stale(env, plans.DeletePod("zoo-0", "another"), "the uid is")
     await assert_stale(env, plans.EvictPod("zoo-0", "another"), "the uid is")
     assert env.get("pods", "zoo-0")
@@ -548,6 +555,7 @@ async def test_pod_deletion_and_eviction_require_a_matching_uid(env: Harness) ->
 
 
 async def test_eviction_is_rejected_by_the_disruption_budget(env: Harness) -> None:
+    assert (await env.act(plans.EvictPod("zoo-1", env.uid("pods", "zoo-1")))).result is DONE
     report = await env.act(plans.EvictPod("zoo-0", env.uid("pods", "zoo-0")))
     assert (report.result, "budget" in report.message) == (REJECTED, True)
 

@@ -16,17 +16,18 @@ from raftkeeper_operator.decide.backup_plan import (
     FinishBackup,
     StartBackup,
 )
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.manifests.backup_job import (
     build_backup_job,
     build_removal_job,
-    file_name,
     job_name,
 )
 from raftkeeper_operator.observe.backup_reader import Bodies
+from raftkeeper_operator.observe.backup_record import encode_record, status_of
 from raftkeeper_operator.observe.fields import Object, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
-from raftkeeper_operator.report.backup_status import JOB_RUNNING
+from raftkeeper_operator.report.backup_status import JOB_RUNNING, ended_backup_report, with_progress
 from raftkeeper_operator.report.cluster_status import timestamp
 from raftkeeper_operator.report.verdict import Verdict, merge_conditions
 
@@ -76,6 +77,7 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
         case DeleteBackupFile():
             spec = _spec_of(context, action.backup)
             cluster = context.observation.cluster
+            file = str(status_of(context.backups[action.backup]).get("file"))
             await context.kube.create(
                 build_removal_job(
                     cluster,
@@ -83,6 +85,7 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
                     action.backup,
                     action.uid,
                     spec,
+                    file=file.rpartition("/")[2],
                     sha256=action.sha256,
                 )
             )
@@ -108,6 +111,7 @@ async def _start(context: BackupContext, action: StartBackup) -> None:
         action.uid,
         spec,
         pods=pods,
+        cluster_id=Facts(context.observation.state).cluster_id,
     )
     try:
         await context.kube.create(job)
@@ -143,16 +147,20 @@ async def _finish(context: BackupContext, action: FinishBackup) -> None:
     status: Object = {**kept, "completedAt": timestamp(context.now_ms)}
     if action.result is None:
         status |= {"phase": "Failed", "message": action.message[:1024]}
-        verdict = ("Complete", "False", "BackupFailed", action.message)
     else:
         found = {key: action.result.get(source) for key, source in RESULT_FIELDS.items()}
         status |= {key: value for key, value in found.items() if value is not None}
-        status |= {"phase": "Succeeded", "file": file_name(action.backup)}
+        status |= {"phase": "Succeeded", "file": str(found["location"] or "").rpartition("/")[2]}
         if isinstance(action.result.get("zxid"), int):
             status["zxid"] = hex(action.result["zxid"])
-        message = f"{status.get('znodes')} znodes, {status.get('bytes')} bytes"
-        verdict = ("Complete", "True", "BackupSucceeded", message)
-    await put_status(context.kube, BACKUPS, body, status, verdict, now_ms=context.now_ms)
+        if (taken_at := action.result.get("taken_at")) and action.result.get("existed"):
+            status |= {"startedAt": taken_at, "completedAt": taken_at}
+    metadata = {"uid": action.uid, "annotations": {labels.RESULT: encode_record(body, status)}}
+    namespace = context.observation.cluster.namespace
+    await context.kube.patch(BACKUPS, namespace, action.backup, {"metadata": metadata})
+    await put_status(
+        context.kube, BACKUPS, body, *ended_backup_report(status), now_ms=context.now_ms
+    )
 
 
 async def _create(context: BackupContext, action: CreateBackup) -> None:
@@ -199,7 +207,7 @@ async def put_status(
     status = status | {
         "observedGeneration": generation,
         "conditions": merge_conditions(
-            get_field(before, "conditions") or [], [verdict], generation, now_ms
+            get_field(before, "conditions") or [], with_progress(verdict), generation, now_ms
         ),
     }
     if status == before:

@@ -34,7 +34,7 @@ class OperatorContext:
     """The namespace where the operator runs."""
     version: str
     """The operator's version, which is also the default node version."""
-    repository: str = "raftkeeper/raftkeeper"
+    repository: str = "localhost/raftkeeper"
     """Default image repository for nodes."""
     domain: str = "cluster.local"
     """The Kubernetes cluster's DNS domain."""
@@ -192,7 +192,7 @@ class ClusterContext:
 
     def owned(self, **more: str) -> dict[str, str]:
         """Return the labels for an object owned by the cluster."""
-        return owned_labels(self.name, self.uid) | more
+        return owned_labels(self.name) | more
 
     def metadata(
         self,

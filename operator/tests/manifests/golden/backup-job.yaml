@@ -9,7 +9,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: backup
     raftkeeper.io/backup: nightly-1
   ownerReferences:
@@ -30,7 +29,6 @@ spec:
         app.kubernetes.io/instance: zoo
         app.kubernetes.io/managed-by: raftkeeper-operator
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
         app.kubernetes.io/component: backup
         raftkeeper.io/backup: nightly-1
       annotations: {}
@@ -69,7 +67,7 @@ spec:
           claimName: backups
       containers:
       - name: backup
-        image: raftkeeper/raftkeeper:0.1.0
+        image: localhost/raftkeeper:0.1.0
         imagePullPolicy: IfNotPresent
         resources:
           requests:
@@ -94,7 +92,8 @@ spec:
         - --admin-ca
         - /etc/raftkeeper/peer-tls/ca.crt
         - --name
-        - nightly-1
+        - nightly-1-63c9e5f922b9
+        - --if-absent
         - --result-file
         - /dev/termination-log
         env: []

@@ -9,7 +9,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
     kind: RaftKeeperCluster
@@ -22,14 +21,13 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-99e618ddd9
+  name: zoo-config-43ccefd085
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: config
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -64,8 +62,8 @@ data:
     retain = 3
 
     [ensemble]
-    tick_ms = 50
-    election_ticks = 20
+    tick_ms = 100
+    election_ticks = 10
     preferred_zones = []
 
     [peer]
@@ -110,7 +108,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: members
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -149,7 +146,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -180,7 +176,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: discovery
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -227,7 +222,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -259,7 +253,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -291,7 +284,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: client-route
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -324,7 +316,6 @@ metadata:
     app.kubernetes.io/instance: zoo
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
-    raftkeeper.io/cluster-uid: 0f0e0d0c
     app.kubernetes.io/component: member
   ownerReferences:
   - apiVersion: raftkeeper.io/v1
@@ -334,7 +325,7 @@ metadata:
     controller: true
     blockOwnerDeletion: true
   annotations:
-    raftkeeper.io/stateful-set-digest: 90ea9d0091
+    raftkeeper.io/stateful-set-digest: a13c7adc11
 spec:
   replicas: 2
   serviceName: zoo-members
@@ -356,14 +347,14 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         app.kubernetes.io/managed-by: raftkeeper-operator
-        raftkeeper.io/cluster-uid: 0f0e0d0c
         raftkeeper.io/routed: 'true'
         raftkeeper.io/route-a: 'true'
         raftkeeper.io/route-b: 'true'
         raftkeeper.io/route-c: 'true'
         raftkeeper.io/zone: default
       annotations:
-        raftkeeper.io/revision: b6bf68ce88
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
+        raftkeeper.io/revision: d3ba5cb884
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -406,7 +397,7 @@ spec:
         nodeTaintsPolicy: Honor
       containers:
       - name: raftkeeper
-        image: raftkeeper/raftkeeper:0.1.0
+        image: localhost/raftkeeper:0.1.0
         imagePullPolicy: IfNotPresent
         args:
         - server
@@ -531,7 +522,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-99e618ddd9
+          name: zoo-config-43ccefd085
           defaultMode: 292
       - name: admin
         secret:
@@ -550,7 +541,6 @@ spec:
         app.kubernetes.io/name: raftkeeper
         app.kubernetes.io/instance: zoo
         raftkeeper.io/cluster: zoo
-        raftkeeper.io/cluster-uid: 0f0e0d0c
     spec:
       accessModes:
       - ReadWriteOnce
