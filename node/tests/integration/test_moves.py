@@ -87,3 +87,34 @@ def test_copy_does_not_displace_its_original(
         assert not copy.is_ready()
     finally:
         copy.kill()
+
+
+def test_sole_voter_without_a_list_records_its_moves(tmp_path: Path) -> None:
+    secret = tmp_path / "secret"
+    secret.write_text("s" * 40)
+    with AdminEnsemble(tmp_path, size=1) as ensemble:
+        voter = ensemble.nodes[1]
+        voter.settings["peer_secret_file"] = secret
+
+        def move_voter() -> None:
+            voter.kill()
+            port = free_port()
+            address = f"{HOST}:{port}"
+            voter.settings |= {"peer_enabled": "true", "peer_port": port, "peer_address": address}
+            voter.start()
+            wait_until(
+                lambda: ensemble.client(1).members()["members"][0]["address"] == address,
+                "the new address is recorded",
+                retry_on=(AdminError,),
+            )
+
+        for setting in ("ensemble_members", "ensemble_member", "ensemble_bootstrap"):
+            voter.settings.pop(setting, None)
+        move_voter()
+        request = models.AddMember(address=ensemble.start_waiting(2))
+        ensemble.client(1).change(routes.ADD_MEMBER, request, None)
+        wait_until(ensemble.nodes[2].is_ready, "the observer serves")
+        move_voter()
+        ensemble.nodes[2].kill()
+        ensemble.nodes[2].launch()
+        wait_until(ensemble.nodes[2].is_ready, "the observer serves again")

@@ -137,6 +137,8 @@ async def test_peer_host_name_is_resolved_again_on_every_connection_attempt(
             return getattr(loop, name)
 
         async def getaddrinfo(self, host: str, port: int, **_: object) -> list[object]:
+            if port == one.port:
+                return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (host, port))]
             lookups.append(host)
             address = addresses[min(len(lookups), len(addresses)) - 1]
             return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", address)]

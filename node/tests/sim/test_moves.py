@@ -1,6 +1,7 @@
 """Moved and copied members (ADR 35). The seeds combine the same scenarios at random."""
 
 from dataclasses import replace
+from itertools import product
 
 import pytest
 from tests.sim.scripted import ScriptedWorld
@@ -77,3 +78,19 @@ def test_volume_that_was_left_behind_does_not_return(world: World) -> None:
         assert isinstance(other.node, FullNode)
         assert not other.node.links.is_up(machine.member)
         assert other.node.links.metrics.rejections["address"]
+
+
+def test_copy_with_an_unchanged_configuration_is_not_counted(world: World) -> None:
+    original, partner, witness = world.machines
+    clone = Moves(world).copy_of(original)
+    clone.address, clone.listed = original.address, original.listed
+    world.clones = [clone]
+    for here, there in product((clone, witness), (original, partner)):
+        world.network.cuts |= {(here.number, there.number), (there.number, here.number)}
+    witness.crash(Survival.KILLED, "forgets its link to the original")
+    witness.start()
+    clone.start()
+    world.loop.run_until(world.loop.now_us + 2 * WATCH_US)
+    assert isinstance(witness.node, FullNode)
+    assert not witness.node.links.metrics.links_established
+    assert witness.node.links.metrics.rejections["address"]

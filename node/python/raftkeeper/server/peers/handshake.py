@@ -90,7 +90,7 @@ class LocalMember:
     capacity_bytes: int = 0
     client_endpoint: str = ""
     listed: tuple[str, ...] = ()
-    """The addresses in `ensemble.members`."""
+    """The addresses in `ensemble.members`, or else `peer.address`."""
 
 
 class MemberRecord(NamedTuple):
@@ -139,6 +139,10 @@ class Hello:
     """In a discovery response, the sender's membership (ADR 35)."""
     listed: tuple[int, ...] = ()
     """In a discovery response, the checksums of the addresses in the sender's `ensemble.members`."""
+    admitted: tuple[int, ...] = ()
+    """In a discovery response, the checksums of the unrecorded addresses at which the sender has admitted members."""
+    needs_dial_back: bool = False
+    """In a request for a link, whether the sender has yet to reach itself at `address`."""
 
     @classmethod
     def of(
@@ -186,7 +190,7 @@ def encode_hello(hello: Hello) -> bytes:
     if role := value.pop("joins_as"):
         value["joins_as"] = role.value
     value["records"] = [list(record) for record in hello.records]
-    for optional in ("client_endpoint", "records", "listed"):
+    for optional in ("client_endpoint", "records", "listed", "admitted", "needs_dial_back"):
         if not value[optional]:
             del value[optional]
     return codec.pack({**value, "purpose": hello.purpose.value})
@@ -233,6 +237,8 @@ def decode_hello(body: bytes) -> Hello | Rejection:
         client_endpoint=_address(value.get("client_endpoint")),
         records=tuple(map(_member_record, _array(value.get("records", ())))),
         listed=_numbers(value.get("listed", ())),
+        admitted=_numbers(value.get("admitted", ())),
+        needs_dial_back=bool(value.get("needs_dial_back")),
     )
 
 

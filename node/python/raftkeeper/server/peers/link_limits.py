@@ -57,6 +57,8 @@ If a peer dials later than this, it must have lost the existing connection.
 SURVEY_PAUSE_S: Final = 0.5
 """Delay between surveys of the members' addresses. It spans a slow tick, on which the leader records the result."""
 
+SELF_PROBE_WAIT_S: Final = 0.2
+"""How long a dial waits for this member to reach itself, which may never succeed behind NAT."""
 RENAME_RETRY_S: Final = 10.0
 """Delay between surveys while a member's old name still works, and the other voters do not list its new one yet."""
 

@@ -256,6 +256,7 @@ class LinkTable:
             link.data_received(rest)
 
     async def _attempt(self, entry: LinkEntry, number: int) -> None:
+        await self.locator.probe_self()
         member = entry.member
         try:
             connection = await self._dial(member.address, number)
@@ -283,6 +284,7 @@ class LinkTable:
         """Run the dialer's handshake, and return whether the connection became the link."""
         to = member.id, member.incarnation
         hello = Hello.of(self._local, Purpose.MESSAGES, *to, self.level_in_use)
+        hello = replace(hello, needs_dial_back=not self.locator.has_reached_self)
         response, by_us = await dial_handshake(connection, hello, self._credentials)
         if member.incarnation != entry.member.incarnation:
             raise ConnectionClosed("the member's incarnation changed during the handshake")

@@ -40,6 +40,8 @@ class Locator:
         """Create an idle locator. It calls `on_change` when the result of `address_of` may have changed."""
         self.why_copy = ""
         """Why this process is known to run on a copy of a volume, or ''."""
+        self.has_reached_self = False
+        """Whether the address that this process announces has led to it."""
         self._local = local
         self._own_hello = Hello.of(local, Purpose.DISCOVERY)
         self._links = links
@@ -57,9 +59,12 @@ class Locator:
         self._to_record: dict[MemberId, Hello] = {}
         self._refused: dict[int, str] = {}
         """The logged explanation for each refused run."""
+        self._duplicates: set[int] = set()
+        """The runs that were seen beside another one. Reaching themselves is not enough for them."""
         self._settled_moves: int | None = None
         """This member's number of moves when it was last known to be at its recorded address."""
         self._task: asyncio.Task[None] | None = None
+        self._self_probe: asyncio.Task[None] | None = None
         self._retry: asyncio.TimerHandle | None = None
 
     def follow(self, membership: Membership, *, is_committed: bool) -> None:
@@ -89,7 +94,7 @@ class Locator:
     def stop(self) -> None:
         """Cancel the survey in progress, and start no other."""
         self._membership = Membership.of(())
-        for pending in (self._task, self._retry):
+        for pending in (self._task, self._self_probe, self._retry):
             if pending is not None:
                 pending.cancel()
 
@@ -116,7 +121,8 @@ class Locator:
             for member in self._membership.members[: link_limits.ACCEPTED_PEERS_MAX]
         )
         listed = tuple(map(checksum, self._local.listed))
-        return replace(hello, records=records, listed=listed)
+        admitted = tuple(map(checksum, self._admitted.values()))
+        return replace(hello, records=records, listed=listed, admitted=admitted)
 
     def notice(self, hello: Hello) -> None:
         """Schedule a survey if an authenticated hello contradicts the membership or an existing link."""
@@ -142,6 +148,18 @@ class Locator:
         """Schedule a survey that finds out whether this process has moved or is a copy."""
         self._schedule(self._own_hello)
 
+    async def probe_self(self) -> None:
+        """Try to set `has_reached_self`, which spares the peers from dialing back. Waits only briefly."""
+        if self.has_reached_self or not self._local.address:
+            return
+        if self._self_probe is None or self._self_probe.done():
+            self._self_probe = asyncio.get_running_loop().create_task(self._reach_self())
+        await asyncio.wait([self._self_probe], timeout=link_limits.SELF_PROBE_WAIT_S)
+
+    async def _reach_self(self) -> None:
+        response = await self._probe(self._local.address)
+        self.has_reached_self = isinstance(response, Hello) and response.run == self._local.run
+
     def _check_own_address(self) -> None:
         own = self._membership.member(self._local.member_id)
         if own is None or not own.address:
@@ -158,7 +176,11 @@ class Locator:
         return member if member.incarnation in {b"", hello.incarnation} else None
 
     def _is_expected(self, member: Member, hello: Hello) -> bool:
-        return hello.address == self.address_of(member) and not self._has_rival(hello)
+        if hello.address != self.address_of(member) or self._has_rival(hello):
+            return False
+        return member.id in self._links or not (
+            hello.needs_dial_back or hello.run in self._duplicates
+        )
 
     def _has_rival(self, hello: Hello) -> bool:
         link = self._links.get(hello.member_id)
@@ -235,8 +257,9 @@ class Locator:
             self._refuse(member, claim, outcome)
             return
         self._refused.pop(claim.run, None)
+        self._duplicates.discard(claim.run)
         if claim.run == self._local.run:
-            self._apply_to_self(member, outcome)
+            self._apply_to_self(survey, member, outcome)
         elif outcome is Admission.RECORD:
             self._to_record[member.id] = claim
         elif not self._has_rival(claim):
@@ -245,13 +268,14 @@ class Locator:
                 self._admitted[member.id] = claim.address
                 self._verified[member.id] = claim.run
 
-    def _apply_to_self(self, member: Member, outcome: Admission) -> None:
-        # Reaching itself does not show that others can reach this node, so it records only an address that is listed.
+    def _apply_to_self(self, survey: Survey, member: Member, outcome: Admission) -> None:
         address = self._local.address
         is_renamed = address != member.address and address in self._local.listed
         self._settled_moves = member.moves if outcome is Admission.IN_PLACE else None
         if is_renamed and outcome is not Admission.IN_PLACE:
-            self._to_record[member.id] = self._own_hello
+            # Reaching itself does not show that others can reach this node.
+            if len(survey.membership.members) == 1 or survey.is_known_to_peers(address):
+                self._to_record[member.id] = self._own_hello
         elif is_renamed:
             if self._retry is not None:
                 self._retry.cancel()
@@ -268,6 +292,9 @@ class Locator:
             return
         if len(self._refused) >= link_limits.CAUSES_KEPT:
             self._refused.clear()
+            self._duplicates.clear()
+        if refusal.is_duplicate:
+            self._duplicates.add(claim.run)
         self._refused[claim.run] = explanation
         log.warning(
             "peer.address_mismatch", member=member.id, reason=explanation, hint=f"see {GUIDE}"

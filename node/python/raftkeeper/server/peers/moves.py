@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from zlib import crc32
 
+from raftkeeper.protocol.addresses import host_of, is_wildcard
 from raftkeeper.raft import Member, MemberId, Membership
 from raftkeeper.server.peers.handshake import Hello, MemberRecord
 
@@ -26,6 +27,7 @@ class Refusal:
 
     reason: str
     remedy: str
+    is_duplicate: bool = False
 
 
 def checksum(address: str) -> int:
@@ -46,7 +48,7 @@ class Survey:
     def judge(self, member: Member, claim: Hello) -> Admission | Refusal:
         """Decide whether the process that sent `claim` is `member`."""
         recorded, peer = self.found.get(member.address), self.found.get(claim.address)
-        if peer is not None and peer.run != claim.run:
+        if peer is not None and (peer.run != claim.run or is_wildcard(host_of(claim.address))):
             peer = None
         if recorded is not None and recorded.run == claim.run:
             is_renamed = peer and peer.address != member.address and self._is_listed(peer.address)
@@ -63,6 +65,13 @@ class Survey:
         if self._is_quorum(self._in_place()):
             return Admission.RECORD
         return self._find_duplicate() or self._judge_without_quorum(member)
+
+    def is_known_to_peers(self, address: str) -> bool:
+        """Return whether a member lists an address or has admitted it, without announcing it as its own."""
+        return any(
+            hello.address != address and checksum(address) in hello.listed + hello.admitted
+            for hello in self.found.values()
+        )
 
     def _judge_other_record(self, member: Member, peer: Hello) -> Admission | Refusal:
         """Decide whether the peer's membership or the local one is outdated."""
@@ -147,6 +156,7 @@ def _duplicate(member_id: MemberId) -> Refusal:
     return Refusal(
         f"two processes have the data of member {member_id}",
         "stop the one that runs on a copy of the volume",
+        is_duplicate=True,
     )
 
 

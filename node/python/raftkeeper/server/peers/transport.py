@@ -111,7 +111,7 @@ class PeerSettings:
     client_endpoint: str = ""
     """The host:port of the client port, which peers pass on to tools."""
     listed: tuple[str, ...] = ()
-    """The addresses in `ensemble.members`, at which members that have moved are looked for."""
+    """The addresses in `ensemble.members` or else `peer.address`, at which members that have moved are looked for."""
 
 
 @dataclass(frozen=True, slots=True)

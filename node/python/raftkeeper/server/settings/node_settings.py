@@ -48,7 +48,9 @@ def build_transport(config: Config, clock: SystemClock, scheduler: Scheduler) ->
         priority=config.ensemble.priority,
         software=f"raftkeeper {__version__}",
         client_endpoint=config.client_endpoint,
-        listed=tuple(parse_members(config.ensemble.members).values()),
+        listed=tuple(
+            parse_members(config.ensemble.members).values() or filter(None, [config.peer.address])
+        ),
         zones_checksum=crc32c("\n".join(sorted(config.ensemble.preferred_zones)).encode()),
         capacity_bytes=read_budget(config).state_bytes,
     )

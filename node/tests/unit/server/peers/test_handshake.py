@@ -44,6 +44,8 @@ OPTIONAL_FIELDS = (
     "client_endpoint",
     "records",
     "listed",
+    "admitted",
+    "needs_dial_back",
     "joins_as",
 )
 DISKS = {1: b"1" * 16, 2: b"2" * 16}

@@ -1,6 +1,8 @@
 """Tests of the rules that tell a move from a copy. Member N is recorded at `oldN`, and may run at `newN`."""
 
+import asyncio
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -92,3 +94,61 @@ def test_neither_address_is_used_until_a_move_is_committed() -> None:
     locator.follow(moved, is_committed=False)
     locator.follow(moved, is_committed=True)
     assert (accepted(), locator.address_of(member)) == (["new3"], "new3")
+
+
+def hello_of(address: str, **changes: Any) -> Hello:
+    return replace(Hello.of(local(address), Purpose.MESSAGES), **changes)
+
+
+async def surveyed(own: LocalMember, network: dict[str, Hello], claim: Hello) -> Locator:
+    """Return the locator of `own` after its first survey, in which the addresses in `network` respond."""
+
+    async def probe(address: str) -> Hello | PeerError:
+        return network.get(address, PeerError("timed out"))
+
+    changed = asyncio.Event()
+    locator = Locator(own, {}, probe, changed.set)
+    locator.follow(MEMBERSHIP, is_committed=True)
+    locator.notice(claim)
+    changed.clear()
+    await asyncio.wait_for(changed.wait(), 30)
+    return locator
+
+
+async def test_member_behind_nat_is_accepted_after_a_dial_back() -> None:
+    claim = hello_of("old3", needs_dial_back=True)
+    locator = await surveyed(local("old1"), {"old3": claim}, claim)
+    assert locator.check(claim) is None
+
+
+async def test_member_that_reached_itself_does_not_wait_for_dns_caches() -> None:
+    claim = hello_of("old3", needs_dial_back=True)
+    locator = await surveyed(local("old1"), {}, claim)
+    assert locator.check(claim) is not None
+    assert locator.check(hello_of("old3")) is None
+
+
+async def test_duplicate_stays_refused_without_a_link_to_the_original() -> None:
+    claim = hello_of("old3", run=7, needs_dial_back=True)
+    locator = await surveyed(local("old1"), {"old3": hello_of("old3")}, claim)
+    assert locator.check(hello_of("old3", run=7)) is not None
+
+
+@pytest.mark.parametrize(
+    ("address", "evidence", "is_recorded"),
+    [
+        ("10.0.0.3:2888", "", False),
+        ("10.0.0.3:2888", "listed", True),
+        ("10.0.0.3:2888", "admitted", True),
+        ("0.0.0.0:2888", "listed", False),
+        ("[::]:2888", "listed", False),
+    ],
+)
+async def test_own_address_is_recorded_only_if_a_peer_can_use_it(
+    address: str, evidence: str, is_recorded: bool
+) -> None:
+    own = replace(local("old3"), address=address, listed=(address,))
+    known = {evidence: (checksum(address),)} if evidence else {}
+    network = {peer: hello_of(peer, **known) for peer in ("old1", "old2")}
+    locator = await surveyed(own, network, hello_of("old3"))
+    assert locator.moves() == ({3: address} if is_recorded else {})
