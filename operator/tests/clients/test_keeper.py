@@ -120,6 +120,28 @@ async def test_admin_requests_against_a_real_node(client: KeeperClient, node: st
     assert "index" in await client.snapshot(ACCESS, node)
 
 
+async def test_finalization_raises_the_level_of_a_real_node(
+    client: KeeperClient, tmp_path: Path
+) -> None:
+    pytest.importorskip("raftkeeper._engine", reason="the node is not built in this environment")
+    (tmp_path / "sitecustomize.py").write_text(
+        "from raftkeeper.server.ensemble import feature_level\nfeature_level.FEATURE_LEVEL += 1\n"
+    )
+    with cluster.Node(tmp_path / "node", admin=True) as upgraded:
+        upgraded.kill()
+        upgraded.environment["PYTHONPATH"] = str(tmp_path)
+        upgraded.start()
+        node = f"127.0.0.1:{upgraded.admin_port}"
+        before = await query_members(client, ACCESS, {"zoo-0": node})
+        assert before.ensemble is not None
+        index, level = before.ensemble.config_index, before.ensemble.members[0].feature_level
+        assert before.nodes["zoo-0"].ensemble_feature_level == level - 1
+        too_high = client.finalize_upgrade(ACCESS, node, Change(index, "uid/1/Test/a"), level + 1)
+        assert await error_code(too_high) == "FEATURE_LEVEL_TOO_LOW"
+        await client.finalize_upgrade(ACCESS, node, Change(index, "uid/1/Test/b"), level)
+        assert (await client.status(ACCESS, node))["ensemble_feature_level"] == level
+
+
 async def test_wrong_token_is_rejected_and_hidden_from_repr(
     client: KeeperClient, node: str
 ) -> None:

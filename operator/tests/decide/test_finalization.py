@@ -3,12 +3,22 @@
 from dataclasses import replace
 
 import pytest
-from tests.decide.states import change_member, change_node, change_pod, healthy_cluster, want
+from tests.decide.states import (
+    change_member,
+    change_node,
+    change_pod,
+    decide_when_granted,
+    healthy_cluster,
+    want,
+)
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.finalization import describe_rollback, finalize_when_due
 from raftkeeper_operator.decide.plan import FinalizeUpgrade
+from raftkeeper_operator.decide.rollout import roll_out
 from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.decide.version_skew import why_incompatible
+from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 DAY_MS = 86_400_000
@@ -56,19 +66,37 @@ def test_level_stays_unless_the_release_has_proved_itself() -> None:
         assert finalize_when_due(Facts(unproved)) is None
 
 
-@pytest.mark.parametrize(
-    ("version", "needs_level"), [("0.3.0", True), ("0.2.1", False), ("0.1.0", False)]
-)
-def test_level_rises_before_the_next_minor_release(version: str, needs_level: bool) -> None:
+def rolling_out(version: str) -> ObservedState:
+    """Return a soaking cluster whose pod template has just been set to `version`."""
     state = want(upgraded(0), revision="v2", version=version)
-    assert finalize_when_due(Facts(state)) is None, "the rollout may still be paused or queued"
-    started = replace(
+    return replace(
         state, stateful_sets=tuple(replace(one, revision="v2") for one in state.stateful_sets)
     )
-    assert isinstance(decide(started).action, FinalizeUpgrade) == needs_level
 
 
-def test_level_rises_if_an_image_without_a_version_is_two_levels_ahead() -> None:
+def test_level_stays_until_the_next_release_has_run() -> None:
+    assert decide_when_granted(rolling_out("0.3.0")).reason == "RestartingPod"
+
+
+@pytest.mark.parametrize(
+    ("version", "is_held"), [("0.3.0", True), ("0.2.1", False), ("0.1.0", False)]
+)
+def test_dead_observer_holds_only_the_next_minor_release(version: str, is_held: bool) -> None:
+    state = rolling_out(version)
+    assert state.ensemble is not None
+    members = (*state.ensemble.members, Member(9, "learner", "x-observer-0.x:2888", "9" * 32))
+    plan = roll_out(Facts(replace(state, ensemble=replace(state.ensemble, members=members))))
+    assert plan is not None
+    assert (plan.action is None) == is_held
+    assert ("x-observer-0 (member 9) is unreachable" in plan.message) == is_held
+
+
+def test_next_release_is_compatible_while_there_is_no_leader() -> None:
+    state = replace(change_node(upgraded(0), "x-0", feature_level=3), ensemble=None)
+    assert not why_incompatible(Facts(state), state.pods[0])
+
+
+def test_level_rises_once_a_member_is_two_levels_ahead() -> None:
     action = decide(change_member(upgraded(0), 2, feature_level=3)).action
     assert isinstance(action, FinalizeUpgrade)
     assert action.level == 2

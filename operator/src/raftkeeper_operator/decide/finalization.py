@@ -2,20 +2,19 @@
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import FinalizeUpgrade, Plan, act
-from raftkeeper_operator.decide.version_skew import level_in_use, wants_next_release
+from raftkeeper_operator.decide.version_skew import level_in_use
 
 
 def finalize_when_due(facts: Facts) -> Plan | None:
     """Raise the feature level after the soak period, or when the next upgrade needs it."""
-    ensemble, state, level = facts.settled, facts.state, _pending_level(facts)
+    ensemble, state, pending = facts.settled, facts.state, _pending_level(facts)
     # The revision that a failed rollout returns to must support the level.
-    if ensemble is None or not level or state.revisions.good_level < level:
+    level = min(pending, state.revisions.good_level)
+    if ensemble is None or level <= level_in_use(facts):
         return None
     since_ms, soak_ms = soaking_since_ms(facts), facts.desired.soak_period_ms
-    # Setting the pod template starts the next rollout. Until then, it may be paused or queued.
-    is_started = any(one.revision == facts.desired.revision for one in state.stateful_sets)
-    is_ahead = any(member.feature_level > level for member in ensemble.members)
-    if is_ahead or (is_started and wants_next_release(facts)):
+    # Only a running member shows that the next release exists and has another level.
+    if any(member.feature_level > level for member in ensemble.members):
         why = "the next upgrade needs it"
     elif since_ms and soak_ms is not None and state.now_ms - since_ms >= soak_ms:
         why = "upgrade.soakPeriod has passed"

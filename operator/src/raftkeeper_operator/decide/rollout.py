@@ -32,7 +32,10 @@ from raftkeeper_operator.decide.target_template import (
     incompatible_new_pod,
     target_revision,
 )
-from raftkeeper_operator.decide.version_skew import reject_incompatible_version
+from raftkeeper_operator.decide.version_skew import (
+    hold_until_finalizable,
+    reject_incompatible_version,
+)
 from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
@@ -151,6 +154,8 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
             -item[0].ordinal,
         ),
     )
+    if facts.healthy(member) and (held := hold_until_finalizable(facts, ensemble, pod)):
+        return held
     return _restart(facts, ensemble, pod, member, target)
 
 

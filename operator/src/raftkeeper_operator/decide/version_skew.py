@@ -11,6 +11,7 @@ from typing import Final
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, wait
+from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import Pod
 
 LEVEL_SKEW_MAX: Final = 1
@@ -34,8 +35,8 @@ def why_incompatible(facts: Facts, pod: Pod) -> str:
     """Explain why the pod's release is incompatible, or return '' if it is compatible or its level is unknown.
 
     The pod is compared with the leader, which is known to be compatible with a majority. If there is no leader, the
-    pod is compared with the active feature level. Comparing it with another pod would not show which of the two is
-    wrong.
+    pod is compared with the last good revision or the active level. Comparing it with another pod would not show
+    which of the two is wrong.
     """
     level = pod.node.feature_level if pod.node is not None else 0
     if not level:
@@ -43,9 +44,11 @@ def why_incompatible(facts: Facts, pod: Pod) -> str:
     used, leader = level_in_use(facts, excluding=pod.name), _leading_pod(facts)
     if level < used:
         return f"it supports only feature level {level}, but level {used} is active"
-    reference = leader.node.feature_level if leader is not None and leader.node else used
+    proven = max(used, facts.state.revisions.good_level) if used else 0
+    reference = leader.node.feature_level if leader is not None and leader.node else proven
     if reference and abs(level - reference) > LEVEL_SKEW_MAX:
-        others = f"that of {leader.name}" if leader is not None else "the active level"
+        baseline = "the active level" if proven == used else "that of the last good revision"
+        others = f"that of {leader.name}" if leader is not None else baseline
         return f"its feature level is {level}, but {others} is {reference}"
     return ""
 
@@ -87,14 +90,31 @@ def reject_incompatible_version(facts: Facts, target: str) -> Plan | None:
     return None
 
 
-def wants_next_release(facts: Facts) -> bool:
-    """Return whether the spec asks for the minor release after the one that all pods run."""
-    wanted = _major_minor(facts.desired.version)
-    if wanted is None or any(pod.revision == facts.desired.revision for pod in facts.state.pods):
-        return False
-    running = [_major_minor(pod.node.version) for pod in facts.state.pods if pod.node]
-    return bool(running) and all(
-        one and one < wanted and _are_adjacent(one, wanted) for one in running
+def hold_until_finalizable(facts: Facts, ensemble: Ensemble, pod: Pod) -> Plan | None:
+    """Block the upgrade of `pod` to the next release while a member prevents finalizing the previous upgrade."""
+    desired, node = facts.desired, pod.node
+    is_rollback = facts.state.revisions.target(desired.revision) != desired.revision
+    if is_rollback or node is None or node.feature_level <= level_in_use(facts):
+        return None
+    level = node.feature_level
+    running, wanted = _major_minor(node.version), _major_minor(desired.version)
+    is_next = (running and wanted and running < wanted) or any(
+        other.revision == desired.revision and other.node and other.node.feature_level > level
+        for other in facts.state.pods
+    )
+    blockers = [
+        f"{one.pod} (member {one.id}) "
+        + (f"supports only level {one.feature_level}" if one.active else "is unreachable")
+        for one in ensemble.members
+        if not one.active or one.feature_level < level
+    ]
+    if not is_next or not blockers:
+        return None
+    return wait(
+        "VersionSkew",
+        f"the previous upgrade cannot be finalized at feature level {level}: {blockers[0]}; "
+        f"start that member on version {node.version}, or remove it",
+        *blockers,
     )
 
 
