@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.sim.mutations.core import MUTATIONS
+from harness.sim.options import draw_options
 from harness.sim.run import run_seed
 
 MUTATIONS_FILE = Path(__file__).parent / "mutations.toml"
@@ -27,6 +28,8 @@ SEEDS_PER_TASK = 100
 """The number of consecutive seeds in one worker task."""
 MESSAGE_LENGTH_MAX = 100
 """The maximum length of a recorded checker message."""
+NEED_DIVERGENCE = {"divergence_not_persisted", "healed_ahead_of_the_log"}
+"""Bugs that few seeds catch. Skipping the seeds that inject no divergence shortens the search severalfold."""
 
 
 class Catch(NamedTuple):
@@ -41,6 +44,8 @@ def catch(name: str, seed: int, checker: str) -> Catch | None:
 
     `checker` must fail when the bug is injected, and the same seed must pass without the bug.
     """
+    if name in NEED_DIVERGENCE and not draw_options(seed).intervals.divergence:
+        return None
     level = MUTATIONS[name].level
     failure = run_seed(seed, level=level, mutation=name).failure
     if failure is None or failure.checker != checker or run_seed(seed, level=level).failure:
