@@ -12,13 +12,13 @@ import os
 import re
 import sys
 import tomllib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from pathlib import Path
 from typing import NamedTuple
 
 from harness.sim.mutations.core import MUTATIONS
-from harness.sim.options import draw_options
+from harness.sim.options import Options, draw_options
 from harness.sim.run import run_seed
 
 MUTATIONS_FILE = Path(__file__).parent / "mutations.toml"
@@ -28,8 +28,16 @@ SEEDS_PER_TASK = 100
 """The number of consecutive seeds in one worker task."""
 MESSAGE_LENGTH_MAX = 100
 """The maximum length of a recorded checker message."""
-NEED_DIVERGENCE = {"divergence_not_persisted", "healed_ahead_of_the_log"}
-"""Bugs that few seeds catch. Skipping the seeds that inject no divergence shortens the search severalfold."""
+CAN_EXPOSE: dict[str, Callable[[Options], object]] = {
+    "divergence_not_persisted": lambda one: one.intervals.divergence and one.intervals.crash,
+    "healed_ahead_of_the_log": lambda one: one.intervals.divergence,
+    "fsync_error_lost": lambda one: one.intervals.disk_error and one.disk.overlaps,
+    "readable_taken_for_durable": lambda one: one.intervals.disk_error,
+    "stale_block_kept": lambda one: one.disk.overlaps,
+    "level_raised_without_unreachable_members": lambda one: one.mixed_releases,
+    "level_forgotten_by_a_change": lambda one: one.mixed_releases,
+}
+"""Bugs that few seeds catch. Skipping the seeds that lack the necessary faults shortens the search severalfold."""
 
 
 class Catch(NamedTuple):
@@ -44,7 +52,7 @@ def catch(name: str, seed: int, checker: str) -> Catch | None:
 
     `checker` must fail when the bug is injected, and the same seed must pass without the bug.
     """
-    if name in NEED_DIVERGENCE and not draw_options(seed).intervals.divergence:
+    if name in CAN_EXPOSE and not CAN_EXPOSE[name](draw_options(seed)):
         return None
     level = MUTATIONS[name].level
     failure = run_seed(seed, level=level, mutation=name).failure

@@ -202,8 +202,8 @@ def draw_options(seed: int) -> Options:
         log_stall_ms=int(limits.LOG_STALL_S * 1000) if incidents else SHORT_LOG_STALL_MS,
         batch_bytes_max=256_000 if incidents else 2_000,
         unequal_segments=unequal_segments,
-        mixed_volumes=RandomStream(seed).stream("sector sizes").happens(150),
-        small_volumes=RandomStream(seed).stream("volume sizes").happens(200),
+        mixed_volumes=RandomStream(seed).stream("sector sizes 1").happens(150),
+        small_volumes=RandomStream(seed).stream("volume sizes 16").happens(200),
     )
 
 
