@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+from harness.faulty_files import Survival
 from harness.sim.core_node import CLUSTER_ID, ROOT, core_config
 from harness.sim.disk import SimDisk, SimExecutor, SimWakeup, vary_depth
 from harness.sim.loop import MachineLoop
@@ -328,6 +329,18 @@ class FullNode:
         self.machine.trace("divergence found", f"by members {sorted(right)}")
         self.driver.installer.on_mismatch(right)
         self.world.checks.diverged(self.machine)
+        # The repair is so quick that a random crash would hardly ever interrupt it.
+        if (
+            self.world.options.intervals.crash
+            and not self.machine.is_full
+            and self.rng.happens(300)
+        ):
+            self.world.loop.after(0, self._restart_during_faults)
+
+    def _restart_during_faults(self) -> None:
+        if self.world.loop.now_us < self.world.options.faults_ms * 1000:
+            self.machine.crash(Survival.LOST, "power failure before the repair")
+            self.machine.start()
 
     def _first_entry(self) -> bytes:
         clock = self.machine.clock
