@@ -87,7 +87,6 @@ async def running_ensemble(
         finally:
             for node in ensemble.nodes.values():
                 node.kill()
-            bed.close()
 
 
 def _main(function: str, directory: Path, arguments: Mapping[str, object]) -> int:

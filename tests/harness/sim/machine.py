@@ -139,7 +139,7 @@ class Machine:
         if self.world.options.mixed_volumes:
             self.files.sector_bytes = self.rng.pick([0, 512, 4096])
         self._guard(self.node.start, ())
-        if self.node is not None and self.world.options.small_volumes:
+        if self.world.options.small_volumes and self.loop is not None:
             self.node.core.note_committed(*self._committed)
 
     def release_space(self, writer: Writer, store: SnapshotStore, snapshot_index: int) -> None:
