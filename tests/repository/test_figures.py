@@ -10,13 +10,14 @@ MEASUREMENTS = (RESULTS / "measurements.md").read_text()
 
 THROUGHPUT, MEDIAN, P99 = "completed/s", "p50 ms", "p99 ms"
 OPEN, CLOSED = "Latency against offered load", "Closed loop"
-CLOUD, SERIAL = "Emulated cloud disk", "Emulated serial disk"
+CLOUD, SERIAL, XFS = "Cloud volume with ext4", "Serial disk with ext4", "Cloud volume with XFS"
 SNAPSHOTS = "Large tree with snapshots"
 
 SOURCES = {
     "Sets per second, with 30 clients at full speed": (CLOSED, "set, closed loop", THROUGHPUT),
-    "The same, with 2 ms fsyncs": (CLOUD, "set, closed loop", THROUGHPUT),
-    "The same, with one 2 ms fsync at a time": (SERIAL, "set, closed loop", THROUGHPUT),
+    "The same, on a 2 ms ext4 volume": (CLOUD, "set, closed loop", THROUGHPUT),
+    "The same, if it serves one request at a time": (SERIAL, "set, closed loop", THROUGHPUT),
+    "The same, on a 1 ms XFS volume": (XFS, "set, closed loop", THROUGHPUT),
     "Sets per second with a million znodes, including snapshots": (
         SNAPSHOTS,
         "set, closed loop",
@@ -33,8 +34,9 @@ SOURCES = {
     "The same, 99th percentile": (OPEN, "set, 200/s", P99),
     "Median at 2,000 sets per second": (OPEN, "set, 2,000/s", MEDIAN),
     "At 5,000 sets per second": (OPEN, "set, 5,000/s", MEDIAN),
-    "At 2,000 sets per second, with 2 ms fsyncs": (CLOUD, "set, 2,000/s", MEDIAN),
-    "The same, with one fsync at a time": (SERIAL, "set, 2,000/s", MEDIAN),
+    "At 2,000 sets per second, on a 2 ms ext4 volume": (CLOUD, "set, 2,000/s", MEDIAN),
+    "The same, with one request at a time": (SERIAL, "set, 2,000/s", MEDIAN),
+    "At 2,000 sets per second, on a 1 ms XFS volume": (XFS, "set, 2,000/s", MEDIAN),
     "At a follower, with an 80 ms round trip between members": (
         "Members in different regions",
         "80 ms RTT, follower, set, 200/s",
@@ -119,7 +121,7 @@ def test_throughput_range_covers_the_closed_loop_rows_on_a_local_disk() -> None:
     pairs = (
         map(to_number, recorded(*source))
         for source in SOURCES.values()
-        if source[2] == THROUGHPUT and source[0] not in {CLOUD, SERIAL}
+        if source[2] == THROUGHPUT and source[0] not in {CLOUD, SERIAL, XFS}
     )
     ratios = [ours / theirs for ours, theirs in pairs]
     assert_stated(f"{min(ratios):.1f} to {max(ratios):.1f} times as many requests")
