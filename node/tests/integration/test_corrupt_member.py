@@ -9,6 +9,7 @@ from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
+from harness.faults.kill.torn_write import sector_bytes
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper._engine import encode_mark, scan_block
@@ -17,7 +18,6 @@ from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.hard_state import MARK_OFFSET, LogMark
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import CORRUPT_MARKER, IDENTITY
-from raftkeeper.storage.segments import HEADER_BYTES
 
 pytestmark = pytest.mark.slow
 
@@ -65,7 +65,7 @@ def find_last_block(data: Path) -> tuple[Path, int, int]:
     found = []
     for segment in sorted((data / "log").glob("*.log")):
         content = segment.read_bytes()
-        salt, offset = int.from_bytes(content[16:24], "little"), HEADER_BYTES
+        salt, offset = int.from_bytes(content[16:24], "little"), sector_bytes(segment)
         while block := scan_block(content, offset, salt):
             found.append((segment, offset, block[1]))
             offset = block[1]

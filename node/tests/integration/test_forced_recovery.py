@@ -18,6 +18,7 @@ from kazoo.retry import KazooRetry
 from tests.integration.test_backup import run
 
 from harness.cluster.admin import AdminEnsemble
+from harness.faults.kill.torn_write import sector_bytes
 from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
@@ -267,7 +268,7 @@ def _corrupt(ensemble: AdminEnsemble) -> list[object]:
     ensemble.nodes[1].kill()
     segment = min((data(ensemble, 1) / "log").iterdir())
     content = bytearray(segment.read_bytes())
-    content[600] ^= 0xFF
+    content[sector_bytes(segment) + 88] ^= 0xFF
     segment.write_bytes(content)
     return command(ensemble, 1)
 

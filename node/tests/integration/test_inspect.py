@@ -13,13 +13,13 @@ from tests.integration.inspect_command import run_inspect
 
 from harness.cluster import Node
 from harness.cluster.ports import free_port
+from harness.faults.kill.torn_write import sector_bytes
 from harness.raw_client import RawClient
 from raftkeeper._engine import encode_mark
 from raftkeeper.protocol.wire import EPHEMERAL
 from raftkeeper.storage import SnapshotMeta, SnapshotStore
 from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile, LogMark
-from raftkeeper.storage.layout import SECTOR_BYTES
 from raftkeeper.storage.snapshot_file import read_chunks
 
 pytestmark = pytest.mark.slow
@@ -76,7 +76,7 @@ def last_block(directory: Path) -> tuple[Path, int]:
     """Return the last non-empty log segment and the offset of its last block."""
     used = [one for one in report(directory)["segments"] if one["last_index"]][-1]
     segment = directory / "log" / used["file"]
-    return segment, used["used_bytes"] - SECTOR_BYTES
+    return segment, used["used_bytes"] - sector_bytes(segment)
 
 
 def clear_durability_mark(directory: Path) -> None:
@@ -151,7 +151,7 @@ def test_inspect_does_not_modify_files(directory: Path) -> None:
     clear_durability_mark(directory)
     (directory / "log" / "x.tmp").write_bytes(b"left")
     data = bytearray(segment.read_bytes())
-    data[block + 100 : block + SECTOR_BYTES] = bytes(SECTOR_BYTES - 100)
+    data[block + 100 : block + sector_bytes(segment)] = bytes(sector_bytes(segment) - 100)
     segment.write_bytes(data)
     flip(directory / "hard_state", 10)
     before = fingerprint(directory)
@@ -184,12 +184,12 @@ def test_torn_log_tail_is_reported_as_repairable(directory: Path) -> None:
 def test_log_corruption_is_reported_unless_a_snapshot_covers_it(directory: Path) -> None:
     segment, block = last_block(directory)
     intact = report(directory)
-    flip(segment, SECTOR_BYTES + 40)
+    flip(segment, sector_bytes(segment) + 40)
     assert report(directory)["errors"] == []
     assert report(directory)["last_index"] == intact["last_index"]
-    flip(segment, SECTOR_BYTES + 40)
+    flip(segment, sector_bytes(segment) + 40)
     next((directory / "snapshots").glob("*.snap")).unlink()
-    flip(segment, block - SECTOR_BYTES + 40)
+    flip(segment, block - sector_bytes(segment) + 40)
     result = run_inspect(directory)
     assert result.returncode == 1
     assert f"{segment} at byte" in result.stderr

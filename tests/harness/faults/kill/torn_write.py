@@ -20,6 +20,12 @@ BLOCK_MAGIC = b"RKB1"
 TORN_BYTES_MAX = 5_000
 
 
+def sector_bytes(segment: Path) -> int:
+    """Return a segment's sector size, which depends on the machine's disk. Its first block starts there."""
+    with segment.open("rb") as file:
+        return HEADER_BYTES << file.read(HEADER_BYTES)[SECTOR_SHIFT]
+
+
 def tear_tail(data_directory: Path, rng: random.Random) -> bool:
     """Simulate a torn write after the last log block, and return whether that was possible.
 
@@ -28,7 +34,7 @@ def tear_tail(data_directory: Path, rng: random.Random) -> bool:
     for path in sorted((data_directory / "log").glob("*.log"), reverse=True):
         content = path.read_bytes()
         salt = int.from_bytes(content[SALT], "little")
-        offset = first = HEADER_BYTES << content[SECTOR_SHIFT]
+        offset = first = sector_bytes(path)
         while block := scan_block(content, offset, salt):
             offset = block[1]
         if offset == first:  # Skip preallocated segments that have no data yet.
