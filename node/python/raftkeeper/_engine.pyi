@@ -87,6 +87,9 @@ class Engine:
             ValueError: `digest_algorithm` is unknown.
         """
 
+    def set_public_settings(self, settings: str) -> None:
+        """Set the JSON text that is sent to any client that requests IMPORT_STATUS."""
+
     def set_superuser_token(self, secret: bytes, file: str) -> None:
         """Grant superuser rights to clients that authenticate with the `token` scheme.
 
@@ -1007,6 +1010,8 @@ class StateImport:
 
     @property
     def digests_compared(self) -> int: ...
+    @property
+    def is_digest_inconclusive(self) -> bool: ...
     def verify(self) -> None:
         """Raise EngineError if the state is incomplete or inconsistent."""
 

@@ -90,6 +90,7 @@ impl Engine {
             digest_algorithm,
             super_digest: super_digest.to_owned(),
             superuser_token: None,
+            public_settings: String::new(),
             required_schemes,
             ensemble_names,
             skip_acl,
@@ -108,6 +109,10 @@ impl Engine {
 
     fn set_superuser_token(&mut self, secret: [u8; 16], file: String) {
         self.with(|front| front.set_superuser_token(SuperuserToken { secret, file }));
+    }
+
+    fn set_public_settings(&mut self, settings: String) {
+        self.with(|front| front.set_public_settings(settings));
     }
 
     // Client connections

@@ -83,6 +83,11 @@ impl StateImport {
         self.state.get().digests_compared()
     }
 
+    #[getter]
+    fn is_digest_inconclusive(&mut self) -> bool {
+        self.state.get().is_digest_inconclusive()
+    }
+
     fn verify(&mut self) -> PyResult<()> {
         self.state.get().verify().map_err(EngineError::new_err)
     }

@@ -8,11 +8,12 @@ import typer
 
 from raftkeeper.backup.local_engine import EngineClient, engine_from
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
-from raftkeeper.cli.migrate import PathOption, Target, log
+from raftkeeper.cli.migrate import AcceptOption, IgnoreDigestOption, PathOption, Target, log
 from raftkeeper.cli.output import format_fields, print_result
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ClientError
 from raftkeeper.migration.live.ownership import Ownership
+from raftkeeper.migration.live.preflight import Preflight
 from raftkeeper.migration.live.supervised import import_tree
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.detection import check_stopped, detect_source
@@ -26,13 +27,6 @@ LogDirOption = Annotated[
     Path | None,
     typer.Option(
         help="Directory of the member's transaction log, if it is not in the data directory."
-    ),
-]
-IgnoreDigestOption = Annotated[
-    bool,
-    typer.Option(
-        "--ignore-digest",
-        help="Accept the data even if it does not match the digest that the source recorded.",
     ),
 ]
 
@@ -72,6 +66,7 @@ def directory(
         ),
     ] = "",
     path: PathOption = "/",
+    accept: AcceptOption = None,
     dry_run: Annotated[
         bool,
         typer.Option(
@@ -98,11 +93,21 @@ def directory(
         )
     report = Report.of(kind, loaded)
     log("\n".join([f"read {kind} up to {report.position}", *report.warnings]))
+    schemes = loaded.state.schemes()
     tree = EngineClient(engine_from(loaded.state))
     del loaded  # free the loaded state, which has been copied into the engine
     origin, has_quotas = f"{kind} at {report.position}", bool(report.counts["quotas"])
     ownership = Ownership(server, path)
-    work = import_tree(tree, ownership, log, origin=origin, has_quotas=has_quotas, dry_run=dry_run)
+    preflight = Preflight(server, log, accepted=accept or ())
+    work = import_tree(
+        tree,
+        ownership,
+        preflight,
+        schemes=schemes,
+        origin=origin,
+        has_quotas=has_quotas,
+        dry_run=dry_run,
+    )
     summary = asyncio.run(work)
     print_result({"message": summary}, summary, as_json=as_json, result_file=result_file)
 

@@ -25,31 +25,38 @@ from raftkeeper.cli.connection import (
     parse_credentials,
     parse_servers,
 )
+from raftkeeper.cli.durations import duration_option
 from raftkeeper.cli.output import print_result, terminal_safe, write_result_file
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls, read_token
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.learner.control import ShellControl
 from raftkeeper.migration.learner.fence import Aborted
-from raftkeeper.migration.learner.handover import Handover, why_no_learner
-from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble, read_source_config
+from raftkeeper.migration.learner.handover import ClientsMissing, Handover, why_no_learner
+from raftkeeper.migration.learner.source_ensemble import (
+    WATCH_S,
+    ZooKeeperEnsemble,
+    read_source_config,
+)
 from raftkeeper.migration.live import supervised
 from raftkeeper.migration.live.migration import Migration, MigrationOptions
 from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, AlreadyComplete
+from raftkeeper.migration.live.preflight import CONFIRMATION, Preflight
+from raftkeeper.migration.live.shadow import Shadow
 from raftkeeper.protocol.addresses import PORT_MAX, format_address
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
 
 EXIT_RESUMABLE = 3
 """Exit code for a migration that was interrupted before the cutover."""
 
+EXIT_CLIENTS_MISSING = 4
+"""Exit code for a released target whose clients are not known to have arrived. The source must stay stopped."""
+
 PROGRESS_INTERVAL_S = 30.0
 """Interval between progress lines when standard error is not a terminal."""
 
 POLL_S = 0.1
 """Interval between reads of --cut-over-file. It is short because any delay lengthens the write pause."""
-
-WATCH_SOURCE_S = 15.0
-"""How long to watch the source after the release. A supervisor that restarts ZooKeeper does so within seconds."""
 
 CLIENT_PROTOCOL_LOSSES = (
     "Sessions, ephemeral znodes, locks, watches and quotas will be lost. Container and TTL znodes"
@@ -59,6 +66,22 @@ CLIENT_PROTOCOL_LOSSES = (
 AnyMigration: TypeAlias = Migration | Handover
 
 PathOption = Annotated[str, typer.Option(help="Migrate only the subtree at this path.")]
+AcceptOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME",
+        help="Continue despite the failed check that was reported with this name. Repeatable.",
+    ),
+]
+IgnoreDigestOption = Annotated[
+    bool,
+    typer.Option(
+        "--ignore-digest",
+        help="Accept the data even if it does not match the digest that the source recorded.",
+    ),
+]
+NewEnsemble: TypeAlias = Callable[[Server, Path | None], ZooKeeperEnsemble]
+"""Builds the source from its client addresses and --source-config."""
 
 commands = Commands(errors=(AdminError, ClientError))
 
@@ -121,10 +144,6 @@ Target = Annotated[Server, OptionGroup(_target)]
 
 def _learner(
     *,
-    source_config: Annotated[
-        Path | None,
-        typer.Option(help="The zoo.cfg of the source, which lists its quorum addresses."),
-    ] = None,
     stop_command: Annotated[
         str,
         typer.Option(
@@ -138,7 +157,7 @@ def _learner(
         typer.Option(
             metavar="COMMAND",
             help="Shell command that starts the source server {id} on {host}. It must succeed if "
-            "the server is running, and is run once as a test.",
+            "the server is running, and is also run as a test.",
         ),
     ] = "",
     switch_command: Annotated[
@@ -149,6 +168,15 @@ def _learner(
             "Omit it if all clients list both ensembles.",
         ),
     ] = "",
+    watch_s: Annotated[
+        float,
+        duration_option(
+            "--watch",
+            min_s=1,
+            help="How long a stopped source server must stay down, after the first stop and after the release. "
+            "It should exceed the time that a supervisor needs to restart one.",
+        ),
+    ] = WATCH_S,
     quorum_auth: Annotated[
         str,
         typer.Option(
@@ -171,31 +199,34 @@ def _learner(
     stateful_set: Annotated[
         str, typer.Option(hidden=True, help="The arguments of `control_of`, as a JSON object.")
     ] = "",
-) -> Callable[[Server], ZooKeeperEnsemble] | None:
+) -> NewEnsemble | None:
     tls = build_tls(quorum_ca, quorum_certificate, quorum_key)
-    ensemble = partial(ZooKeeperEnsemble, tls=tls, credential=quorum_auth)
+    ensemble = partial(ZooKeeperEnsemble, tls=tls, credential=quorum_auth, watch_s=watch_s)
 
-    def on_kubernetes(source: Server) -> ZooKeeperEnsemble:
+    def on_kubernetes(source: Server, _config: Path | None) -> ZooKeeperEnsemble:
         from raftkeeper.migration.learner.stateful_set import control_of
 
         control = control_of(source, **json.loads(stateful_set))
         return ensemble(source, control.members, control)
 
+    def on_machines(source: Server, config: Path | None) -> ZooKeeperEnsemble:
+        if not (config and stop_command and start_command):
+            raise typer.BadParameter(
+                "a learner needs all of --source-config, --stop-command and --start-command"
+            )
+        if "{id}" not in stop_command and "{host}" not in stop_command:
+            raise typer.BadParameter("--stop-command must name its server with {id} or {host}")
+        # Every run switches to the source. A command that ignores the side would send clients to the empty target.
+        if switch_command and "{to}" not in switch_command:
+            raise typer.BadParameter(
+                "--switch-command must contain {to}, which is source or target"
+            )
+        control = ShellControl(stop_command, start_command, switch_command)
+        return ensemble(source, read_source_config(config), control)
+
     if stateful_set:
         return on_kubernetes
-    if not (source_config or stop_command or start_command or switch_command):
-        return None
-    if not (source_config and stop_command and start_command):
-        raise typer.BadParameter(
-            "a learner needs all of --source-config, --stop-command and --start-command"
-        )
-    if "{id}" not in stop_command and "{host}" not in stop_command:
-        raise typer.BadParameter("--stop-command must name its server with {id} or {host}")
-    # Even a dry run switches to the source. A command that ignores the side would send clients to the empty target.
-    if switch_command and "{to}" not in switch_command:
-        raise typer.BadParameter("--switch-command must contain {to}, which is source or target")
-    control = ShellControl(stop_command, start_command, switch_command)
-    return partial(ensemble, members=read_source_config(source_config), control=control)
+    return on_machines if stop_command or start_command or switch_command else None
 
 
 @commands.add(
@@ -212,6 +243,13 @@ def migrate(
         str, typer.Argument(help="Client addresses of the source ensemble: host:port,...")
     ],
     *,
+    source_config: Annotated[
+        Path | None,
+        typer.Option(
+            help="The source's configuration, such as zoo.cfg with java.env next to it. It lists the quorum "
+            "addresses, and the settings to compare with the target's."
+        ),
+    ] = None,
     client_protocol: Annotated[
         bool,
         typer.Option(
@@ -241,7 +279,7 @@ def migrate(
         Path | None, typer.Option(hidden=True, help="Cut over when this file contains `true`.")
     ] = None,
     dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Read and check the source without writing anything.")
+        bool, typer.Option("--dry-run", help="Run the preflight without changing anything.")
     ] = False,
     skip_source_check: Annotated[
         bool,
@@ -252,11 +290,13 @@ def migrate(
             "can no longer fail over to them.",
         ),
     ] = False,
+    accept: AcceptOption = None,
+    ignore_digest: IgnoreDigestOption = False,
     as_json: JsonOption = False,
     result_file: ResultFileOption = None,
     credentials: Credentials,
     new: Target,
-    learner: Annotated[Callable[[Server], ZooKeeperEnsemble] | None, OptionGroup(_learner)],
+    learner: Annotated[NewEnsemble | None, OptionGroup(_learner)],
 ) -> None:
     """Move a running ensemble into RaftKeeper.
 
@@ -268,12 +308,12 @@ def migrate(
     protocol. Sessions are then lost, and writers must stop before the cutover. --auth, --ca,
     --certificate and --key apply to the source's client port.
 
-    After the initial copy, changes are replicated continuously. Press Enter or send SIGUSR1 to cut
-    over. Progress is recorded in the target, so --resume continues after Ctrl-C or a crash, and never
-    repeats a complete migration.
+    After the initial copy, changes are replicated continuously. Type `cutover` or send SIGUSR1 to cut
+    over. If the preflight fails then, the copy continues. Progress is recorded in the target, so
+    --resume continues after Ctrl-C or a crash, and never repeats a complete migration.
 
-    Exits with 0 if the target matches the source, 1 if it does not, and 3 if interrupted before the
-    cutover.
+    Exits with 0 on success, 1 on failure, 3 if interrupted before the cutover, and 4 if the target
+    serves but the source's clients were not seen to arrive. Do not start the source after 4.
     """
     old = replace(credentials, addresses=parse_servers(source, "SOURCE"))
     if not new.identities and new.fetch_token is None:
@@ -281,10 +321,12 @@ def migrate(
     options = MigrationOptions(
         old, new, path, resume, dry_run, cut_over, verify_source=not skip_source_check
     )
+    preflight = Preflight(new, log, old, source_config, accept or (), is_unattended=cut_over)
     if learner is not None:
         if client_protocol or path != "/":
-            raise typer.BadParameter("--source-config excludes --client-protocol and --path")
-        handover = Handover(learner(old), new, log)
+            raise typer.BadParameter("--stop-command excludes --client-protocol and --path")
+        new_shadow = partial(Shadow, verify_digest=not ignore_digest)
+        handover = Handover(learner(old, source_config), preflight, log, new_shadow)
         _migrate_as_learner(handover, options, cut_over_file, result_file, as_json=as_json)
     reason = "you selected it" if client_protocol else asyncio.run(why_no_learner(old, path))
     if not reason:
@@ -295,7 +337,9 @@ def migrate(
             f"If its quorum port is closed, pass --client-protocol. {CLIENT_PROTOCOL_LOSSES}.",
         )
     log(f"using the client protocol, because {reason}. {CLIENT_PROTOCOL_LOSSES}")
-    _migrate_as_client(Migration(options, log), cut_over_file, result_file, as_json=as_json)
+    _migrate_as_client(
+        Migration(options, log), preflight, cut_over_file, result_file, as_json=as_json
+    )
 
 
 def _migrate_as_learner(
@@ -308,43 +352,62 @@ def _migrate_as_learner(
 ) -> NoReturn:
     if options.cut_over:
         handover.cut_over()
-    steps = (handover.check if options.dry_run else handover.run)(resume=options.resume)
+
+    async def steps() -> str:
+        try:
+            return await (handover.check if options.dry_run else handover.run)(
+                resume=options.resume
+            )
+        except AlreadyComplete:
+            if not options.resume:
+                raise
+        await handover.source.check_stopped(0)
+        return await handover.recall()
+
+    def finish(code: int, message: str) -> NoReturn:
+        is_done = not code and (handover.pause_s is not None or message == ALREADY_COMPLETE)
+        clients = handover.arrivals and handover.arrivals.as_json()
+        result = {"done": is_done, "message": message, "pause_s": handover.pause_s}
+        print_result({**result, "clients": clients}, message, as_json=as_json)
+        _finish(result_file, code, message)
+
+    unverified = "the target serves, so do not start ZooKeeper. Check that the clients have arrived"
     try:
-        summary = asyncio.run(_run(steps, handover, cut_over_file))
-    except AlreadyComplete:
-        if not options.resume:
-            raise
-        summary = ALREADY_COMPLETE
+        summary = asyncio.run(_run(steps(), handover, cut_over_file))
+    except ClientsMissing as error:
+        finish(EXIT_CLIENTS_MISSING, f"{error}. {error.hint}".rstrip())
     except ClientError as error:
         log(f"raftkeeper: {error}\n{error.hint}".rstrip())
+        if handover.pause_s is not None:
+            finish(EXIT_CLIENTS_MISSING, unverified)
         # After any other failure the source may be down, and the operator must start a process that restores it.
         _finish(result_file, EXIT_FAILED, str(error), cutover_failed=isinstance(error, Aborted))
     if summary is None and handover.pause_s is None:
         log("interrupted before the cutover. To continue, use --resume")
         _finish(result_file, EXIT_RESUMABLE, "interrupted")
-    summary = summary or "the migration is complete"  # a signal arrived after the release
-    is_done, pause_s = summary == ALREADY_COMPLETE, handover.pause_s
-    if pause_s is not None:
+    if summary is None:
+        finish(EXIT_CLIENTS_MISSING, unverified)
+    if handover.pause_s is not None:
         log(
-            f"the target serves, after a pause of {pause_s:.2f} s. Now disable every ZooKeeper server and"
-            f" rename its data directory. Watching for {WATCH_SOURCE_S:g} s that none comes back"
+            f"{handover.state()}. Now disable every ZooKeeper server and rename its data directory."
+            f" Watching for {handover.source.watch_s:g} s that none comes back"
         )
-        is_done = True
-    if is_done:
-        asyncio.run(handover.source.check_stopped(0 if pause_s is None else WATCH_SOURCE_S))
-    print_result(
-        {"done": is_done, "message": summary, "pause_s": pause_s}, summary, as_json=as_json
-    )
-    _finish(result_file, EXIT_OK, summary)
+        asyncio.run(handover.source.check_stopped(handover.source.watch_s))
+    finish(EXIT_OK, summary)
 
 
 def _migrate_as_client(
-    migration: Migration, cut_over_file: Path | None, result_file: Path | None, *, as_json: bool
+    migration: Migration,
+    preflight: Preflight,
+    cut_over_file: Path | None,
+    result_file: Path | None,
+    *,
+    as_json: bool,
 ) -> NoReturn:
     outcome, dry_run = migration.outcome, migration.options.dry_run
     try:
         summary = asyncio.run(
-            _run(supervised.run_migration(migration, log), migration, cut_over_file)
+            _run(supervised.run_migration(migration, preflight), migration, cut_over_file)
         )
     except ClientError as error:
         log(f"raftkeeper: {error}")
@@ -390,7 +453,7 @@ async def _run(
         loop.add_signal_handler(signal.SIGHUP, work.cancel)
     loop.add_signal_handler(signal.SIGUSR1, migration.cut_over)
     if os.isatty(0):
-        loop.add_reader(0, _read_key, migration)
+        loop.add_reader(0, _read_line, migration)
     helpers = [asyncio.create_task(_show_progress(migration))]
     if cut_over_file is not None:
         helpers.append(asyncio.create_task(_await_request(migration, cut_over_file)))
@@ -410,17 +473,17 @@ async def _await_request(migration: AnyMigration, file: Path) -> None:
     migration.cut_over()
 
 
-def _read_key(migration: AnyMigration) -> None:
-    """Start the cutover when the user presses Enter.
+def _read_line(migration: AnyMigration) -> None:
+    """Request the cutover if the user has typed the confirmation.
 
-    Input is ignored until the initial copy is complete. Otherwise a stray key press could trigger the cutover too
-    early, and later writes to the source would be lost.
+    The prompt can stay open for days, so it takes a word that nobody types by accident or as an answer to another.
     """
-    if os.read(0, 1024):
-        if migration.is_following:
-            migration.cut_over()
-    else:  # the terminal was closed
+    if not (line := os.read(0, 1024)):  # the terminal was closed
         asyncio.get_running_loop().remove_reader(0)
+    elif migration.is_following and line.strip() == CONFIRMATION.encode():
+        migration.cut_over()
+    else:
+        log(f"input ignored. To cut over after the initial copy, type {CONFIRMATION}")
 
 
 async def _show_progress(migration: AnyMigration) -> None:

@@ -13,7 +13,10 @@ RECORD_BYTES_MAX: Final = 16 * 1024
 The znode is included in every status response, and a client can write arbitrary data to it.
 """
 
-Phase = Literal["copying", "following", "cutting over", "complete"]
+Phase = Literal[
+    "copying", "following", "refused", "cutting over", "released", "clients missing", "complete"
+]
+"""`refused` is `following` after a failed preflight. `released` lasts while imported sessions await their clients."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +31,11 @@ class ImportRecord:
     znodes: int = 0
     """Number of znodes copied so far."""
     message: str = ""
+
+    @property
+    def is_released(self) -> bool:
+        """Whether clients may be using the target, so that the import must never continue."""
+        return self.phase in ("released", "clients missing", "complete")
 
     def encode(self) -> bytes:
         return json.dumps(asdict(self)).encode()

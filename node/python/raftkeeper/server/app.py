@@ -7,9 +7,11 @@ before anything is modified.
 
 import asyncio
 import gc
+import json
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 from typing import Protocol
 
 from raftkeeper._engine import Engine, EngineError, Inspector
@@ -32,6 +34,7 @@ from raftkeeper.server.reloading_files import watch_files
 from raftkeeper.server.sasl import SaslAuthenticator, open_mechanisms
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.node_settings import build_settings, build_transport
+from raftkeeper.server.settings.public import public_settings
 from raftkeeper.server.settings.reloading import ConfigReloader
 from raftkeeper.server.shutdown import StopRequest, drain
 from raftkeeper.server.startup import (
@@ -163,6 +166,11 @@ class Node:
             notify()
         if self._view.parts is not None:
             self._set_slow_request_threshold(self._view.parts.engine)
+            self._set_public_settings(self._view.parts.engine)
+
+    def _set_public_settings(self, engine: Engine) -> None:
+        settings = public_settings(lambda name: attrgetter(name)(self._config))
+        engine.set_public_settings(json.dumps({"id": self._view.member_id, **settings}))
 
     def _set_slow_request_threshold(self, engine: Engine) -> None:
         Inspector(engine).set_slow_request_threshold(self._config.log.slow_request_ms * 1000)
@@ -397,6 +405,7 @@ class Node:
         self._view.superuser_token = SuperuserToken(
             parts.engine, self._config.storage.data_dir, parts.clients.listeners
         )
+        self._set_public_settings(parts.engine)
         parts.clients.serve(
             parts.engine,
             self._surfaces.commands(self._view),

@@ -60,6 +60,8 @@ class Findings:
     unwritten: PathReport = field(default_factory=PathReport)
     reserved: PathReport = field(default_factory=PathReport)
     foreign: PathReport = field(default_factory=PathReport)
+    schemes: set[str] = field(default_factory=set)
+    """The schemes in the ACLs that were read."""
     reconciliation: Reconciliation | None = None
     """The numbers of source, copied and skipped znodes in the last complete scan of the source.
 

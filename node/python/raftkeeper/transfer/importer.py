@@ -47,7 +47,6 @@ EPOCH_SHIFT: Final = 32
 IDENTIFY_TIMEOUT_S: Final = 10.0
 
 _STATUS = struct.Struct(">?i")
-_STATUS_REQUEST: Final = wire.request(wire.IMPORT_STATUS, b"")
 
 Write = tuple[bytes, Record]
 """The encoded options of an import record, and the record."""
@@ -65,6 +64,11 @@ class Status(NamedTuple):
     request_bytes_max: int
     token_file: str
     cluster_id: str
+    settings: bytes
+    """The member's `id` and `public_settings`, as JSON."""
+    new_sessions: int
+    awaited: dict[int, int]
+    """The number of imported sessions whose clients have not reconnected, by their timeout in milliseconds."""
 
 
 def connected_as_superuser(
@@ -98,8 +102,10 @@ async def _authorize(server: Server, session: Session) -> None:
         )
 
 
-async def read_status(session: RequestSender) -> Status:
-    ((error, body),) = await session.send_batch([_STATUS_REQUEST])
+async def read_status(session: RequestSender, since: int = 0) -> Status:
+    """Send IMPORT_STATUS. Sessions are counted only for a superuser that passes the last session ID that is not new."""
+    request = wire.request(wire.IMPORT_STATUS, since.to_bytes(8, signed=True) if since else b"")
+    ((error, body),) = await session.send_batch([request])
     if error == wire.AUTHENTICATION_REQUIRED:
         raise UnusableServer(wire.describe_error(error))
     if error != wire.OK:
@@ -108,7 +114,12 @@ async def read_status(session: RequestSender) -> Status:
         )
     is_superuser, request_bytes_max = _STATUS.unpack_from(body)
     token_file, end = wire.take_buffer(body, _STATUS.size)
-    return Status(is_superuser, request_bytes_max, token_file.decode(), body[end + 4 :].hex())
+    cluster_id, end = wire.take_buffer(body, end)
+    settings, end = wire.take_buffer(body, end)
+    counts = int.from_bytes(body[end : end + 4]), dict(struct.iter_unpack(">ii", body[end + 4 :]))
+    return Status(
+        is_superuser, request_bytes_max, token_file.decode(), cluster_id.hex(), settings, *counts
+    )
 
 
 async def identify(server: Server) -> str:

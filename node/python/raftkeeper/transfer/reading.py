@@ -183,6 +183,8 @@ def select_for_copy(
             copied[path] = head
         unreadable.drop(path)
         ephemerals.drop(path)
+    for acl in {head.acl for head in copied.values() if head is not None}:
+        findings.schemes.update(entry.scheme for entry in wire.decode_acl(acl, "replace"))
     return copied
 
 

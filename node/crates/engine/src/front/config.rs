@@ -33,6 +33,8 @@ pub struct Config {
     pub digest_algorithm: Option<DigestAlgorithm>,
     pub super_digest: String,
     pub superuser_token: Option<SuperuserToken>,
+    /// The settings that clients can observe, as JSON, for `IMPORT_STATUS`.
+    pub public_settings: String,
     /// A client must authenticate with at least one of these schemes before it is served. Empty if authentication
     /// is optional.
     pub required_schemes: Vec<String>,

@@ -490,6 +490,11 @@ impl Front {
         self.config.large_write_bytes_max = bytes_max;
     }
 
+    /// Sets the description of this node's settings that `IMPORT_STATUS` returns.
+    pub fn set_public_settings(&mut self, settings: String) {
+        self.config.public_settings = settings;
+    }
+
     /// Sets the token with which clients can authenticate as the superuser.
     pub fn set_superuser_token(&mut self, token: SuperuserToken) {
         self.config.superuser_token = Some(token);

@@ -46,6 +46,11 @@ struct DigestCheck {
     mismatch: bool,
     /// Number of digests that matched.
     compared: u64,
+    /// Number of non-ASCII names read. ZooKeeper hashes them in its JVM's default charset, which we cannot know
+    /// (ZOOKEEPER-3915), so a mismatch then proves nothing.
+    non_ascii_names: u64,
+    /// Number of mismatches since the last match that were tolerated for that reason.
+    inconclusive: u64,
 }
 
 pub struct StateImport {
@@ -342,6 +347,12 @@ impl StateImport {
         if check.is_off {
             return Ok(());
         }
+        if recorded != self.digest && check.non_ascii_names > 0 {
+            check.mismatch = false;
+            check.inconclusive += 1;
+            return Ok(());
+        }
+        check.inconclusive = 0;
         check.mismatch = recorded != self.digest;
         if check.mismatch {
             return if check.has_matched { Err(DIGEST_MISMATCH) } else { Ok(()) };
@@ -354,6 +365,11 @@ impl StateImport {
     /// Returns the number of the source's digests that matched.
     pub const fn digests_compared(&self) -> u64 {
         self.check.compared
+    }
+
+    /// Returns whether the last digest did not match, which non-ASCII names may explain.
+    pub const fn is_digest_inconclusive(&self) -> bool {
+        self.check.inconclusive > 0
     }
 
     /// Verifies that the imported state is complete.
@@ -503,6 +519,7 @@ impl StateImport {
         if name.is_empty() {
             return Err(BAD_PATH);
         }
+        self.check.non_ascii_names += u64::from(!name.is_ascii());
         self.machine.tree.link(parent, name, data, meta).map_err(|_| STORE_FULL)
     }
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from raftkeeper.migration.config.clickhouse import translate_clickhouse
 from raftkeeper.migration.config.keeper_xml import read_keeper_xml
 from raftkeeper.migration.config.raftkeeper_cpp import translate_raftkeeper
-from raftkeeper.migration.config.translation import Task
+from raftkeeper.migration.config.translation import Task, Translation
 from raftkeeper.migration.config.zookeeper import translate_zookeeper
 from raftkeeper.server.settings.sources import ConfigError
 
@@ -21,6 +21,11 @@ def translate_config(file: Path, environment: Mapping[str, str]) -> str:
     Raises:
         ConfigError: The file is unreadable, is in an unsupported format, or cannot be translated.
     """
+    return read_translation(file, environment).finish()
+
+
+def read_translation(file: Path, environment: Mapping[str, str]) -> Translation:
+    """Translate a file like `translate_config`, but without validating or rendering the result."""
     try:
         text = file.read_text(encoding="utf-8-sig", errors="replace")
     except OSError as error:
@@ -31,12 +36,12 @@ def translate_config(file: Path, environment: Mapping[str, str]) -> str:
         problem = "ClickHouse Keeper's YAML format is not supported; convert the file to XML"
         raise ConfigError([f"{file}: {problem}"])
     if _ZOOKEEPER.search(text) and not re.search(r"^\s*\[\w+\]", text, re.MULTILINE):
-        return translate_zookeeper(file, text).finish()
+        return translate_zookeeper(file, text)
     expected = "expected a ZooKeeper zoo.cfg, or the XML of ClickHouse Keeper or RaftKeeper 2.x"
     raise ConfigError([f"{file}: unrecognized format; {expected}"])
 
 
-def _translate_xml(file: Path, environment: Mapping[str, str]) -> str:
+def _translate_xml(file: Path, environment: Mapping[str, str]) -> Translation:
     unresolved: list[str] = []
     root, values = read_keeper_xml(file, environment, unresolved)
     if any(name.startswith("keeper_server.") for name in values):
@@ -49,4 +54,4 @@ def _translate_xml(file: Path, environment: Mapping[str, str]) -> str:
         )
         raise ConfigError([f"{file}: {problem}"])
     translation.tasks[:0] = map(Task, unresolved)
-    return translation.finish()
+    return translation

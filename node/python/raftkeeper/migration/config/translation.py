@@ -133,6 +133,8 @@ class Translation:
     """Notes about settings that have no exact equivalent."""
     errors: list[str] = field(default_factory=list)
     """Security settings that cannot be translated."""
+    sync_limit_ms: int = 0
+    """How long ZooKeeper's leader waits for a follower, or 0 if unknown. It limits the pause of a cutover."""
 
     def add_task(self, text: str, kind: TaskKind = TaskKind.OTHER) -> None:
         """Record a manual step that is required before the node starts."""

@@ -75,9 +75,7 @@ def put_settings(translation: Translation, file: Path, settings: dict[str, str])
     listen = wildcard_address([line.member for line in servers])
     _put_client_ports(translation, reader, own, listen)
     if own and own.client_port and len(servers) > 1:
-        # ZooKeeper publishes only what the server line has. Curator replaces a wildcard with the member's host.
-        host = own.member.host if own.client_host in {"", *ALL_ADDRESSES} else own.client_host
-        translation.put("client.address", format_address(host, own.client_port), "server.N")
+        translation.put("client.address", own.client_address, "server.N")
     _put_client_limits(translation, reader)
     _put_commands(translation, reader)
     _put_storage(translation, reader, data_dir)
@@ -153,6 +151,8 @@ def _put_tls(translation: Translation, reader: SettingReader, section: str, pref
 
 def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
     tick = reader.number("tickTime", TICK_MS)
+    if (sync_ticks := reader.peek("syncLimit")).isdecimal():
+        translation.sync_limit_ms = int(sync_ticks) * tick
     shortest = reader.number("minSessionTimeout", -1)
     longest = reader.number("maxSessionTimeout", -1)
     for setting, given, default, name, ticks in (

@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raftkeeper.migration.config.java_properties import parse_properties
-from raftkeeper.migration.config.members import Member
+from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
+from raftkeeper.protocol.addresses import format_address
 from raftkeeper.server.settings.sources import ConfigError
 
 _SERVER = re.compile(r"(\[[^\]]+\]|[^:\[\]]+):(\d+)(?::(\d+))?(?::(\w+))?")
@@ -23,6 +24,18 @@ class ServerLine(NamedTuple):
     member: Member
     client_host: str
     client_port: int
+
+    @property
+    def client_address(self) -> str:
+        """The published address, or ''. Curator replaces a wildcard with the member's host."""
+        host = self.member.host if self.client_host in {"", *ALL_ADDRESSES} else self.client_host
+        return format_address(host, self.client_port) if self.client_port else ""
+
+
+def parse_members(config: str) -> list[ServerLine]:
+    """Return the members in the content of /zookeeper/config, or raise ConfigError."""
+    lines = {key: one for key, one in parse_properties(config).items() if key.startswith("server.")}
+    return read_members(SettingReader("/zookeeper/config", lines), Translation(""), Path())
 
 
 def read_members(

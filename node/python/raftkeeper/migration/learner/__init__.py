@@ -8,5 +8,6 @@
 | `control.py` | Stopping and starting source servers, and switching the clients' address |
 | `stateful_set.py` | The same for a StatefulSet and its client Service |
 | `fence.py` | The cutover |
+| `arrivals.py` | Whether the clients have reached the target |
 | `handover.py` | The phases: preflight, following and cutover |
 """

@@ -20,12 +20,6 @@ KILL_S: Final = 2.0
 
 Side = Literal["source", "target"]
 
-MUST_LIST_TARGET: Final = (
-    "must already list the target (for ZooKeeper's C client, in an odd number of addresses: "
-    "of an even number, it retries only every second one)"
-)
-"""What a connection string needs if no switch moves its address."""
-
 
 class SourceControl(Protocol):
     """Stops and starts the source's servers, and directs its clients.
@@ -36,8 +30,8 @@ class SourceControl(Protocol):
     async def claim(self) -> None:
         """Make the actions of earlier processes fail from now on, if the deployment can enforce that."""
 
-    async def check(self) -> None:
-        """Check that a cutover would be permitted and could be undone, without changing anything."""
+    async def check(self) -> list[str]:
+        """Check that a cutover would be permitted and could be undone, without changing anything. Return warnings."""
 
     async def stop(self, members: Sequence[Member]) -> None:
         """Stop servers. Return only when their processes are dead and nothing will restart them."""
@@ -47,9 +41,6 @@ class SourceControl(Protocol):
 
     async def switch(self, side: Side) -> None:
         """Direct the clients' new connections to one side."""
-
-    def describe_switch(self) -> str:
-        """Return how clients will reach the target, for the preflight report."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,8 +54,9 @@ class ShellControl:
     async def claim(self) -> None:
         """Do nothing. The user runs one process at a time."""
 
-    async def check(self) -> None:
+    async def check(self) -> list[str]:
         """Do nothing. A stop command cannot be tried without stopping a server."""
+        return []
 
     async def stop(self, members: Sequence[Member]) -> None:
         await _run_for_each(self.stop_command, members)
@@ -75,11 +67,6 @@ class ShellControl:
     async def switch(self, side: Side) -> None:
         if self.switch_command:
             await _run_shell(self.switch_command.replace("{to}", side))
-
-    def describe_switch(self) -> str:
-        if self.switch_command:
-            return "--switch-command moves their address. It must not rely on DNS, which Java clients cache"
-        return f"there is no --switch-command, so every connection string {MUST_LIST_TARGET}"
 
 
 async def _run_for_each(template: str, members: Sequence[Member]) -> None:

@@ -5,11 +5,12 @@ ADR 31 explains why each step is needed. `tests/model/test_fence.py` runs this c
 
 import asyncio
 import socket
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from typing import Final
 
 from raftkeeper.client.errors import ClientError
+from raftkeeper.client.session import RETRY_S
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.learner.link import LeaderLink
 from raftkeeper.migration.learner.quorum_protocol import QuorumObserver, QuorumWitness
@@ -40,7 +41,10 @@ class Fence:
         observer: LeaderLink[QuorumObserver],
         mirror: Mirror,
         notify: Callable[[str], None],
+        limits_s: Mapping[str, float],
     ) -> None:
+        """Prepare the attempt. `limits_s` has each limit of the pause, keyed by its description."""
+        self._limits_s = {**limits_s, "the time limit of both stops": 2 * STEP_S}
         assert observer.learner.shadow is not None
         self._source, self._observer, self._mirror, self._notify = source, observer, mirror, notify
         self._shadow = observer.learner.shadow
@@ -105,7 +109,39 @@ class Fence:
             raise ClientError(f"the last zxid is {self._shadow.zxid:#x}, expected {marker:#x}")
 
     async def _stop_spare_followers(self) -> None:
+        """Stop the followers that the quorum can spare, as a rehearsal of the stops during the pause."""
+        before = set(await self._source.modes())
+        started_at = self._loop.time()
         await self._stop(self._spare, CONTROL_S)
+        self._check_speed(self._loop.time() - started_at)
+        await self._check_stay_down(before)
+
+    def _check_speed(self, stop_s: float) -> None:
+        for name, limit_s in self._limits_s.items():
+            if 2 * stop_s >= limit_s:
+                raise ClientError(
+                    f"the first stop took {stop_s:.1f} s, so two more would pause writes for {2 * stop_s:.1f} s,"
+                    f" but {name} allows {limit_s:g} s. Use a faster stop, such as SIGKILL"
+                )
+
+    async def _check_stay_down(self, before: set[str]) -> None:
+        stopped = before - await self._source.running()
+        if len(stopped) < len(self._spare):
+            raise ClientError(
+                "the stop command returned while its server was still running. It must wait until the server is"
+                " dead. If it has queued a stop, cancel that"
+            )
+        self._notify(f"checking for {self._source.watch_s:g} s that no stopped server comes back")
+        deadline = self._loop.time() + self._source.watch_s
+        while self._loop.time() < deadline:
+            await asyncio.sleep(RETRY_S)
+            self._observer.check()
+            await self._mirror.push(self._shadow, STEP_S)
+            if len(stopped - (running := await self._source.running())) < len(self._spare):
+                raise ClientError(
+                    f"{', '.join(sorted(stopped & running))} was stopped, but runs again. Stop it through its"
+                    " supervisor, and suspend configuration management"
+                )
 
     async def _dial(self) -> socket.socket:
         return self._connections.enter_context(await self._source.dial(self._observer.leader))
@@ -178,6 +214,7 @@ class Fence:
                 )
         try:
             await self._source.restore()
+            await self._source.keep_serving()
         except ClientError as error:
             return ClientError(
                 f"the cutover was aborted ({reason}), and the source could not be restored: {error}. The target"

@@ -2,13 +2,15 @@
 
 import asyncio
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CONNECT_S, CannotReach, Server
-from raftkeeper.migration.learner.fence import Fence
+from raftkeeper.migration.learner.arrivals import Arrivals
+from raftkeeper.migration.learner.fence import STEP_S, Fence
 from raftkeeper.migration.learner.link import LeaderLink
 from raftkeeper.migration.learner.quorum_protocol import QuorumObserver
 from raftkeeper.migration.learner.source_ensemble import (
@@ -17,15 +19,28 @@ from raftkeeper.migration.learner.source_ensemble import (
     within,
     zookeeper_modes,
 )
+from raftkeeper.migration.live.client_settings import Finding
 from raftkeeper.migration.live.mirror import Mirror, check_target, mirroring
+from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, read_record
+from raftkeeper.migration.live.preflight import CONFIRMATION, Preflight
 from raftkeeper.migration.live.shadow import Shadow
 from raftkeeper.migration.live.supervised import REPORT_S
+from raftkeeper.migration.offline.report import INCONCLUSIVE_DIGEST
+from raftkeeper.transfer.importer import connected_as_superuser
 from raftkeeper.wording import count, duration
 
 PUSH_S: Final = 0.05
 """The interval between imports of the shadow's changes."""
 NO_LEADER_S_MAX: Final = 300.0
 """How long a migration that has followed a leader waits for the next one."""
+RECONNECT_S: Final = 1.0
+"""The part of a session's timeout that is left for reconnecting. The Java client first sleeps for up to a second."""
+COUNT_S: Final = 0.1
+"""The interval at which the released target's sessions are counted."""
+
+
+class ClientsMissing(ClientError):
+    """The target has been released, but its clients are not known to have arrived."""
 
 
 async def why_no_learner(source: Server, root: str) -> str:
@@ -48,7 +63,7 @@ class Handover:
     """One run of a migration as a learner."""
 
     source: ZooKeeperEnsemble
-    target: Server
+    preflight: Preflight
     notify: Callable[[str], None]
     new_shadow: Callable[[int], Shadow] = Shadow
     new_fence: type[Fence] = Fence
@@ -58,45 +73,58 @@ class Handover:
     shadow: Shadow | None = None
     pause_s: float | None = None
     """After the release, the time for which neither side accepted writes."""
+    arrivals: Arrivals | None = None
     _is_requested: bool = False
-    _cautions: tuple[str, ...] = ()
-    """What the user must know before requesting the cutover."""
 
     def cut_over(self) -> None:
-        """Request the cutover. It starts when the target has caught up."""
+        """Request the cutover. It starts when the target has caught up, if the preflight passes."""
         self._is_requested = True
 
     def state(self) -> str:
         """Return the progress in one line."""
         if self.shadow is None:
             return "receiving the leader's snapshot"
+        if self.arrivals is not None:
+            return self.arrivals.describe()
         phase = "following changes" if self.is_following else "copying"
         return f"{'cutting over' if self.is_cutting_over else phase}: {self._contents()}"
 
     async def check(self, *, resume: bool) -> str:
-        """Run the preflight checks without writing to either side, and return a summary."""
-        await check_target(self.target, resume=resume)
+        """Run the preflight without changing either side or running the user's commands, and return a summary."""
+        await check_target(self.preflight.target, resume=resume)
         await self.source.check_serving()
-        await self.source.restore()
         with closing(await self._observe(CONNECT_S)) as link:
-            self._report_preflight(link)
+            self.preflight.require(await self._inspect(link, tries_commands=False))
+            link.check()
         return f"{self._contents()} can be migrated; nothing was written"
 
     async def run(self, *, resume: bool) -> str:
-        """Follow the source until the cutover is requested, cut over, and return a summary.
+        """Follow the source until the cutover is requested, cut over, await the clients, and return a summary.
 
         Raises:
             AlreadyComplete: The target was released earlier.
+            ClientsMissing: The target was released, but too many clients have not arrived.
             ClientError: The migration failed.
         """
-        if not await check_target(self.target, resume=resume):
+        if not await check_target(self.preflight.target, resume=resume):
             await self.source.check_serving()
         # In this order, a process that can still start the source has made every earlier release fail.
         async with within(CONTROL_S, "taking control of the source"):
             await self.source.control.claim()
-        async with mirroring(self.target, self.notify, resume=resume) as mirror:
+        async with mirroring(self.preflight.target, self.notify, resume=resume) as mirror:
             await self.follow(mirror)
-        return self._summarize()
+            return await self._await_clients(mirror)
+
+    async def recall(self) -> str:
+        """Return the summary for a target that an earlier process released, or raise ClientsMissing as that did."""
+        async with connected_as_superuser(self.preflight.target, CONNECT_S) as session:
+            record, _ = await read_record(session)
+        if record and record.phase != "complete" and "clients" not in self.preflight.accepted:
+            raise ClientsMissing(
+                f"the target was released earlier, but not all clients were seen to arrive: {record.message}",
+                "If your applications work, pass --accept clients.",
+            )
+        return ALREADY_COMPLETE
 
     async def follow(self, mirror: Mirror) -> None:
         """Mirror one leader after another until the cutover is requested, and then run it."""
@@ -107,11 +135,9 @@ class Handover:
         timeout_s = CONNECT_S
         while True:
             with closing(await self._observe(timeout_s)) as link:
-                if not self.is_following:
-                    self._report_preflight(link)
                 if await self._mirror(link, mirror):
                     self.is_cutting_over = True
-                    fence = self.new_fence(self.source, link, mirror, self.notify)
+                    fence = self.new_fence(self.source, link, mirror, self.notify, self._limits_s())
                     self.pause_s = await fence.run(self._summarize)
                     return
             link.learner.shadow = (
@@ -120,9 +146,9 @@ class Handover:
             self.notify(f"lost the link to server.{link.leader.number}: {link.error}; reconnecting")
             timeout_s = NO_LEADER_S_MAX
 
-    async def _check_control(self) -> None:
+    async def _check_control(self) -> list[str]:
         async with within(CONTROL_S, "checking that the source can be stopped"):
-            await self.source.control.check()
+            return await self.source.control.check()
 
     async def _observe(self, timeout_s: float) -> LeaderLink[QuorumObserver]:
         link = await self.source.observe(self.shadow, self.new_shadow, timeout_s)
@@ -137,49 +163,80 @@ class Handover:
             await mirror.push(self.shadow)
             if not self.is_following:
                 self.is_following = True
-                self.notify(f"{self.state()}. To cut over, press Enter or send SIGUSR1")
-            if self._is_requested:
-                try:
-                    await self.source.check_serving()
-                    await self._check_control()
-                except ClientError as error:
-                    raise ClientError(
-                        f"the cutover did not start, and no server was stopped: {error}",
-                        "To try again, use --resume.",
-                    ) from error
+                self.notify(f"{self.state()}. To cut over, type {CONFIRMATION} or send SIGUSR1")
+            is_requested = self._is_requested
+            inspect = partial(self._inspect, link, tries_commands=is_requested)
+            if await self.preflight.permits(inspect, is_requested=is_requested):
                 await mirror.report("cutting over", self.shadow.znodes, self.state())
                 await mirror.push(self.shadow)
                 if link.error is None:
                     return True
+            elif is_requested:
+                self._is_requested = False
             elif loop.time() >= report_at:
-                message = "; ".join([self.state(), *self._cautions])
-                await mirror.report("following", self.shadow.znodes, message)
+                phase, message = self.preflight.progress(self.state())
+                await mirror.report(phase, self.shadow.znodes, message)
                 report_at = loop.time() + REPORT_S
             await asyncio.sleep(PUSH_S)
         if not isinstance(link.error, ConnectionLost):
             raise link.error
         return False
 
-    def _report_preflight(self, link: LeaderLink[QuorumObserver]) -> None:
+    async def _inspect(
+        self, link: LeaderLink[QuorumObserver], *, tries_commands: bool
+    ) -> list[Finding]:
         assert self.shadow is not None
-        self.shadow.verify()
-        voters = count(len(self.source.voters), "voter")
-        self.notify(f"source: {voters}, led by server.{link.leader.number}; {self._contents()}")
-        self.notify(f"target: {self.target.addresses} is ready, and accepts this superuser")
-        cautions = [f"clients: {self.source.control.describe_switch()}"]
-        if ";" in link.learner.membership:
-            cautions.append(
-                "warning: the source publishes its client addresses. Curator replaces its connection string"
-                " with them, and then cannot find the target, unless it is built with ensembleTracker(false)"
-            )
-        if timeouts_ms := self.shadow.session_timeouts_ms():
-            cautions.append(
-                f"sessions: the shortest timeout is {duration(timeouts_ms[0])}. Two stop commands"
-                " and a reconnect must take less time"
-            )
-        self._cautions = (*cautions, *(f"warning: {one}" for one in self.shadow.warnings()))
-        for caution in self._cautions:
-            self.notify(caution)
+        state, membership = self.shadow.state, link.learner.membership
+        findings = await self.preflight.inspect(state.schemes(), membership)
+        try:
+            await self.source.check_observers(membership)
+        except ClientError as error:
+            findings.append(Finding(str(error), "observers"))
+        try:
+            await self.source.check_serving()
+            async with within(STEP_S, "verifying the source's digest"):
+                with suppress(ConnectionLost):  # the caller reconnects
+                    await link.mark(with_digest=True)
+            self.shadow.verify()
+            if tries_commands:  # an abort needs them, and their credentials may have expired
+                await self.source.restore()
+            warnings = await self._check_control()
+        except ClientError as error:
+            return [Finding(str(error)), *findings]
+        warnings += [INCONCLUSIVE_DIGEST] * state.is_digest_inconclusive
+        return findings + [Finding(text, is_warning=True) for text in warnings]
+
+    def _limits_s(self) -> dict[str, float]:
+        assert self.shadow is not None
+        limits_s, timeouts_ms = {}, self.shadow.session_timeouts_ms()
+        if sync_limit_ms := self.preflight.settings.sync_limit_ms:
+            limits_s["the source's syncLimit"] = sync_limit_ms / 1000
+        if timeouts_ms and "sessions" not in self.preflight.accepted:
+            name = f"the shortest session timeout ({duration(timeouts_ms[0])}; to risk it, accept `sessions`)"
+            limits_s[name] = max(timeouts_ms[0] / 1000 - RECONNECT_S, 0)
+        return limits_s
+
+    async def _await_clients(self, mirror: Mirror) -> str:
+        assert self.shadow is not None
+        assert self.pause_s is not None
+        self.notify(
+            f"the target serves, after a pause of {self.pause_s:.2f} s. Waiting for the clients"
+        )
+        now = asyncio.get_running_loop().time
+        released_at = now()
+        arrivals = self.arrivals = Arrivals(self.shadow.session_timeouts_ms(), self.pause_s)
+        while not arrivals.is_decided:
+            await asyncio.sleep(COUNT_S)
+            status = await mirror.count_sessions()
+            arrivals.update(now() - released_at, status.awaited, status.new_sessions)
+        summary = (
+            f"{self._summarize()}; writes paused for {self.pause_s:.1f} s; {arrivals.describe()}"
+        )
+        if arrivals.has_failed and "clients" not in self.preflight.accepted:
+            await mirror.conclude("clients missing", arrivals.describe())
+            raise ClientsMissing(f"the target serves, but only {arrivals.describe()}")
+        await mirror.conclude("complete", summary)
+        return summary
 
     def _contents(self) -> str:
         assert self.shadow is not None

@@ -55,12 +55,13 @@ class LeaderLink(asyncio.Protocol, Generic[L]):
         """Wait until the leader has brought the learner up to date."""
         await self.until(lambda: self.learner.is_synchronized)
 
-    async def mark(self) -> int:
+    async def mark(self, *, with_digest: bool = False) -> int:
         """Send a marker, and return its zxid once an observer has seen its commit, or a follower its proposal."""
         self.check()
         assert self._transport is not None
         # The first byte of a real session's ID is its server's ID, and the next five are a time.
-        self._transport.write(self.learner.marker_request(1 + secrets.randbits(48)))
+        session = 1 + secrets.randbits(48)
+        self._transport.write(self.learner.marker_request(session, with_digest=with_digest))
         await self.until(lambda: self.learner.marker_zxid)
         return self.learner.marker_zxid
 

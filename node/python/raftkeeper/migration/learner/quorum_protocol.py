@@ -87,10 +87,12 @@ class QuorumLearner(ABC):
         output, self._output = self._output, bytearray()
         return bytes(output)
 
-    def marker_request(self, session: int) -> bytes:
+    def marker_request(self, session: int, *, with_digest: bool = False) -> bytes:
         """Return a write from `session`, which must not exist. The leader logs an error that changes nothing."""
         self._marker_session, self.marker_zxid = session, 0
         write = wire.set_data_request("/", b"", version=-2)
+        if with_digest:  # an error has no digest, and closing that session changes nothing either
+            write = wire.request(wire.CLOSE_SESSION, b"")
         return _packet(REQUEST, -1, struct.pack(">qi", session, 1) + write)
 
     @abstractmethod

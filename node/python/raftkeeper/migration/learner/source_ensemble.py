@@ -1,12 +1,13 @@
 """The ZooKeeper ensemble that a learner migrates from."""
 
 import asyncio
+import math
 import re
 import socket
 import ssl
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +17,7 @@ from raftkeeper.client.session import CONNECT_S, RETRY_S, CannotReach, Server, d
 from raftkeeper.migration.config.java_properties import parse_properties
 from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
-from raftkeeper.migration.config.zookeeper_members import read_members
+from raftkeeper.migration.config.zookeeper_members import parse_members, read_members
 from raftkeeper.migration.learner.control import SourceControl
 from raftkeeper.migration.learner.link import LeaderLink
 from raftkeeper.migration.learner.quorum_protocol import QuorumObserver
@@ -33,6 +34,10 @@ RESTORE_S: Final = 180.0
 """How long the source may take to serve again. A server loads its snapshot first."""
 START_AGAIN_S: Final = 10.0
 """The interval at which the start is repeated, because a stop command that timed out may still take effect."""
+WATCH_S: Final = 15.0
+"""How long to watch a stopped or restored server by default. A supervisor restarts ZooKeeper within seconds."""
+PROBE_S: Final = 2.0
+"""How long to wait for a server that should be down. The address of a deleted pod drops packets."""
 
 
 def read_source_config(file: Path) -> list[Member]:
@@ -106,6 +111,7 @@ class ZooKeeperEnsemble:
     """The TLS settings for the quorum port."""
     credential: str = ""
     """`user:password` for DIGEST-MD5 on the quorum port."""
+    watch_s: float = WATCH_S
 
     @property
     def voters(self) -> list[Member]:
@@ -118,6 +124,33 @@ class ZooKeeperEnsemble:
     async def modes(self) -> dict[str, str]:
         """Return the `zookeeper_modes` of the voters."""
         return await zookeeper_modes(self.clients)
+
+    async def running(self) -> set[str]:
+        """Return the client addresses at which a server responds, even if only to say that it is not serving."""
+        endpoints = self.clients.endpoints()
+        asked = (ask_server(self.clients, one, "srvr", PROBE_S) for one in endpoints)
+        responses = zip(endpoints, await asyncio.gather(*asked), strict=True)
+        return {format_address(*endpoint) for endpoint, response in responses if response}
+
+    async def check_observers(self, membership: str) -> None:
+        """Raise ClientError unless every observer serves. One whose stop fails would abort the fence's last step."""
+        observers = {one.number: one for one in self.members if not one.votes}
+        lines = {
+            one.member.number: one for one in parse_members(membership) if not one.member.votes
+        }
+        if unknown := sorted(lines.keys() - observers.keys()):
+            raise ClientError(f"--source-config lacks the source's observers {unknown}")
+        if not observers or list((await self.modes()).values()).count("observer") >= len(observers):
+            return
+        for number, member in observers.items():
+            published = lines[number].client_address if number in lines else ""
+            address = published or format_address(member.host, self.clients.endpoints()[0][1])
+            modes = await zookeeper_modes(replace(self.clients, addresses=address))
+            if "observer" not in modes.values():
+                raise ClientError(
+                    f"the observer server.{number} does not serve at {address}. Start it, or list every observer"
+                    " in SOURCE"
+                )
 
     async def observe(
         self, shadow: Shadow | None, new_shadow: Callable[[int], Shadow], timeout_s: float
@@ -185,6 +218,15 @@ class ZooKeeperEnsemble:
             await self._start_all()
             raise
         await self._start_all()
+
+    async def keep_serving(self) -> None:
+        """Watch a restored source, and start a voter again if a queued stop takes effect, or raise ClientError."""
+        for _ in range(math.ceil(self.watch_s / RETRY_S)):
+            await asyncio.sleep(RETRY_S)
+            try:
+                await self.check_serving()
+            except ClientError:
+                await self._start_all()
 
     async def _start_all(self) -> None:
         loop = asyncio.get_running_loop()

@@ -23,7 +23,7 @@ from raftkeeper.client.admin import build_client_context, read_token
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.config.members import Member
-from raftkeeper.migration.learner.control import MUST_LIST_TARGET, Side
+from raftkeeper.migration.learner.control import Side
 from raftkeeper.migration.learner.source_ensemble import VOTERS_MIN
 from raftkeeper.protocol.addresses import format_address
 
@@ -109,8 +109,6 @@ class StatefulSetControl:
     """The target's port for each port of the Service."""
     _importer: str = field(default_factory=lambda: f"{socket.gethostname()}/{secrets.token_hex(8)}")
     _stopped: set[Member] = field(default_factory=set)
-    _unmapped: Sequence[int] = ()
-    """The ports of the Service that the target does not serve."""
     _generation: int = 0
     """The generation that the StatefulSet has unless someone else has changed it since `check`."""
 
@@ -131,7 +129,7 @@ class StatefulSetControl:
             for kind, name in objects:
                 await self._call(session, "PATCH", kind, name, patch)
 
-    async def check(self) -> None:
+    async def check(self) -> list[str]:
         async with self.api.session() as session:
             found = await self._call(session, "GET", "statefulsets", self.name)
             if problem := self._why_unusable(found["spec"]):
@@ -146,7 +144,8 @@ class StatefulSetControl:
             for pod in map(_pod, self.members):
                 await self._call(session, "GET", "pods", pod)
                 await self._call(session, "DELETE", "pods", pod, dry_run=True)
-            await self._repoint(session, dry_run=True)
+            lost = await self._repoint(session, dry_run=True)
+        return [f"the ports {lost} of Service {self.service} will stop working"] if lost else []
 
     async def stop(self, members: Sequence[Member]) -> None:
         self._stopped.update(members)
@@ -171,15 +170,6 @@ class StatefulSetControl:
                 await self._repoint(session, dry_run=False)
         elif self.service:
             await self._revert("services", self.service)
-
-    def describe_switch(self) -> str:
-        others = f"every other connection string {MUST_LIST_TARGET}"
-        if not self.service:
-            return f"no Service is named, so every connection string {MUST_LIST_TARGET}"
-        lost = f" (warning: its ports {list(self._unmapped)} will stop working)" * bool(
-            self._unmapped
-        )
-        return f"Service {self.service} will select the target's pods{lost}, and {others}"
 
     def _why_unusable(self, spec: Object) -> str:
         start = spec.get("ordinals", {}).get("start", 0)
@@ -213,9 +203,10 @@ class StatefulSetControl:
                 return False
         return True
 
-    async def _repoint(self, session: aiohttp.ClientSession, *, dry_run: bool) -> None:
+    async def _repoint(self, session: aiohttp.ClientSession, *, dry_run: bool) -> list[int]:
+        """Make the Service select the target, and return its ports that the target does not serve."""
         if not self.service:
-            return
+            return []
         found = await self._call(session, "GET", "services", self.service)
         spec = found["spec"]
         if spec.get("clusterIP", "None") == "None" or not spec.get("selector"):
@@ -228,13 +219,13 @@ class StatefulSetControl:
                 f"Service {self.service} has the ports {sorted(numbers)}, expected one of {sorted(self.ports)}."
                 " Set servicePort or serviceTlsPort, and a tls.client.mode that serves it"
             )
-        self._unmapped = sorted(numbers - self.ports.keys())
         ports = [
             port | {"targetPort": self.ports.get(port["port"], port["targetPort"])}
             for port in spec["ports"]
         ]
         fields = {"selector": self.selector, "ports": ports}
         await self._change(session, "services", found, fields, dry_run=dry_run)
+        return sorted(numbers - self.ports.keys())
 
     async def _change(
         self,

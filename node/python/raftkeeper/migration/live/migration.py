@@ -7,7 +7,7 @@ copy everything ──► follow changes ──► (writers stop) ──► drai
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Final
@@ -21,6 +21,7 @@ from raftkeeper.client.session import (
     connected,
     reader_pool,
 )
+from raftkeeper.migration.live.preflight import CONFIRMATION
 from raftkeeper.migration.live.source_check import check_source
 from raftkeeper.migration.live.source_scan import count_all, find_late, reconcile
 from raftkeeper.protocol import wire
@@ -47,8 +48,10 @@ PATHS_MAX: Final = 1_000_000
 SCAN_INTERVAL_S: Final = 5.0
 """Interval between scans of a source that has no recursive watches."""
 
-PROMPT: Final = ". Stop the writers, then press Enter or run: kill -USR1 {pid}"
+PROMPT: Final = f". Stop the writers, then type {CONFIRMATION} or run: kill -USR1 {{pid}}"
 NOT_WRITTEN: Final = "the znode or an ancestor could not be written to the target"
+
+Permits = Callable[..., Awaitable[bool]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +128,7 @@ class Migration:
     ) -> None:
         check_path(options.root)
         self._guard: Guard | None = None
+        self._permits: Permits | None = None
         self.options = options
         self._notify = notify
         self.changes = Changes()
@@ -187,16 +191,16 @@ class Migration:
     def _expected_pause(self) -> str:
         return f"expected write pause at cutover: about {self._scan_s:.1f} s, for one scan of the source"
 
-    async def run(self, guard: Guard | None = None) -> Outcome:
+    async def run(self, guard: Guard | None = None, permits: Permits | None = None) -> Outcome:
         """Run the migration until the cutover is complete.
 
         Until the cutover starts, the migration can safely be cancelled and resumed later. `guard` checks that this
-        process still owns the import.
+        process still owns the import, and `permits` is `Preflight.permits`.
 
         Raises:
             ClientError: The migration failed before the cutover.
         """
-        self._guard = guard
+        self._guard, self._permits = guard, permits
         if self.options.cut_over:
             self.changes.cut_over()
         try:
@@ -310,8 +314,7 @@ class Migration:
             self._notify(f"initial copy complete, following changes{prompt}")
         now = asyncio.get_running_loop().time
         advanced = now()
-        while not self.changes.writers_stopped:
-            self.changes.wakeup.clear()
+        while not await self._may_cut_over():
             if source.is_lost or target.is_lost:
                 raise ConnectionLost
             await self._catch_up(copy, source)
@@ -326,6 +329,15 @@ class Migration:
                 await self._rescan(copy, source)
         self.outcome.cutover = await self._cut_over(copy, source, importer)
         return importer
+
+    async def _may_cut_over(self) -> bool:
+        self.changes.wakeup.clear()
+        is_requested = self.changes.writers_stopped
+        if self._permits is None or await self._permits(is_requested=is_requested):
+            return is_requested
+        if is_requested:  # it was refused, so the writers may start again
+            self.changes.writers_stopped = self._is_scan_final = False
+        return False
 
     async def _watch(self, source: Session) -> None:
         """Set a recursive watch on the source, or detect that the source does not support such watches.

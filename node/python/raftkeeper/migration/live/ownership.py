@@ -75,8 +75,8 @@ class Ownership:
         """
 
         async def attempt(session: RequestSender) -> bool:
-            record, version = await _read(session)
-            if record is None or (record.phase == "complete" and record.path != self.root):
+            record, version = await read_record(session)
+            if record is None or (record.is_released and record.path != self.root):
                 await check_empty(session, USE_EMPTY_TARGET)
             elif record.path != self.root:
                 raise ClientError(
@@ -84,10 +84,8 @@ class Ownership:
                     f" first, or abandon it by deleting {IMPORT_RECORD} as a superuser"
                 )
             elif not resume:
-                await check_empty(
-                    session, USE_EMPTY_TARGET if record.phase == "complete" else RESUME
-                )
-            elif record.phase == "complete":
+                await check_empty(session, USE_EMPTY_TARGET if record.is_released else RESUME)
+            elif record.is_released:
                 return False
             if not dry_run:
                 await _write(session, self._initial, version)
@@ -98,11 +96,11 @@ class Ownership:
 
     async def check(self, session: RequestSender) -> int:
         """Return the znode version of the import record. Raise Superseded unless this process may still write."""
-        record, version = await _read(session)
+        record, version = await read_record(session)
         if record is None:
             raise Superseded(f"another client deleted the import record {IMPORT_RECORD}")
         is_own = record.importer == self._initial.importer
-        if record.phase == "complete":
+        if record.is_released:
             raise AlreadyComplete(f"the import was completed by {record.importer}", is_own=is_own)
         if not is_own:
             raise Superseded(f"the import was taken over by {record.importer}")
@@ -142,7 +140,8 @@ class Ownership:
     ) -> None:
         """Make one attempt to complete the record and lift the hold. `encode_release` describes the last arguments."""
         message = message[:MESSAGE_CHARACTERS_MAX]
-        data = replace(self._initial, phase="complete", znodes=znodes, message=message).encode()
+        phase: Phase = "released" if contents[1] else "complete"
+        data = replace(self._initial, phase=phase, znodes=znodes, message=message).encode()
         record = import_format.encode_release(
             data, await self.check(importer.session), zxid, contents
         )
@@ -153,6 +152,18 @@ class Ownership:
                 " so another superuser has changed it. Run the migration again with --resume"
             )
         _check_written(error)
+
+    async def conclude(self, phase: Phase, message: str) -> None:
+        """Record whether the clients arrived after this process's release."""
+
+        async def attempt(session: RequestSender) -> bool:
+            record, version = await read_record(session)
+            if record and record.is_released and record.importer == self._initial.importer:
+                text = message[:MESSAGE_CHARACTERS_MAX]
+                await _write(session, replace(record, phase=phase, message=text), version)
+            return True
+
+        await self._retry(attempt, CONNECT_TIMEOUT_S)
 
     async def _retry(
         self, attempt: Callable[[SingleSession], Awaitable[bool]], timeout_s: float
@@ -169,7 +180,7 @@ class Ownership:
         )
 
 
-async def _read(session: RequestSender) -> tuple[ImportRecord | None, int]:
+async def read_record(session: RequestSender) -> tuple[ImportRecord | None, int]:
     """Return the latest import record and its znode version, or (None, -1) if there is none."""
     _, (error, body) = await session.send_batch(
         [

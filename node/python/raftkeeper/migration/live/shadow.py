@@ -10,7 +10,6 @@ from typing import Self
 from raftkeeper._engine import EngineError
 from raftkeeper.client.errors import ClientError
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.report import unsupported_scheme_warnings
 from raftkeeper.migration.offline.source import new_state, reject_reserved
 from raftkeeper.protocol.system_paths import VIRTUAL
 from raftkeeper.protocol.wire import format_hex
@@ -70,15 +69,12 @@ class Shadow:
         """Return the timeout of each session, shortest first."""
         return sorted(self.state.session_timeouts_ms())
 
-    def warnings(self) -> list[str]:
-        """Return what will work differently on the target."""
-        return unsupported_scheme_warnings(self.state.schemes())
-
     @contextmanager
     def _explaining(self, what: str) -> Iterator[None]:
         try:
             yield
         except (EngineError, ConversionError) as error:
+            advice = ". To copy it anyway, pass --ignore-digest" * ("digest mismatch" in str(error))
             raise ShadowError(
-                f"cannot follow the source, because of {what} at zxid {format_hex(self.zxid)}: {error}"
+                f"cannot follow the source, because of {what} at zxid {format_hex(self.zxid)}: {error}{advice}"
             ) from error

@@ -94,9 +94,11 @@ async def _drops_unknown_requests(server: Server) -> bool:
         return probe.has_dropped_request
 
 
-async def ask_server(server: Server, endpoint: tuple[str, int], command: str) -> str:
+async def ask_server(
+    server: Server, endpoint: tuple[str, int], command: str, timeout_s: float = CONNECT_S
+) -> str:
     """Send a four-letter command to one address of `server`, and return its response, or '' if there is none."""
     address = format_address(*endpoint)
     with suppress(ProbeError):
-        return await asyncio.to_thread(send_command, address, command, CONNECT_S, server.tls)
+        return await asyncio.to_thread(send_command, address, command, timeout_s, server.tls)
     return ""

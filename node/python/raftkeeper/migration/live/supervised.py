@@ -4,14 +4,17 @@ The import takes effect at most once. See the `ownership` module.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CannotReach, RequestSender, SingleSession, connected
+from raftkeeper.migration.live.client_settings import Finding
 from raftkeeper.migration.live.migration import FIRST_CONNECT_TIMEOUT_S, Migration
 from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, CONNECT_TIMEOUT_S, Ownership
+from raftkeeper.migration.live.preflight import Preflight
 from raftkeeper.migration.live.source_scan import QUOTAS, count_all
 from raftkeeper.protocol.import_record import Phase
 from raftkeeper.transfer.findings import Findings, Outcome
@@ -25,7 +28,7 @@ REPORT_S: Final = 2.0
 Progress = Callable[[], tuple[Phase, int, str]]
 
 
-async def run_migration(migration: Migration, notify: Callable[[str], None]) -> str:
+async def run_migration(migration: Migration, preflight: Preflight) -> str:
     """Claim the import record, run the migration and, if the copy is verified, mark the import as complete.
 
     Returns:
@@ -43,20 +46,23 @@ async def run_migration(migration: Migration, notify: Callable[[str], None]) -> 
             await check_is_empty(source, target, options.root, advice)
 
     def progress() -> tuple[Phase, int, str]:
-        phase: Phase = "following" if migration.is_following else "copying"
-        message = migration.state()
+        phase, message = preflight.progress(migration.state())
         if problem := migration.outcome.findings.first_problem():
             message = f"{message}; the cutover will fail because {problem}"
         stopped = migration.changes.writers_stopped
         return "cutting over" if stopped else phase, migration.znodes, message
 
+    async def inspect() -> list[Finding]:
+        return await preflight.inspect(migration.outcome.findings.schemes)
+
     if not await ownership.acquire(check_empty, resume=options.resume, dry_run=options.dry_run):
         return ALREADY_COMPLETE
     if options.dry_run:
         await migration.run()
+        preflight.require(await inspect())
         return ""
-    async with _reporting(ownership, progress, notify):
-        outcome = await migration.run(ownership.check)
+    async with _reporting(ownership, progress, preflight.notify):
+        outcome = await migration.run(ownership.check, partial(preflight.permits, inspect))
     if not outcome.is_done:
         return ""
     reconciliation = outcome.findings.reconciliation
@@ -71,8 +77,9 @@ async def run_migration(migration: Migration, notify: Callable[[str], None]) -> 
 async def import_tree(
     tree: SingleSession,
     ownership: Ownership,
-    notify: Callable[[str], None],
+    preflight: Preflight,
     *,
+    schemes: Collection[str],
     origin: str,
     has_quotas: bool,
     dry_run: bool = False,
@@ -83,10 +90,11 @@ async def import_tree(
         lambda target, advice: check_is_empty(tree, target, root, advice), dry_run=dry_run
     ):
         return ALREADY_COMPLETE
+    preflight.require(await preflight.inspect(schemes))
     if dry_run:
         async with connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target:
             await count_all(TreeReader(tree, Dialect(reveals_types=True)), target, root, findings)
-        return f"{origin} can be imported; nothing was written"
+        return f"{origin} can be imported{', without its quotas' * has_quotas}; nothing was written"
 
     def copied() -> int:
         return findings.seen - len(findings.ephemerals)
@@ -96,7 +104,7 @@ async def import_tree(
 
     try:
         async with (
-            _reporting(ownership, progress, notify),
+            _reporting(ownership, progress, preflight.notify),
             connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target,
         ):
             await copy_once(tree, target, root, findings=findings, guard=ownership.check)

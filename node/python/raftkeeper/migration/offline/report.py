@@ -48,6 +48,11 @@ SESSIONS_EXPIRED = (
 SCHEMES = frozenset({"world", "digest", "ip", "x509", "sasl", "super"})
 """The ACL schemes with which clients can authenticate to RaftKeeper."""
 
+INCONCLUSIVE_DIGEST = (
+    "ZooKeeper's digest could not be verified: the tree has non-ASCII names, which ZooKeeper hashes in the default"
+    " charset of its JVM"
+)
+
 
 def unsupported_scheme_warnings(schemes: Iterable[str]) -> list[str]:
     """Return a warning for each unsupported ACL scheme.
@@ -123,7 +128,11 @@ class Report:
             zxid=state.zxid,
             counts=counts,
             files=[str(path) for path in loaded.files],
-            warnings=[*loaded.warnings, *unsupported_scheme_warnings(state.schemes())],
+            warnings=[
+                *loaded.warnings,
+                *unsupported_scheme_warnings(state.schemes()),
+                *[INCONCLUSIVE_DIGEST] * state.is_digest_inconclusive,
+            ],
             sessions=state.ephemeral_owners(LISTED_SESSIONS_MAX),
             keeps_sessions=loaded.keeps_sessions,
         )

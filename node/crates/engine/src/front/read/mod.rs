@@ -125,7 +125,7 @@ impl ReadContext<'_> {
                 Ok(())
             }
             ops::IMPORT_STATUS => {
-                self.put_import_status();
+                self.put_import_status(body.i64().ok());
                 Ok(())
             }
             ops::WHO_AM_I => {

@@ -64,6 +64,7 @@ fn config() -> Config {
         digest_algorithm: Some(DigestAlgorithm::Sha1),
         super_digest: String::new(),
         superuser_token: None,
+        public_settings: String::new(),
         ensemble_names: Vec::new(),
         required_schemes: Vec::new(),
         skip_acl: false,

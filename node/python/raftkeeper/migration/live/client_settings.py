@@ -1,0 +1,108 @@
+"""Compares what clients can observe on the source with the settings of a target member."""
+
+import json
+import os
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final, NamedTuple, Self
+
+from raftkeeper.migration.config import read_translation
+from raftkeeper.migration.config.translation import Translation
+from raftkeeper.migration.config.zookeeper import put_settings
+from raftkeeper.migration.config.zookeeper_sasl import KEYTAB
+from raftkeeper.server.settings.public import public_settings
+
+_LIMITS: Final = (
+    "client.connections_max client.connections_per_address_max client.frame_bytes_max session.max_timeout_ms"
+).split()
+"""Settings that may be higher on the target. A value below 1 sets no fixed limit."""
+_OFFERS: Final = (
+    "client.tls_port client.read_only_mode auth.sasl_users_file auth.kerberos_keytab auth.super_digest "
+    "auth.super_subject auth.super_user features.ttl_nodes"
+).split()
+"""Features that the target may add."""
+_HARMLESS: Final = (
+    "client.read_only_mode session.min_timeout_ms four_letter.whitelist auth.super_digest auth.super_subject "
+    "auth.super_user features.reconfig features.container_check_interval_ms features.container_unused_ms"
+).split()
+"""Settings whose difference is only a warning, because it locks no application out."""
+_IN_CONF: Final = (
+    "client.plaintext client.tls_port client.connections_per_address_max session.min_timeout_ms session.max_timeout_ms"
+).split()
+"""The settings that the `conf` command reveals."""
+_SCHEME_SETTINGS: Final = {
+    "sasl": ("auth.sasl_users_file", "auth.kerberos_keytab"),
+    "x509": ("client.tls_client_auth",),
+    "digest": ("auth.digest_algorithm",),
+}
+
+
+class Finding(NamedTuple):
+    """One result of the preflight."""
+
+    text: str
+    name: str = ""
+    """The name with which the user can accept it, or '' if that is not possible."""
+    is_warning: bool = False
+
+
+@dataclass(slots=True)
+class SourceSettings:
+    """What is known about the source's configuration."""
+
+    values: dict[str, Any] = field(default_factory=dict)
+    """A subset of the `public_settings`."""
+    schemes: Collection[str] = ()
+    """Authentication schemes that it offers by an unknown mechanism."""
+    untranslatable: Collection[str] = ()
+    sync_limit_ms: int = 0
+
+    @classmethod
+    def of_file(cls, file: Path) -> Self:
+        """Translate a configuration file, or raise ConfigError."""
+        translation = read_translation(file, os.environ)
+        values, schemes = public_settings(translation.get), []
+        if translation.get("auth.kerberos_keytab") == KEYTAB:  # the translator had no JAAS file
+            values["auth.kerberos_keytab"], schemes = False, ["sasl"]
+        if not values["client.tls_port"]:
+            del values["client.tls_client_auth"]
+        return cls(values, schemes, translation.errors, translation.sync_limit_ms)
+
+    @classmethod
+    def of_conf(cls, response: str) -> Self:
+        """Translate a response to `conf`, or raise ConfigError. Only ZooKeeper's format reveals anything."""
+        pairs = (line.partition("=") for line in response.splitlines())
+        numbers = {name: value for name, _, value in pairs if value.isdecimal()}
+        if "maxSessionTimeout" not in numbers:
+            return cls()
+        put_settings(translation := Translation("conf"), Path("conf"), numbers)
+        values = public_settings(translation.get)
+        return cls({name: values[name] for name in _IN_CONF}, (), (), translation.sync_limit_ms)
+
+    def compare(self, member: Mapping[str, Any]) -> Iterator[Finding]:
+        """Yield each difference from a member's `public_settings` that takes something from clients."""
+        for name, expected in self.values.items():
+            if not _suffices(name, member[name], expected):
+                text = f"{name} is {_show(member[name])}, but {_show(expected)} on the source"
+                yield Finding(text, name, is_warning=name in _HARMLESS)
+
+
+def compare_schemes(member: Mapping[str, Any], schemes: Collection[str]) -> Iterator[Finding]:
+    """Yield a finding for each of the source's `schemes` with which no client of the member can authenticate."""
+    for scheme, names in _SCHEME_SETTINGS.items():
+        if scheme in schemes and all(member[name] in (False, "none") for name in names):
+            text = f"the source uses the scheme {scheme}, which needs {' or '.join(names)}"
+            yield Finding(text, scheme, is_warning=member["auth.skip_acl"])
+
+
+def _suffices(name: str, actual: Any, expected: Any) -> bool:
+    if name in _LIMITS:
+        return bool(actual < 1 or 0 < expected <= actual)
+    if name == "four_letter.whitelist":
+        return "*" in actual or set(expected) <= set(actual)
+    return actual == expected or (name in _OFFERS and not expected)
+
+
+def _show(value: object) -> str:
+    return ("on" if value else "off") if isinstance(value, bool) else json.dumps(value)

@@ -1,0 +1,24 @@
+"""The settings that clients can observe, which a migration compares with those of its source (ADR 31)."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+_VALUES: Final = (
+    "client.plaintext client.tls_client_auth client.connections_max client.connections_per_address_max "
+    "client.frame_bytes_max client.read_only_mode session.min_timeout_ms session.max_timeout_ms "
+    "four_letter.whitelist auth.digest_algorithm auth.kerberos_remove_host auth.kerberos_remove_realm "
+    "auth.kerberos_name_rules auth.required_schemes auth.ensemble_names auth.skip_acl features.ttl_nodes "
+    "features.reconfig features.enforce_quotas features.container_check_interval_ms features.container_unused_ms"
+).split()
+_SWITCHES: Final = (
+    "client.tls_port auth.sasl_users_file auth.kerberos_keytab auth.super_digest auth.super_subject auth.super_user"
+).split()
+"""Settings that are reduced to whether they are set, because any client may read the result."""
+
+
+def public_settings(get: Callable[[str], object]) -> dict[str, Any]:
+    """Return the settings that clients can observe, as JSON values. `get` looks up a `section.key`."""
+    found = {name: get(name) for name in _VALUES} | {name: bool(get(name)) for name in _SWITCHES}
+    return {
+        key: sorted(one) if isinstance(one, list | tuple) else one for key, one in found.items()
+    }
