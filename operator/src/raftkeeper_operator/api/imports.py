@@ -15,7 +15,22 @@ Address = Annotated[
     str, Field(max_length=300, pattern=r"^([a-zA-Z0-9][-.a-zA-Z0-9]*|\[[0-9a-fA-F:]+\]):[0-9]+$")
 ]
 Port = Annotated[int, Field(ge=1, le=65535)]
-ImportPhase = Literal["Pending", "Copying", "ReadyForCutOver", "CuttingOver", "Failed", "Completed"]
+ImportPhase = Literal[
+    "Pending",
+    "Copying",
+    "ReadyForCutOver",
+    "CuttingOver",
+    "Failed",
+    "AwaitingClients",
+    "ClientsMissing",
+    "Completed",
+]
+RELEASED_PHASES: dict[str, ImportPhase] = {
+    "released": "AwaitingClients",
+    "clients missing": "ClientsMissing",
+    "complete": "Completed",
+}
+"""The phases in which clients are admitted, keyed by the phase of the ensemble's import record."""
 
 
 class SourceTls(ApiModel):
@@ -51,6 +66,8 @@ class Learner(ApiModel):
     """For sslQuorum: a Secret with ca.crt, and with a tls.crt and tls.key that ZooKeeper accepts from the Job."""
     quorum_credentials: SecretReference | None = None
     """For quorum.auth.serverRequireSasl: a Secret key with `USER:PASSWORD` for DIGEST-MD5."""
+    ignore_digest: bool = False
+    """Accept data that does not match ZooKeeper's digest."""
 
 
 class SourceEnsemble(ApiModel):
@@ -75,6 +92,11 @@ class SourceEnsemble(ApiModel):
         ),
     ]
     """Client addresses, as host:port."""
+    config_map_name: ObjectName | None = None
+    """Name of a ConfigMap with the source's zoo.cfg, and optionally its java.env.
+
+    The preflight compares these settings with this cluster's. Otherwise it knows only those that `conf` reports.
+    """
     learner: Learner | None = None
     client_protocol: bool = False
     """Copy a ZooKeeper ensemble as a client. Writers must stop, and sessions, ephemeral znodes and quotas are lost."""
@@ -160,6 +182,11 @@ class ImportSpec(ApiModel):
     volumes: SourceVolumes | None = None
     path: Annotated[str, Field(max_length=512, pattern=r"^(/|(/[^/]+)+)$")] = "/"
     """Import only the subtree at this znode. It cannot be changed once the copy has started."""
+    accept: Annotated[
+        tuple[Annotated[str, Field(max_length=64, pattern=r"^[a-z0-9_.]+$")], ...],
+        Field(max_length=64, json_schema_extra={"x-kubernetes-list-type": "set"}),
+    ] = ()
+    """Names of failed checks to accept, as status.import.message reports them."""
     cut_over: bool = False
     """Finish the import and admit clients. Except with a learner, stop all writers of the source first.
 
@@ -172,7 +199,7 @@ class ImportStatus(ApiModel):
     """Progress of spec.bootstrap.import."""
 
     phase: ImportPhase
-    """Current phase of the import. Clients are admitted only in the final phase, Completed."""
+    """Current phase of the import. Clients are admitted in AwaitingClients, ClientsMissing and Completed."""
     znodes: int | None = None
     """Number of znodes copied."""
     message: str | None = None

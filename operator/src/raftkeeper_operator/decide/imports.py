@@ -21,6 +21,7 @@ be lost. A learner that dies during its cut-over is replaced at once, because it
 """
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Final
 
 from raftkeeper_operator.decide.facts import Facts
@@ -34,7 +35,7 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.observe.ensemble import Ensemble
-from raftkeeper_operator.observe.observed_import import COPY, ImportJob, ImportRequest
+from raftkeeper_operator.observe.observed_import import COPY, ImportJob, ImportRecord, ImportRequest
 
 STARTING: Final = "StartingImport"
 COPYING: Final = "Importing"
@@ -42,6 +43,8 @@ AWAITING_CUT_OVER: Final = "AwaitingCutOver"
 CUTTING_OVER: Final = "CuttingOver"
 FAILED: Final = "ImportFailed"
 COMPLETED: Final = "ImportCompleted"
+AWAITING_CLIENTS: Final = "AwaitingClients"
+CLIENTS_MISSING: Final = "ClientsMissing"
 SOURCE_RESTARTED: Final = "SourceRestarted"
 
 RETRY_MS: Final = 30_000
@@ -55,14 +58,7 @@ def import_data(facts: Facts) -> Plan | None:
     """Run the Jobs that import another ensemble's data, and delete the Jobs once the import is complete."""
     state, request = facts.state, facts.desired.import_request
     if request is None or not state.importing:
-        plan = _delete(facts, state.imports.jobs, COMPLETED, "the import is complete")
-        if plan is None and state.imports.restarted:
-            return wait(
-                SOURCE_RESTARTED,
-                f"the import is complete, but StatefulSet {state.imports.restarted} runs again. Clients that reach "
-                "it share no data or locks with the others. Scale it to zero, and check the selector of its Service",
-            )
-        return plan
+        return _conclude(facts)
     if plan := _discard_jobs(facts, request):
         return plan
     if state.ensemble is None:
@@ -83,6 +79,44 @@ def import_data(facts: Facts) -> Plan | None:
     if request.members:
         return _inspect_volumes(facts, state.ensemble, request)
     return act(StartImport(_targets(facts, state.ensemble)), STARTING, "starting the import Job")
+
+
+def released_record(facts: Facts) -> ImportRecord | None:
+    """Return the record of an import that admits clients, in the phase to report. The phase `complete` is final."""
+    state, request = facts.state, facts.desired.import_request
+    record = state.previous.completed_import
+    current = state.ensemble.import_record if state.ensemble is not None else None
+    if current and current.complete and not (record and record.phase == "complete"):
+        record = current
+    if request is None or record is None or state.importing:
+        return None
+    job = state.imports.job(COPY)
+    # The leader's status can be older than the end of the Job.
+    is_gone = job is None or 0 < job.finished_ms <= state.now_ms - RETRY_MS
+    if record.phase == "released" and is_gone:
+        message = f"the importer ended before it saw the clients arrive; {record.message}"
+        record = replace(record, phase="clients missing", message=message)
+    is_accepted = record.phase == "clients missing" and request.accepts_missing_clients
+    return replace(record, phase="complete") if is_accepted else record
+
+
+def _conclude(facts: Facts) -> Plan | None:
+    """Wait for the clients, delete the Jobs, and report what the user must repair. A release is never undone."""
+    observed, record = facts.state.imports, released_record(facts)
+    if record is not None and record.phase == "released":
+        return wait(AWAITING_CLIENTS, "waiting for the source's clients to resume their sessions")
+    if plan := _delete(facts, observed.jobs, COMPLETED, "the import has ended"):
+        return plan
+    if observed.restarted:
+        return wait(
+            SOURCE_RESTARTED,
+            f"the import is complete, but StatefulSet {observed.restarted} runs again. Clients that reach "
+            "it share no data or locks with the others. Scale it to zero, and check the selector of its Service",
+        )
+    if record is not None and record.phase == "clients missing":
+        advice = "When the applications work, add `clients` to spec.bootstrap.import.accept"
+        return wait(CLIENTS_MISSING, f"{record.message}. {advice}", recheck_ms=AWAITING_RECHECK_MS)
+    return None
 
 
 def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
@@ -148,6 +182,9 @@ def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
     if job.problem or record is None or record.pod != job.pod:
         why = f"is not running: {job.problem}" if job.problem else "is starting"
         return wait(STARTING, f"Job {job.name} {why}", target=job.name)
+    if record.phase == "refused":
+        again = ". To request it again, set spec.bootstrap.import.cutOver to false and then to true"
+        return wait(FAILED, record.message + again * request.cut_over, target=job.name)
     if request.cut_over:
         return wait(CUTTING_OVER, record.message or "cutting over", target=job.name)
     if record.phase != "following":

@@ -39,6 +39,7 @@ IMPORT_COMPONENT: Final = "import"
 CONTAINER: Final = "import"
 SOURCE_DIR: Final = "/source"
 SOURCE_TLS_DIR: Final = "/etc/raftkeeper/source-tls"
+SOURCE_CONFIG_DIR: Final = "/etc/raftkeeper/source-config"
 QUORUM_TLS_DIR: Final = "/etc/raftkeeper/quorum-tls"
 REQUEST_DIR: Final = "/etc/raftkeeper/request"
 CUT_OVER_FILE: Final = "cut-over"
@@ -191,6 +192,9 @@ def _read_ensemble(source: SourceEnsemble) -> _Command:
     request = {"fieldPath": f"metadata.annotations['{labels.CUT_OVER}']"}
     items = [{"path": CUT_OVER_FILE, "fieldRef": request}]
     command.mount("request", REQUEST_DIR, {"downwardAPI": {"items": items}})
+    if name := source.config_map_name:
+        command.mount("source-config", SOURCE_CONFIG_DIR, {"configMap": {"name": name}})
+        command.arguments.append(f"--source-config={SOURCE_CONFIG_DIR}/zoo.cfg")
     if source.skip_source_check:
         command.arguments.append("--skip-source-check")
     command.set_secret("RAFTKEEPER_AUTH", source.credentials)
@@ -212,6 +216,8 @@ def _add_learner(command: _Command, cluster: ClusterContext, learner: Learner) -
         "ports": ports,
     }
     command.arguments.append(f"--stateful-set={json.dumps(control)}")
+    if learner.ignore_digest:
+        command.arguments.append("--ignore-digest")
     command.set_secret("RAFTKEEPER_QUORUM_AUTH", learner.quorum_credentials)
     if secret := learner.quorum_tls_secret_name:
         command.mount_tls(secret, QUORUM_TLS_DIR, "quorum-", certificate=True)
@@ -236,6 +242,7 @@ def _add_target(command: _Command, cluster: ClusterContext, pods: tuple[str, ...
         f"--admin-port={ADMIN_PORT}",
         f"--token-file={TOKEN_DIR}/{TOKEN_FILE}",
         f"--admin-ca={PEER_TLS_DIR}/ca.crt",
+        *(f"--accept={name}" for name in _spec(cluster).accept),
     ]
     command.mounts += admin_mounts()
     command.volumes += admin_volumes(cluster)

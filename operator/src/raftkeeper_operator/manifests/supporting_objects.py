@@ -68,6 +68,9 @@ def build_network_policy(cluster: ClusterContext) -> Object:
     consoles = {"podSelector": {"matchLabels": console_selector(cluster.name)}}
     has_sites = cluster.spec.multi_site is not None
     tool_ports = [ADMIN_PORT, *cluster.client_ports]
+    # A learner counts the arriving clients after the release.
+    source = cluster.spec.bootstrap.import_
+    has_importer = cluster.importing or (source and source.ensemble and source.ensemble.learner)
     importers = {"podSelector": {"matchLabels": import_selector(cluster.name)}}
     return {
         "apiVersion": "networking.k8s.io/v1",
@@ -84,7 +87,7 @@ def build_network_policy(cluster: ClusterContext) -> Object:
                 _rule(list(cluster.client_ports), list(spec.clients)),
                 _rule([HTTP_PORT], list(spec.monitoring)),
                 # `raftkeeper status` in a member's pod queries the other members' client ports.
-                _rule(tool_ports, [members, consoles, *([importers] if cluster.importing else [])]),
+                _rule(tool_ports, [members, consoles, *([importers] if has_importer else [])]),
                 *([_rule([PEER_PORT, ADMIN_PORT], list(spec.sites))] if has_sites else []),
             ],
         },

@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 from typing import Final
 
+from raftkeeper_operator.api.imports import RELEASED_PHASES
+
 COPY: Final = -1
 """The `ImportJob.member` value that identifies the copy Job. Inspection Jobs use a source member's index instead."""
 
@@ -16,6 +18,7 @@ class ImportRequest:
     """Number of source members whose volumes are listed, or 0 if the source is a live ensemble."""
     learner: bool = False
     """Whether the importer follows the source as a learner, and stops it at the cut-over."""
+    accepts_missing_clients: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,13 +28,14 @@ class ImportRecord:
     pod: str
     """Name of the only importer pod that may write to the ensemble."""
     phase: str
-    """`copying`, `following`, `cutting over` or `complete`."""
+    """`copying`, `following`, `refused` (by the preflight), `cutting over`, or one of `RELEASED_PHASES`."""
     znodes: int = 0
     message: str = ""
 
     @property
     def complete(self) -> bool:
-        return self.phase == "complete"
+        """Whether the copy is final and clients are admitted. They may not have arrived."""
+        return self.phase in RELEASED_PHASES
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ from typing import Any
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
-from raftkeeper_operator.api.imports import ImportSpec
+from raftkeeper_operator.api.imports import RELEASED_PHASES, ImportSpec
 from raftkeeper_operator.api.names import LOG_CLAIM, PEER_PORT, Names
 from raftkeeper_operator.api.scalars import parse_quantity, parse_seconds_ms
 from raftkeeper_operator.api.storage import LogVolume
@@ -88,7 +88,8 @@ def _read_import_request(spec: ImportSpec | None) -> ImportRequest | None:
     if spec is None:
         return None
     members = len(spec.volumes.members) if spec.volumes else 0
-    return ImportRequest(spec.cut_over, members, bool(spec.ensemble and spec.ensemble.learner))
+    learner = bool(spec.ensemble and spec.ensemble.learner)
+    return ImportRequest(spec.cut_over, members, learner, "clients" in spec.accept)
 
 
 def keep_log_as_bootstrapped(spec: ClusterSpec, stateful_sets: Iterable[Object]) -> ClusterSpec:
@@ -130,9 +131,12 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
 
 
 def _read_completed_import(status: Object) -> ImportRecord | None:
-    if status.get("phase") != "Completed":
-        return None
-    return ImportRecord("", "complete", int(status.get("znodes") or 0), status.get("message") or "")
+    for phase, shown in RELEASED_PHASES.items():
+        if status.get("phase") == shown:
+            return ImportRecord(
+                "", phase, int(status.get("znodes") or 0), status.get("message") or ""
+            )
+    return None
 
 
 def _read_member(row: Object, names: Names) -> Member:

@@ -128,7 +128,7 @@ def cut_over(context: CommandContext, name: str, *, cancel: bool, timeout_s: flo
         )
     change = {"bootstrap": {"import": {"cutOver": not cancel}}}
     generation = context.api.change_spec(CLUSTERS, name, change)["metadata"]["generation"]
-    final = {"Completed", "ReadyForCutOver" if cancel else "Failed"}
+    final = {"Completed", "ClientsMissing", "ReadyForCutOver" if cancel else "Failed"}
 
     def poll() -> ImportStatus | None:
         found = views.read_status(context.api.get(CLUSTERS, name))
@@ -139,7 +139,7 @@ def cut_over(context: CommandContext, name: str, *, cancel: bool, timeout_s: flo
 
     what = "was not canceled" if cancel else "did not finish"
     result = context.wait(poll, timeout_s, f"the cut-over {what}")
-    if result.phase == "Failed":
+    if result.phase in {"Failed", "ClientsMissing"}:
         raise RequestFailed(str(result.message))
     if cancel and result.phase == "Completed":
         raise RequestFailed(

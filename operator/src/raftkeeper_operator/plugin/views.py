@@ -104,7 +104,7 @@ def show_status(body: Object, now: datetime) -> RenderableType:
 
 def show_import(status: ImportStatus) -> Text:
     """Render the progress of an import in one line."""
-    style = {"Completed": GOOD, "Failed": BAD}.get(status.phase, WARNING)
+    style = {"Completed": GOOD, "Failed": BAD, "ClientsMissing": BAD}.get(status.phase, WARNING)
     count = f", {status.znodes:,} znodes" if status.znodes and status.phase != "Completed" else ""
     return Text.assemble("import ", (status.phase, style), f"{count}: {status.message or NONE}")
 

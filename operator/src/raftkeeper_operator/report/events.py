@@ -36,6 +36,7 @@ QUIET = frozenset({"Reconciled", "Hibernated", "Paused"})
 WARNINGS = frozenset(
     {
         "ActionBackOff",
+        "ClientsMissing",
         "ClusterIdMismatch",
         "ImportFailed",
         "PermanentQuorumLoss",

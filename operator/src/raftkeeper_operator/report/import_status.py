@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from raftkeeper_operator.api.imports import ImportPhase, ImportStatus
+from raftkeeper_operator.api.imports import RELEASED_PHASES, ImportPhase, ImportStatus
 from raftkeeper_operator.decide import imports
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan
@@ -23,13 +23,12 @@ def import_status(facts: Facts) -> ImportStatus | None:
     state = facts.state
     if facts.desired.import_request is None:
         return None
-    if state.previous.completed_import is not None:
-        done = state.previous.completed_import
-        return ImportStatus(phase="Completed", znodes=done.znodes, message=done.message)
+    if (done := imports.released_record(facts)) is not None:
+        return ImportStatus(
+            phase=RELEASED_PHASES[done.phase], znodes=done.znodes, message=done.message
+        )
     record = state.ensemble.import_record if state.ensemble is not None else None
     znodes = record.znodes if record is not None else None
-    if record is not None and not state.importing:
-        return ImportStatus(phase="Completed", znodes=znodes, message=record.message)
     plan = imports.import_data(facts)
     assert isinstance(plan, Plan)
     backoff = facts.backoff(plan)
