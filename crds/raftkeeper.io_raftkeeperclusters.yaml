@@ -1654,7 +1654,7 @@ spec:
                         type: object
                         description: A running ensemble to import from. The importer copies its changes
                           until the cut-over. A ZooKeeper ensemble needs either learner or clientProtocol.
-                          Other sources are copied as a client.
+                          Other sources get a znode copy.
                         required:
                         - servers
                         properties:
@@ -1668,11 +1668,19 @@ spec:
                               type: string
                               pattern: ^([a-zA-Z0-9][-.a-zA-Z0-9]*|\[[0-9a-fA-F:]+\]):[0-9]+$
                               maxLength: 300
+                          configMapName:
+                            type: string
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            minLength: 1
+                            maxLength: 253
+                            description: Name of a ConfigMap with the source's zoo.cfg, and optionally
+                              its java.env. The preflight compares these settings with this cluster's.
+                              Otherwise it knows only those that `conf` reports.
                           learner:
                             type: object
-                            description: A ZooKeeper StatefulSet to follow as a learner, so that applications
-                              keep running with their sessions. The cut-over scales the StatefulSet to
-                              zero, and points its client Service at this cluster.
+                            description: A ZooKeeper StatefulSet to take over, so that applications keep
+                              running with their sessions. The cut-over scales the StatefulSet to zero,
+                              and points its client Service at this cluster.
                             required:
                             - serviceAccountName
                             - statefulSet
@@ -1748,10 +1756,14 @@ spec:
                                     pattern: ^[-._a-zA-Z0-9]+$
                                     minLength: 1
                                     maxLength: 253
+                              ignoreDigest:
+                                type: boolean
+                                description: Accept data that does not match ZooKeeper's digest.
+                                default: false
                           clientProtocol:
                             type: boolean
-                            description: Copy a ZooKeeper ensemble as a client. Writers must stop, and
-                              sessions, ephemeral znodes and quotas are lost.
+                            description: Make a znode copy instead of a takeover. Writers must stop; sessions,
+                              ephemeral znodes and quotas are lost.
                             default: false
                           credentials:
                             type: object
@@ -1879,10 +1891,21 @@ spec:
                         description: Import only the subtree at this znode. It cannot be changed once
                           the copy has started.
                         default: /
+                      accept:
+                        type: array
+                        maxItems: 64
+                        description: Names of failed checks to accept, as status.import.message reports
+                          them.
+                        x-kubernetes-list-type: set
+                        items:
+                          type: string
+                          pattern: ^[a-z0-9_.]+$
+                          maxLength: 64
+                        default: []
                       cutOver:
                         type: boolean
-                        description: Finish the import and admit clients. Except with a learner, stop
-                          all writers of the source first. Source volumes are not copied until this field
+                        description: Finish the import and admit clients. Except in a takeover, stop all
+                          writers of the source first. Source volumes are not copied until this field
                           is true and no other pod uses them. Setting it back to false cancels a cut-over
                           that has not completed.
                         default: false
@@ -2326,9 +2349,11 @@ spec:
                     - ReadyForCutOver
                     - CuttingOver
                     - Failed
+                    - AwaitingClients
+                    - ClientsMissing
                     - Completed
-                    description: Current phase of the import. Clients are admitted only in the final phase,
-                      Completed.
+                    description: Current phase of the import. Clients are admitted in AwaitingClients,
+                      ClientsMissing and Completed.
                   znodes:
                     type: integer
                     description: Number of znodes copied.

@@ -17,6 +17,8 @@ spec:
         - zookeeper-0.zookeeper-headless:2181
         - zookeeper-1.zookeeper-headless:2181
         - zookeeper-2.zookeeper-headless:2181
+        # Has zoo.cfg, whose settings are compared with the new cluster's. Omit it if there is none.
+        configMapName: zookeeper
         learner:
           statefulSet: zookeeper
           # The cut-over points this Service at the new cluster.

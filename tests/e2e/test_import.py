@@ -85,6 +85,7 @@ def test_hbase_runs_through_an_import_as_a_learner(
     assert report.counts["expired"] == 0, report
     message = completed.result()["message"]
     assert re.search(r"writes paused for [\d.]+ s", message)
+    assert re.search(r"; [1-9]\d* of \d+ sessions resumed", message)
     print(f"{message}; {rows} rows written meanwhile; clients: {report}")
 
 
@@ -114,9 +115,16 @@ def test_source_is_restored_after_the_importer_dies_during_the_cut_over(
     assert 'cannot get resource "pods"' in ensemble.wait_for_import("Failed")["message"]
     assert source.specs() == original
     api.patch("roles", space, name_of(role), {"rules": role["rules"]})
+    ensemble.wait(
+        "the preflight to find that ZooKeeper's clients would be locked out",
+        lambda: "[auth.required_schemes]" in ensemble.status()["import"]["message"],
+        IMPORT_TIMEOUT_S,
+    )
+    ensemble.change(bootstrap={"import": {"accept": ["client.plaintext", "auth.required_schemes"]}})
     ensemble.wait_for_import("ReadyForCutOver")
 
     # Kubernetes sends SIGTERM even to a pod that is deleted by force. Without its Role, the pod cannot clean up.
+    ensemble.wait("the earlier importer to end", lambda: len(import_pods(ensemble)) == 1)
     (importer,) = import_pods(ensemble)
     ensemble.change(bootstrap={"import": {"cutOver": True}})
     wait_until(lambda: source.specs()[1] != original[1], timeout_s=120, interval_s=0.02)

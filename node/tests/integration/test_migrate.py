@@ -226,8 +226,12 @@ def test_migration_resumes_after_the_tool_and_target_leader_are_killed(
         old.delete("/app/secret", recursive=True)
         with MigrationProcess(source, ensemble.hosts(), "--resume") as migration:
             migration.follow()
-            ensemble.nodes[ensemble.leader()].kill()
+            leader = ensemble.nodes[ensemble.leader()]
+            leader.kill()
             old.set("/deep", b"y")
+            migration.process.send_signal(migration.CUT_OVER)
+            wait_until(lambda: "the cutover was refused" in migration.stderr())
+            leader.start()
             assert migration.cut_over()["done"]
         with client_of(ensemble.hosts()) as new:
             assert read_tree(new) == read_tree(old)
@@ -308,7 +312,7 @@ def test_subtree_is_migrated_with_its_missing_parents(
         options = ("--path", "/shop/one", "--cut-over")
         with MigrationProcess(address(source), address(target), *options) as migration:
             assert migration.report(0)["cut_over"]["znodes"] == 2
-            assert "press Enter" not in migration.stderr(), "--cut-over must not prompt"
+            assert "type cutover" not in migration.stderr(), "--cut-over must not prompt"
         assert sorted(read_tree(new)) == ["/", "/own", "/shop", "/shop/one", "/shop/one/a"]
 
 

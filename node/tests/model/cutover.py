@@ -5,7 +5,7 @@ target are models. A *step* is each point at which the tool acts on one of them,
 injects faults at given steps. When the tool ends without a release, the faults are repaired and it is resumed.
 
 Assumptions: the target applies a release atomically, and only from the process that owns the import. Disks are
-durable. A server that was stopped stays stopped until the start command. One tool runs at a time.
+durable. A supervisor's restart and a queued stop take effect within the watch. One tool runs at a time.
 """
 
 from __future__ import annotations
@@ -30,17 +30,22 @@ from raftkeeper.migration.learner.quorum_protocol import OBSERVER_ID
 from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
 from raftkeeper.migration.live.mirror import AlreadyComplete, Mirror, ReleaseUnknown
 from raftkeeper.migration.live.ownership import Superseded
+from raftkeeper.migration.live.preflight import Preflight
 from raftkeeper.migration.live.shadow import Shadow
 
 SESSION_TIMEOUT_US = 4 * SECOND_US
 """ZooKeeper's default minimum. A client gives up its locks after two thirds of it without a response."""
 WRITE_INTERVAL_US = 250_000
 COMMAND_S = 0.01
+WATCH_S = 1.0
+DELAY_US = 800_000
+"""When a queued stop or a supervisor's restart takes effect."""
 PARTITION_US = 20 * SECOND_US
 RUN_US_MAX = 600 * SECOND_US
 
 LOST_WRITE = "an acknowledged write is missing on the target"
 TWO_HOLDERS = "a lock has two holders"
+STOPPED_LATER = "a server stops after the tool has reported that the source serves"
 SUPERSEDED = "another process owns the import"
 
 
@@ -60,6 +65,10 @@ class Stop(Enum):
     """It reports success, but leaves one server running."""
     LIES = auto()
     """It reports success, and does nothing."""
+    QUEUED = auto()
+    """It reports success, and the servers stop after an abort has found them running."""
+    SUPERVISED = auto()
+    """It stops the servers, and a supervisor starts them again."""
 
 
 Fault = Callable[["Cutover"], None]
@@ -73,6 +82,8 @@ class Scenario:
     stops: tuple[Stop, Stop, Stop] = (Stop.HONEST,) * 3
     """The behavior of the three stop commands of the first attempt."""
     fence: type[Fence] = Fence
+    watch_s: float = WATCH_S
+    sync_limit_ms: int = 0
 
 
 class Cutover:
@@ -108,6 +119,8 @@ class Cutover:
             self.loop.run_until(self.loop.now_us + SECOND_US)
             if self.released is not None:  # it was in flight
                 break
+            if not self.scenario.faults and not all(p.is_running for p in self.zab.peers.values()):
+                raise Violation(STOPPED_LATER)
         else:
             raise Violation(f"the migration never completes: {self.outcomes[-1]}")
         # By now, a holder that still hears from the source would outlast its session on the target.
@@ -231,8 +244,15 @@ class Tool:
         world, outcome = self._world, ""
         members = [Member(number, f"zk-{number}", 2888) for number in world.zab.peers]
         clients = Server(",".join(member.host for member in members))
-        source = ModelEnsemble(clients, members, control := ModelControl(world))
-        handover = Handover(source, Server("rk"), lambda _: None, new_fence=world.scenario.fence)
+        source = ModelEnsemble(
+            clients, members, control := ModelControl(world), watch_s=world.scenario.watch_s
+        )
+        # The timeouts of the model's sessions are the numbers of its writes.
+        preflight = ModelPreflight(
+            Server("rk"), lambda _: None, accepted=["sessions"], is_unattended=True
+        )
+        preflight.settings.sync_limit_ms = world.scenario.sync_limit_ms
+        handover = Handover(source, preflight, lambda _: None, new_fence=world.scenario.fence)
         handover.cut_over()
         world.owner = ModelMirror(world)
         try:
@@ -258,6 +278,11 @@ class Tool:
             asyncio._set_running_loop(None)
 
 
+class ModelPreflight(Preflight):
+    async def inspect(self, *_: object) -> list[Any]:  # type: ignore[override]
+        return []
+
+
 class ModelControl:
     def __init__(self, world: Cutover) -> None:
         self.world = world
@@ -266,17 +291,23 @@ class ModelControl:
     async def claim(self) -> None:
         pass
 
-    async def check(self) -> None:
-        pass
+    async def check(self) -> list[str]:
+        return []
 
     async def stop(self, members: Sequence[Member]) -> None:
         world, self.has_stopped = self.world, True
         behavior = world.stops.pop(0) if world.stops else Stop.HONEST
         peers = [world.zab.peers[member.number] for member in members]
         victims = {Stop.FAILS: peers[:1], Stop.MISSES_ONE: peers[:-1], Stop.LIES: []}
-        delays_us = {Stop.EARLY: SECOND_US // 2, Stop.HANGS: 10 * SECOND_US + 100_000}
+        delays_us = {
+            Stop.EARLY: SECOND_US // 2,
+            Stop.QUEUED: DELAY_US,
+            Stop.HANGS: 10 * SECOND_US + 100_000,
+        }
         for peer in victims.get(behavior, peers):
             world.loop.after(delays_us.get(behavior, 5 * NETWORK_US), world.zab.kill, peer)
+            if behavior is Stop.SUPERVISED:
+                world.loop.after(DELAY_US, world.zab.start, peer)
         await world.act({Stop.SLOW: 5, Stop.HANGS: 3600}.get(behavior, COMMAND_S))
         if behavior is Stop.FAILS:
             raise ClientError("the stop command failed")
@@ -287,9 +318,6 @@ class ModelControl:
 
     async def switch(self, side: Side) -> None:
         await self.world.act(COMMAND_S, lambda: setattr(self.world, "clients_reach", side))
-
-    def describe_switch(self) -> str:
-        return ""
 
 
 class ModelEnsemble(ZooKeeperEnsemble):
@@ -306,6 +334,12 @@ class ModelEnsemble(ZooKeeperEnsemble):
         self._world.tool.handlers.append(LearnerHandler(peer.reign, self._world.tool.machine))
         self._world.step()
         return self._world.tool.handlers[-1]
+
+    async def count_connections(self) -> float:
+        return 0
+
+    async def running(self) -> set[str]:
+        return {f"zk-{n}:2181" for n, peer in self._world.zab.peers.items() if peer.is_running}
 
     async def modes(self) -> dict[str, str]:
         def mode(peer: Peer) -> str:

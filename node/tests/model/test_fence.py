@@ -8,7 +8,16 @@ from functools import partial
 from itertools import product
 
 import pytest
-from tests.model.cutover import LOST_WRITE, SUPERSEDED, TWO_HOLDERS, Cutover, Fault, Scenario, Stop
+from tests.model.cutover import (
+    LOST_WRITE,
+    STOPPED_LATER,
+    SUPERSEDED,
+    TWO_HOLDERS,
+    Cutover,
+    Fault,
+    Scenario,
+    Stop,
+)
 from tests.model.zab import Violation
 
 from harness.sim.rng import RandomStream
@@ -17,7 +26,7 @@ from raftkeeper.migration.learner.fence import Fence
 
 HONEST = (Stop.HONEST,) * 3
 NEVER_COMPLETES = "the migration never completes"
-LIES = (Stop.EARLY, Stop.MISSES_ONE, Stop.LIES)
+LIES = (Stop.EARLY, Stop.MISSES_ONE, Stop.LIES, Stop.QUEUED, Stop.SUPERVISED)
 NETWORK: list[Fault] = [Cutover.slow_links, Cutover.freeze_links, Cutover.reset_links]
 ELECTIONS: list[Fault] = [Cutover.isolate_leader, Cutover.elect_again]
 VOTERS = [3, *(pytest.param(size, marks=pytest.mark.slow) for size in (4, 5))]
@@ -68,7 +77,7 @@ def test_bad_stop_command_aborts_and_restores_the_source(behavior: Stop, positio
     reason = {
         Stop.HANGS: f"stopping server.{position + 1} took more than",
         Stop.FAILS: "the stop command failed",
-        Stop.LIES: "still commits writes" if position < 2 else "leader's connection to close",
+        Stop.LIES: ("still running", "still commits writes", "connection to close")[position],
     }[behavior]
     assert reason in run.outcomes[0]
     assert "The source serves again" in run.outcomes[0]
@@ -121,7 +130,7 @@ def test_cutover_does_not_start_while_a_voter_is_down() -> None:
     scenarios = at_every_step(Scenario(3), [partial(Cutover.crash_server, number=1)])
     outcomes = (Cutover(scenario).run().outcomes[0] for scenario in scenarios)
     assert any(
-        "no server was stopped" in one and "zk-1:2181 (not serving)" in one for one in outcomes
+        "the preflight failed" in one and "zk-1:2181 (not serving)" in one for one in outcomes
     )
 
 
@@ -143,17 +152,50 @@ def test_random_pairs_of_faults_are_safe() -> None:
     def draw() -> Scenario:
         voters = rng.between(3, 5)
         faults = [*crashes(voters), *NETWORK, *ELECTIONS]
-        pair = tuple((rng.between(1, 50), rng.pick(faults)) for _ in range(2))
+        pair = tuple((rng.between(1, 60), rng.pick(faults)) for _ in range(2))
         truthful = [one for one in Stop if one not in LIES]
         return Scenario(voters, pair, stop_at(rng.below(3), rng.pick(truthful)))
 
     assert next(violations(draw() for _ in range(500)), None) is None
 
 
-def test_lie_during_a_partition_loses_writes() -> None:
+@pytest.mark.parametrize("voters", [3, 5])
+@pytest.mark.parametrize(
+    ("behavior", "reason"),
+    [
+        (Stop.SUPERVISED, "runs again"),
+        (Stop.QUEUED, "still running"),
+        (Stop.MISSES_ONE, "still running"),
+        (Stop.SLOW, "syncLimit allows 8 s"),
+    ],
+)
+def test_rehearsal_refuses_while_the_source_has_its_quorum(
+    voters: int, behavior: Stop, reason: str
+) -> None:
+    run = Cutover(Scenario(voters, stops=(behavior,) * 3, sync_limit_ms=8000)).run()
+    assert reason in run.outcomes[0]
+    assert "The source serves again" in run.outcomes[0]
+    assert {peer.epoch for peer in run.zab.peers.values()} == {1}
+
+
+def test_queued_stop_that_follows_an_abort_is_undone() -> None:
+    scenario = Scenario(3, stops=stop_at(1, Stop.QUEUED))
+    assert "The source serves again" in Cutover(scenario).run().outcomes[0]
+    with pytest.raises(Violation, match=STOPPED_LATER):
+        Cutover(replace(scenario, stops=stop_at(0, Stop.QUEUED), watch_s=0)).run()
+
+
+def test_supervisor_that_is_slower_than_the_watch_loses_writes() -> None:
     """ADR 31 assumes that this does not happen."""
-    scenarios = at_every_step(Scenario(3, stops=stop_at(0, Stop.LIES)), [Cutover.isolate_leader])
-    assert any(LOST_WRITE in found for found in violations(scenarios))
+    with pytest.raises(Violation, match=LOST_WRITE):
+        Cutover(Scenario(3, stops=(Stop.SUPERVISED,) * 3, watch_s=0.5)).run()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("behavior", [Stop.LIES, Stop.QUEUED, Stop.SUPERVISED])
+def test_bad_first_stop_with_an_election_at_any_step_is_safe(behavior: Stop) -> None:
+    scenarios = at_every_step(Scenario(3, stops=stop_at(0, behavior)), ELECTIONS)
+    assert next(violations(scenarios), None) is None
 
 
 class StopsAllFollowersAtOnce(Fence):

@@ -10,6 +10,7 @@ from tests.flow.test_flow import KEY, STEPS_MAX, Crashed, World, world
 from tests.manifests.test_import_job import LEARNER
 
 from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.imports import RELEASED_PHASES
 
 pytestmark = pytest.mark.slow
 
@@ -68,7 +69,7 @@ def finish(world: World, pod: Object, code: int, result: Object) -> None:
 
 def record(world: World, pod: Object, phase: str) -> None:
     importer = f"{pod['metadata']['name']}/1234"
-    world.keepers.held &= phase != "complete"
+    world.keepers.held &= phase not in RELEASED_PHASES
     world.keepers.import_record = {
         "importer": importer,
         "phase": phase,
@@ -133,6 +134,40 @@ async def test_learner_that_dies_during_its_cutover_is_replaced_at_once(world: W
     finish(world, pod, 1, {"error": "The source serves again", "cutover_failed": True})
     await world.controllers.tick(seconds=600)
     await reach(world, "Failed", "the cut-over failed: The source serves again")
+
+
+async def test_refused_cutover_keeps_its_job_and_can_be_requested_again(world: World) -> None:
+    world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True}})
+    await reach(world, "Pending", "Job zoo-import is starting")
+    record(world, start_pod(world, "zoo-import"), "refused")
+    await world.controllers.tick(seconds=600)
+    await reach(world, "Failed", "refused. To request it again")
+    world.want(bootstrap={"import": {"ensemble": LEARNER}})
+    await reach(world, "Pending", "Job zoo-import is starting")
+    record(world, start_pod(world, "zoo-import"), "following")
+    await reach(world, "ReadyForCutOver")
+    world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True}})
+    await reach(world, "CuttingOver")
+
+
+@pytest.mark.parametrize("last", ["clients missing", "released"], ids=["missing", "importer dies"])
+async def test_import_without_its_clients_is_neither_undone_nor_completed(
+    world: World, last: str
+) -> None:
+    world.want(bootstrap={"import": {"ensemble": LEARNER}})
+    await reach(world, "Pending", "Job zoo-import is starting")
+    record(world, pod := start_pod(world, "zoo-import"), "released")
+    await reach(world, "AwaitingClients")
+    assert world.controllers.of("jobs")
+    record(world, pod, last)
+    finish(world, pod, 4, {})
+    for _ in range(2):
+        await world.controllers.tick(seconds=600)
+        await reach(world, "ClientsMissing", last)
+    assert world.cluster()["status"]["phase"] == "Running"
+    assert not world.controllers.of("jobs")
+    world.want(bootstrap={"import": {"ensemble": LEARNER, "accept": ["clients"]}})
+    await reach(world, "Completed")
 
 
 async def test_source_that_comes_back_is_reported(world: World) -> None:

@@ -36,8 +36,11 @@ def command_lines() -> list[list[str]]:
     tls = {"client": {"mode": "Required", "clientAuth": "Need", "secretName": "mine"}}
     source = {"tls": {"secretName": "old", "clientCertificate": True}, "skipSourceCheck": True}
     member = {"data": {"claimName": "data"}, "log": {"claimName": "log"}}
+    checks = {"configMapName": "zk", "learner": LEARNER["learner"] | {"ignoreDigest": True}}
     live = importing({"ensemble": LIVE | source}, tls=tls)
-    stopped = importing({"volumes": {"members": [member], "ignoreDigest": True}}, tls=tls)
+    stopped = importing(
+        {"volumes": {"members": [member], "ignoreDigest": True}, "accept": ["sasl"]}, tls=tls
+    )
     template = build_pod_template(live).template
     backup = {"cluster": "zoo", "destination": {"volume": {"claimName": "backups"}}}
     objects = [
@@ -53,7 +56,7 @@ def command_lines() -> list[list[str]]:
         ),
         build_inspection_job(stopped, template, 0),
         build_rehearsal_job(stopped, template, 0, ("zoo-0",), ""),
-        copy_pod(importing({"ensemble": LEARNER})),
+        copy_pod(importing({"ensemble": LEARNER | checks, "accept": ["sasl"]})),
         build_copy_job(stopped, template, pods=("zoo-0",), member=0, position=(1, 2)),
         build_copy_job(live, template, pods=("zoo-0",), member=0, position=()),
     ]

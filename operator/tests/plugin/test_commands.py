@@ -351,6 +351,10 @@ def test_cutover_ignores_stale_status_and_reports_the_final_result() -> None:
     assert api.changed == {"bootstrap": {"import": {"cutOver": True}}}
     with pytest.raises(RequestFailed, match="why"):
         output_of(importing("ReadyForCutOver", "Failed"), "cutover", "zoo")
+    with pytest.raises(RequestFailed, match="why"):
+        output_of(
+            importing("ReadyForCutOver", "AwaitingClients", "ClientsMissing"), "cutover", "zoo"
+        )
 
 
 def test_cutover_is_not_requested_during_the_initial_copy() -> None:

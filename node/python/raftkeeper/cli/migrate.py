@@ -212,7 +212,7 @@ def _learner(
     def on_machines(source: Server, config: Path | None) -> ZooKeeperEnsemble:
         if not (config and stop_command and start_command):
             raise typer.BadParameter(
-                "a learner needs all of --source-config, --stop-command and --start-command"
+                "a takeover needs all of --source-config, --stop-command and --start-command"
             )
         if "{id}" not in stop_command and "{host}" not in stop_command:
             raise typer.BadParameter("--stop-command must name its server with {id} or {host}")
@@ -254,7 +254,7 @@ def migrate(
         bool,
         typer.Option(
             "--client-protocol",
-            help="Copy as a client even if a learner could attach. Sessions, ephemeral znodes "
+            help="Make a znode copy even if a takeover is possible. Sessions, ephemeral znodes "
             "and quotas are lost, and writers must stop.",
         ),
     ] = False,
@@ -271,8 +271,8 @@ def migrate(
         bool,
         typer.Option(
             "--cut-over",
-            help="Cut over as soon as the initial copy is complete. With the client "
-            "protocol, stop all writes to the source first.",
+            help="Cut over as soon as the initial copy is complete. Exits if the preflight fails. For a "
+            "znode copy, stop all writes to the source first.",
         ),
     ] = False,
     cut_over_file: Annotated[
@@ -300,12 +300,12 @@ def migrate(
 ) -> None:
     """Move a running ensemble into RaftKeeper.
 
-    A ZooKeeper ensemble is followed as a learner, so applications keep running, with their sessions,
+    In the takeover of a ZooKeeper ensemble, applications keep running, with their sessions,
     locks and watches. List every voter in SOURCE, and pass --source-config, --stop-command and
     --start-command. The cutover stops the source, and restores it if anything fails.
 
     A standalone ZooKeeper, ClickHouse Keeper, RaftKeeper or a subtree is copied over the client
-    protocol. Sessions are then lost, and writers must stop before the cutover. --auth, --ca,
+    protocol (a znode copy). Sessions are then lost, and writers must stop before the cutover. --auth, --ca,
     --certificate and --key apply to the source's client port.
 
     After the initial copy, changes are replicated continuously. Type `cutover` or send SIGUSR1 to cut
@@ -331,12 +331,12 @@ def migrate(
     reason = "you selected it" if client_protocol else asyncio.run(why_no_learner(old, path))
     if not reason:
         raise ClientError(
-            f"{old.addresses} is a ZooKeeper ensemble, whose applications can keep running. For that, pass"
+            f"{old.addresses} is a ZooKeeper ensemble, whose applications can keep running. For a takeover, pass"
             " --source-config, --stop-command and --start-command. On Kubernetes, set ensemble.learner, or"
             " ensemble.clientProtocol to stop the applications instead",
             f"If its quorum port is closed, pass --client-protocol. {CLIENT_PROTOCOL_LOSSES}.",
         )
-    log(f"using the client protocol, because {reason}. {CLIENT_PROTOCOL_LOSSES}")
+    log(f"making a znode copy, because {reason}. {CLIENT_PROTOCOL_LOSSES}")
     _migrate_as_client(
         Migration(options, log), preflight, cut_over_file, result_file, as_json=as_json
     )

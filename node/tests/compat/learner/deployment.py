@@ -92,6 +92,7 @@ class Deployment(Lifetime):
         """Start `raftkeeper migrate` as a learner."""
         port = self._commands.server_address[1]
         send = f"bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}; echo $0 $1 >&3; read c <&3; exit $c'"
+        options = ("--watch", "1s", *options)
         options += ("--source-config", self.source.nodes[1].directory / "zoo.cfg")
         options += ("--stop-command", f"{send} stop {{id}}")
         options += ("--start-command", f"{send} start {{id}}")

@@ -89,3 +89,5 @@ def test_clickhouse_keeps_inserting(migrating: Migrating, tmp_path: Path) -> Non
         )
         engine.query("ALTER TABLE app.events ADD COLUMN a UInt8 DEFAULT 1")
         assert engine.query("SELECT sum(a) FROM app.events") == [[str(rows)]]
+        clients = migrating[1].report(0)["clients"]
+        assert clients["resumed"] == 0 < clients["new"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from functools import partial
@@ -106,9 +107,14 @@ def application(address: str) -> Iterator[Application]:
 
 
 def at_command(position: int, fault: Callable[[], bool | None]) -> Callable[..., bool | None]:
-    """Return a hook that calls `fault` for the command at `position`."""
+    """Return a hook that calls `fault` for the fence's command at `position`."""
     positions = count()
-    return lambda *_: fault() if next(positions) == position else None
+
+    def hook(verb: str, argument: str) -> bool | None:
+        is_of_fence = verb == "stop" or argument == "target"
+        return fault() if is_of_fence and next(positions) == position else None
+
+    return hook
 
 
 @pytest.fixture(scope="module")
@@ -146,6 +152,7 @@ def test_clients_keep_their_sessions_locks_watches_and_writes(
             )
             wait_until(lambda: b"new" in app.values, "kazoo's watch fires")
         report = tool.report(0)
+        assert report["clients"]["resumed"] == report["clients"]["sessions"] >= 2
         print(f"{release}, {voters} voters: {report}")
         assert not any(member.running for member in site.source.members)
 
@@ -191,7 +198,7 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
 
     # The commands of a cutover are: stop a follower, switch, stop the other follower, stop the leader.
     faults: list[tuple[int, Callable[[MigrationProcess], bool | None], str]] = [
-        (0, lie, "still commits writes"),
+        (0, lie, "still running"),
         (1, fail, "exited with code 1"),
         (1, kill_leader, "the leader closed the connection"),
         (2, lie, "still commits writes"),
@@ -227,15 +234,63 @@ def test_source_that_comes_back_is_reported(tmp_path: Path) -> None:
         assert "ZooKeeper serves again" in again.stderr()
 
 
+def test_refusals_leave_the_source_serving_and_missing_clients_fail(tmp_path: Path) -> None:
+    """ZooKeeper hashes names in ASCII here, and its only client does not know the target."""
+    with Deployment(tmp_path, LATEST, java_options="-Dfile.encoding=ANSI_X3.4-1968") as site:
+        client = KazooClient(site.source.address, timeout=10)
+        client.start(timeout=60)
+        try:
+            client.create("/café")
+            dry_run = site.migrate("--dry-run")
+            dry_run.report(0)
+            assert "digest could not be verified" in dry_run.stderr()
+
+            tool = site.migrate("--watch", "100s").follow()
+            site.on_command = lambda *_: False
+            tool.process.send_signal(tool.CUT_OVER)
+            wait_until(lambda: "the cutover was refused" in tool.stderr() or tool.check_running())
+            site.on_command = lambda *_: None
+            tool.process.send_signal(tool.CUT_OVER)
+            wait_until(lambda: "no stopped server comes back" in tool.stderr())
+            (stopped,) = (member for member in site.source.members if not member.running)
+            stopped.launch()
+            wait_until(lambda: "but runs again" in tool.stderr())
+            tool.process.kill()
+
+            tool = site.migrate("--resume").follow()
+            site.on_command = at_command(0, lambda: time.sleep(4.5))
+            tool.process.send_signal(tool.CUT_OVER)
+            assert tool.process.wait(120) == 1
+            assert re.search("the first stop took.*The source serves again", tool.stderr())
+
+            report = site.migrate("--resume", "--cut-over").report(4)
+        finally:
+            client.stop()
+            client.close()
+        assert report["clients"]["resumed"] == 0 < report["clients"]["sessions"]
+        assert "Repair their route" in site.migrate("--resume").report(4)["message"]
+        assert site.migrate("--resume", "--accept", "clients").report(0)["done"]
+        assert not any(member.running for member in site.source.members)
+
+
+def test_observer_that_is_down_fails_the_preflight(tmp_path: Path) -> None:
+    with Deployment(tmp_path, LATEST, settings=["server.9=127.0.0.1:1:2:observer"]) as site:
+        refused = site.migrate("--dry-run")
+        assert refused.process.wait(120) == 1
+        assert "the observer server.9 does not serve" in refused.stderr()
+
+
 def test_preflight_and_reconfiguration(tmp_path: Path) -> None:
     with Deployment(tmp_path, LATEST, settings=["reconfigEnabled=true"]) as site:
         with MigrationProcess(site.source.address, site.target.address, auth=SUPER) as silent:
             assert silent.process.wait(120) == 1
             assert "whose applications can keep running" in silent.stderr()
         with closing(connect(site.source)) as client:
+            site.on_command = lambda *_: False  # a dry run must not run any
             dry_run = site.migrate("--dry-run")
             assert not dry_run.report(0)["done"]
-            assert "the shortest timeout is 40" in dry_run.stderr()
+            assert "the preflight passed" in dry_run.stderr()
+            site.on_command = lambda *_: None
             assert all(member.mode() for member in site.target.members)
             tool = site.migrate().follow()
             client.reconfig("server.9=127.0.0.1:1:2:observer;3", None, None)

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper.cli import migrate
 from raftkeeper.cli.main import main
 from raftkeeper.migration.learner.handover import Handover
 
@@ -29,7 +28,7 @@ def test_command_without_its_placeholder_is_refused(
 
 
 @pytest.mark.parametrize(
-    ("pause_s", "code", "text"), [(None, 3, "use --resume"), (0.5, 0, "the target serves")]
+    ("pause_s", "code", "text"), [(None, 3, "use --resume"), (0.5, 4, "the target serves")]
 )
 def test_interruption_reports_whether_the_target_was_released(
     command: list[str],
@@ -45,6 +44,5 @@ def test_interruption_reports_whether_the_target_was_released(
         raise asyncio.CancelledError
 
     monkeypatch.setattr(Handover, "run", run)
-    monkeypatch.setattr(migrate, "WATCH_SOURCE_S", 0)
     assert main(command) == code
-    assert text in capsys.readouterr().err
+    assert text in "".join(capsys.readouterr())

@@ -43,7 +43,7 @@ class SourceTls(ApiModel):
 
 
 class Learner(ApiModel):
-    """A ZooKeeper StatefulSet to follow as a learner, so that applications keep running with their sessions.
+    """A ZooKeeper StatefulSet to take over, so that applications keep running with their sessions.
 
     The cut-over scales the StatefulSet to zero, and points its client Service at this cluster.
     """
@@ -73,7 +73,7 @@ class Learner(ApiModel):
 class SourceEnsemble(ApiModel):
     """A running ensemble to import from. The importer copies its changes until the cut-over.
 
-    A ZooKeeper ensemble needs either learner or clientProtocol. Other sources are copied as a client.
+    A ZooKeeper ensemble needs either learner or clientProtocol. Other sources get a znode copy.
     """
 
     rules: ClassVar[tuple[Rule, ...]] = (
@@ -99,7 +99,7 @@ class SourceEnsemble(ApiModel):
     """
     learner: Learner | None = None
     client_protocol: bool = False
-    """Copy a ZooKeeper ensemble as a client. Writers must stop, and sessions, ephemeral znodes and quotas are lost."""
+    """Make a znode copy instead of a takeover. Writers must stop; sessions, ephemeral znodes and quotas are lost."""
     credentials: SecretReference | None = None
     """Secret key with an identity that can read every znode, such as `digest:super:PASSWORD`.
 
@@ -188,7 +188,7 @@ class ImportSpec(ApiModel):
     ] = ()
     """Names of failed checks to accept, as status.import.message reports them."""
     cut_over: bool = False
-    """Finish the import and admit clients. Except with a learner, stop all writers of the source first.
+    """Finish the import and admit clients. Except in a takeover, stop all writers of the source first.
 
     Source volumes are not copied until this field is true and no other pod uses them. Setting it back to
     false cancels a cut-over that has not completed.

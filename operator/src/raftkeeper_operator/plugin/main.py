@@ -102,7 +102,7 @@ def build_parser() -> argparse.ArgumentParser:
     restart = add("restart", "restart all members, one at a time")
     restart.add_argument("name", help="cluster name")
 
-    cutover = add("cutover", "finish an import; unless it uses a learner, stop the writers first")
+    cutover = add("cutover", "finish an import; unless it is a takeover, stop the writers first")
     cutover.add_argument("name", help="cluster name")
     cutover.add_argument(
         "--cancel", action="store_true", help="cancel a cut-over that has not completed"

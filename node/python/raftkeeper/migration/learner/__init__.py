@@ -1,4 +1,4 @@
-"""Migration as a learner of ZooKeeper's leader, which keeps sessions, locks and watches (ADR 31).
+"""The takeover: a migration as a learner of ZooKeeper's leader, which keeps sessions, locks and watches (ADR 31).
 
 | Module | Responsibility |
 |---|---|

@@ -1,5 +1,6 @@
 """Decides whether the source's clients have reached the released target (ADR 31)."""
 
+import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -7,21 +8,27 @@ from typing import Final
 from raftkeeper.wording import count, duration
 
 MISSING_PERCENT_MAX: Final = 10
-"""The share of sessions that may stay away. The session of a client that has just died never resumes."""
+"""The share of clients that may stay away, because some exit during the cutover. So may one of three or more."""
 WAIT_MS_MAX: Final = 30_000
 """A session is overdue after this time, or after half of its timeout, which leaves the other half for a repair."""
 
 
 class Arrivals:
-    """The fate of the imported sessions, given their timeouts and the pause until the release."""
+    """The fate of the imported sessions, given their timeouts and the pause until the release.
 
-    def __init__(self, timeouts_ms: Sequence[int], pause_s: float) -> None:
+    Only as many are expected as the source had `connections`, because a session outlives a client that has died.
+    """
+
+    def __init__(
+        self, timeouts_ms: Sequence[int], pause_s: float, connections: float = math.inf
+    ) -> None:
         self.sessions = len(timeouts_ms)
         self.new = 0
         """The number of sessions opened since the release. ClickHouse opens one instead of resuming its own."""
         self.pause_s = self._release_pause_s = pause_s
         """The time from the end of the source's quorum until the latest arrival was seen."""
         self._awaited = Counter(timeouts_ms)
+        self._expected = min(self.sessions, max(connections, 1))
         self._elapsed_ms = 0.0
 
     def update(self, elapsed_s: float, awaited: Mapping[int, int], new: int) -> None:
@@ -39,7 +46,8 @@ class Arrivals:
 
     @property
     def has_failed(self) -> bool:
-        return (self._overdue() - self.new) * 100 > self.sessions * MISSING_PERCENT_MAX
+        missing = self._expected - (self.sessions - self._overdue()) - self.new
+        return missing > max(self._expected * MISSING_PERCENT_MAX / 100, int(self._expected >= 3))
 
     @property
     def is_decided(self) -> bool:

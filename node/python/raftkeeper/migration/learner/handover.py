@@ -1,4 +1,4 @@
-"""The phases of a migration as a learner: preflight, following the leader, and the cutover."""
+"""The phases of a takeover: preflight, following the leader, and the cutover."""
 
 import asyncio
 from collections.abc import Callable
@@ -46,7 +46,7 @@ class ClientsMissing(ClientError):
 async def why_no_learner(source: Server, root: str) -> str:
     """Return why a learner cannot migrate `root` from `source`, or '' if it can, or raise CannotReach."""
     if root != "/":
-        return "a learner cannot migrate a subtree"
+        return "a takeover cannot migrate a subtree"
     modes = set((await zookeeper_modes(source)).values())
     if not modes:
         raise CannotReach(
@@ -60,7 +60,7 @@ async def why_no_learner(source: Server, root: str) -> str:
 
 @dataclass(slots=True)
 class Handover:
-    """One run of a migration as a learner."""
+    """One run of a takeover."""
 
     source: ZooKeeperEnsemble
     preflight: Preflight
@@ -74,6 +74,7 @@ class Handover:
     pause_s: float | None = None
     """After the release, the time for which neither side accepted writes."""
     arrivals: Arrivals | None = None
+    _connections: float = 0
     _is_requested: bool = False
 
     def cut_over(self) -> None:
@@ -167,6 +168,7 @@ class Handover:
             is_requested = self._is_requested
             inspect = partial(self._inspect, link, tries_commands=is_requested)
             if await self.preflight.permits(inspect, is_requested=is_requested):
+                self._connections = await self.source.count_connections()
                 await mirror.report("cutting over", self.shadow.znodes, self.state())
                 await mirror.push(self.shadow)
                 if link.error is None:
@@ -224,7 +226,9 @@ class Handover:
         )
         now = asyncio.get_running_loop().time
         released_at = now()
-        arrivals = self.arrivals = Arrivals(self.shadow.session_timeouts_ms(), self.pause_s)
+        arrivals = self.arrivals = Arrivals(
+            self.shadow.session_timeouts_ms(), self.pause_s, self._connections
+        )
         while not arrivals.is_decided:
             await asyncio.sleep(COUNT_S)
             status = await mirror.count_sessions()

@@ -62,7 +62,7 @@ def read_source_config(file: Path) -> list[Member]:
 
 def _parse_majority(origin: str, settings: dict[str, str]) -> list[Member]:
     lines = read_members(SettingReader(origin, settings), Translation(origin), Path())
-    advice = "Convert it offline, or use --client-protocol"
+    advice = "Use a file conversion, or a znode copy (--client-protocol)"
     for name in settings:
         if name.startswith(("group.", "weight.", "oraclePath")):
             raise ClientError(
@@ -131,6 +131,13 @@ class ZooKeeperEnsemble:
         asked = (ask_server(self.clients, one, "srvr", PROBE_S) for one in endpoints)
         responses = zip(endpoints, await asyncio.gather(*asked), strict=True)
         return {format_address(*endpoint) for endpoint, response in responses if response}
+
+    async def count_connections(self) -> float:
+        """Return the number of connected clients, or infinity unless every server reports it."""
+        asked = (ask_server(self.clients, one, "srvr") for one in self.clients.endpoints())
+        found = re.findall(r"(?m)^Connections: (\d+)", "\n".join(await asyncio.gather(*asked)))
+        # Each server also counts the connection that asks.
+        return sum(int(one) - 1 for one in found) if len(found) >= len(self.members) else math.inf
 
     async def check_observers(self, membership: str) -> None:
         """Raise ClientError unless every observer serves. One whose stop fails would abort the fence's last step."""

@@ -1,4 +1,4 @@
-"""Live migration: copies the znodes of a running ensemble into RaftKeeper, with their metadata (ADR 19).
+"""The znode copy: copies the znodes of a running ensemble into RaftKeeper, with their metadata (ADR 19).
 
 | Module | Responsibility |
 |---|---|

@@ -241,7 +241,7 @@ async def test_import_into_another_target_never_undoes_a_cutover(
 
 
 async def test_preflight_names_the_ports_that_will_stop_working(kube: Kubernetes) -> None:
-    assert "ports [7000] will stop working" in (await kube.prepared()).describe_switch()
+    assert "ports [7000] of Service" in str(await (await kube.prepared()).check())
 
 
 @pytest.mark.parametrize("servers", ["zk:2181", "zk-0.zk,zk-1.zk", "zk-0.zk,zk-1.zk,other-2.zk"])

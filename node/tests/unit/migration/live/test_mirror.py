@@ -135,7 +135,10 @@ async def test_target_equals_the_source_despite_lost_connections_snapshots_and_r
             if run:
                 await mirror.release(source.shadow, "done")
     assert contents(target) == (source.tree, source.sessions)
-    assert (target.engine.held, phase(target)) == (False, "complete")
+    assert (target.engine.held, phase(target)) == (
+        False,
+        "released" if source.sessions else "complete",
+    )
     assert source.shadow.digests_compared > 0
     assert target.engine.last_zxid > source.zxid
 
@@ -267,7 +270,7 @@ async def test_release_survives_a_lost_response_and_is_final(target: FakeServer)
     for resume in (False, True):
         with pytest.raises(AlreadyComplete):
             await check_target(target.server, resume=resume)
-    assert (target.engine.held, phase(target)) == (False, "complete")
+    assert (target.engine.held, phase(target)) == (False, "released")
     assert contents(target) == (source.tree, source.sessions)
 
 

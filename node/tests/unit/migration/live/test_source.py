@@ -11,6 +11,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply, Server
 from raftkeeper.migration.live import supervised
 from raftkeeper.migration.live.migration import Changes, Migration, MigrationOptions
+from raftkeeper.migration.live.preflight import Preflight
 from raftkeeper.protocol import wire
 
 
@@ -90,7 +91,7 @@ async def test_source_without_the_zookeeper_znode_is_migrated(
     create(target.client, "/zookeeper/old", b"old")
     plan = MigrationOptions(source.server, target.server, cut_over=True)
     with pytest.raises(ClientError, match="such as zookeeper/old"):
-        await supervised.run_migration(Migration(plan, print), print)
+        await supervised.run_migration(Migration(plan, print), Preflight(target.server, print))
     assert (await Migration(plan, print).run()).is_done
     assert not read(target.client, "/zookeeper/old")
 
@@ -191,7 +192,7 @@ async def test_cutover_scans_the_source_exactly_once(
             )
         elif (
             messages
-            and "press Enter" in messages[-1]
+            and "type cutover" in messages[-1]
             and request == wire.path_request(wire.GET_ACL, "/a")
         ):
             stop_writers()
@@ -199,7 +200,7 @@ async def test_cutover_scans_the_source_exactly_once(
 
     def notify(line: str) -> None:
         messages.append(line)
-        if moment == "idle" and "press Enter" in line:
+        if moment == "idle" and "type cutover" in line:
             asyncio.get_running_loop().call_soon(stop_writers)
 
     source.call = call

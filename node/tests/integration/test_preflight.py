@@ -1,0 +1,90 @@
+"""Tests for the preflight of a migration, against real target members."""
+
+import os
+import pty
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from kazoo.security import make_digest_acl
+from tests.integration.migration_process import DEADLINE_S
+from tests.integration.test_migrate import client_of
+
+from harness.cluster import Ensemble, Node, RaftKeeper
+from harness.polling import wait_until
+from raftkeeper.cli.main import main
+from raftkeeper.client.errors import ClientError
+from raftkeeper.client.session import Server
+from raftkeeper.migration.live.preflight import Preflight
+
+
+async def test_every_member_of_the_target_is_checked(tmp_path: Path) -> None:
+    with Ensemble(tmp_path, server=RaftKeeper) as target:
+        preflight = Preflight(Server(target.address), print)
+        preflight.require(await preflight.inspect(["digest"], "server.1=zk:2888:3888;2181"))
+        assert "publishes the client addresses ['zk:2181']" in str(preflight.warnings)
+        with pytest.raises(ClientError, match="scheme x509") as refused:
+            preflight.require(await preflight.inspect(["x509"]))
+        assert all(member.address in str(refused.value) for member in target.members)
+
+        follower = next(number for number in target.nodes if number != target.leader())
+        target.nodes[follower].kill()
+        findings = await preflight.inspect([])
+        with pytest.raises(ClientError, match=rf"target member {follower} .*\[members\]"):
+            preflight.require(findings)
+        Preflight(preflight.target, print, accepted=["members"]).require(findings)
+
+
+def test_acl_scheme_that_the_target_lacks_must_be_accepted(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    with (
+        Node(auth_skip_acl=True) as source,
+        Node(auth_digest_algorithm="none") as target,
+        client_of(source.address) as old,
+    ):
+        old.create("/a", acl=[make_digest_acl("a", "b", all=True)])
+        command = ["migrate", source.address, target.address]
+        for option in ("--dry-run", "--cut-over"):
+            assert main([*command, option]) == 1
+            assert "[digest]" in capsys.readouterr().err
+        assert main([*command, "--resume", "--cut-over", "--accept", "digest"]) == 0
+
+
+def test_only_the_typed_word_requests_a_cutover_and_a_refused_one_can_be_repeated(
+    tmp_path: Path,
+) -> None:
+    config, log = tmp_path / "zoo.cfg", tmp_path / "log"
+    config.write_text("clientPort=2181\nmaxSessionTimeout=90000\n")
+    keyboard, terminal = pty.openpty()
+    with (
+        Node() as source,
+        Node() as target,
+        client_of(source.address) as old,
+        log.open("w") as file,
+    ):
+        command = [sys.executable, "-m", "raftkeeper", "migrate", source.address, target.address]
+        tool = subprocess.Popen(
+            [*command, f"--source-config={config}"], stdin=terminal, stderr=file
+        )
+        try:
+            wait_until(lambda: "[session.max_timeout_ms]" in log.read_text())
+            os.write(keyboard, b"no\n\nyes\n")
+            wait_until(lambda: log.read_text().count("input ignored") == 3)
+            os.write(keyboard, b"cutover\n")
+            wait_until(lambda: "the cutover was refused" in log.read_text())
+            old.create("/later")
+            target.stop()
+            target.settings["session_max_timeout_ms"] = 90_000
+            target.start()
+            wait_until(lambda: log.read_text().count("following changes") == 2)
+            os.write(keyboard, b"cutover\n")
+            assert tool.wait(DEADLINE_S) == 0, log.read_text()
+        finally:
+            tool.kill()
+            tool.wait()
+            os.close(keyboard)
+            os.close(terminal)
+        with client_of(target.address) as new:
+            assert new.exists("/later")
