@@ -32,7 +32,7 @@ class ServerLine(NamedTuple):
         return format_address(host, self.client_port) if self.client_port else ""
 
 
-def parse_members(config: str) -> list[ServerLine]:
+def parse_server_lines(config: str) -> list[ServerLine]:
     """Return the members in the content of /zookeeper/config, or raise ConfigError."""
     lines = {key: one for key, one in parse_properties(config).items() if key.startswith("server.")}
     return read_members(SettingReader("/zookeeper/config", lines), Translation(""), Path())

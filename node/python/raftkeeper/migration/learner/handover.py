@@ -19,7 +19,7 @@ from raftkeeper.migration.learner.source_ensemble import (
     within,
     zookeeper_modes,
 )
-from raftkeeper.migration.live.client_settings import Finding
+from raftkeeper.migration.live.client_settings import Objection
 from raftkeeper.migration.live.mirror import Mirror, check_target, mirroring
 from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, read_record
 from raftkeeper.migration.live.preflight import CONFIRMATION, Preflight
@@ -186,14 +186,14 @@ class Handover:
 
     async def _inspect(
         self, link: LeaderLink[QuorumObserver], *, tries_commands: bool
-    ) -> list[Finding]:
+    ) -> list[Objection]:
         assert self.shadow is not None
         state, membership = self.shadow.state, link.learner.membership
-        findings = await self.preflight.inspect(state.schemes(), membership)
+        objections = await self.preflight.inspect(state.schemes(), membership)
         try:
             await self.source.check_observers(membership)
         except ClientError as error:
-            findings.append(Finding(str(error), "observers"))
+            objections.append(Objection(str(error), "observers"))
         try:
             await self.source.check_serving()
             async with within(STEP_S, "verifying the source's digest"):
@@ -204,9 +204,9 @@ class Handover:
                 await self.source.restore()
             warnings = await self._check_control()
         except ClientError as error:
-            return [Finding(str(error)), *findings]
+            return [Objection(str(error)), *objections]
         warnings += [INCONCLUSIVE_DIGEST] * state.is_digest_inconclusive
-        return findings + [Finding(text, is_warning=True) for text in warnings]
+        return objections + [Objection(text, is_warning=True) for text in warnings]
 
     def _limits_s(self) -> dict[str, float]:
         assert self.shadow is not None

@@ -17,7 +17,7 @@ from raftkeeper.client.session import CONNECT_S, RETRY_S, CannotReach, Server, d
 from raftkeeper.migration.config.java_properties import parse_properties
 from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
-from raftkeeper.migration.config.zookeeper_members import parse_members, read_members
+from raftkeeper.migration.config.zookeeper_members import parse_server_lines, read_members
 from raftkeeper.migration.learner.control import SourceControl
 from raftkeeper.migration.learner.link import LeaderLink
 from raftkeeper.migration.learner.quorum_protocol import QuorumObserver
@@ -143,7 +143,7 @@ class ZooKeeperEnsemble:
         """Raise ClientError unless every observer serves. One whose stop fails would abort the fence's last step."""
         observers = {one.number: one for one in self.members if not one.votes}
         lines = {
-            one.member.number: one for one in parse_members(membership) if not one.member.votes
+            one.member.number: one for one in parse_server_lines(membership) if not one.member.votes
         }
         if unknown := sorted(lines.keys() - observers.keys()):
             raise ClientError(f"--source-config lacks the source's observers {unknown}")

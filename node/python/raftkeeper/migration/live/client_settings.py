@@ -38,8 +38,8 @@ _SCHEME_SETTINGS: Final = {
 }
 
 
-class Finding(NamedTuple):
-    """One result of the preflight."""
+class Objection(NamedTuple):
+    """A problem or warning that the preflight has found."""
 
     text: str
     name: str = ""
@@ -80,20 +80,20 @@ class SourceSettings:
         values = public_settings(translation.get)
         return cls({name: values[name] for name in _IN_CONF}, (), (), translation.sync_limit_ms)
 
-    def compare(self, member: Mapping[str, Any]) -> Iterator[Finding]:
+    def compare(self, member: Mapping[str, Any]) -> Iterator[Objection]:
         """Yield each difference from a member's `public_settings` that takes something from clients."""
         for name, expected in self.values.items():
             if not _suffices(name, member[name], expected):
                 text = f"{name} is {_show(member[name])}, but {_show(expected)} on the source"
-                yield Finding(text, name, is_warning=name in _HARMLESS)
+                yield Objection(text, name, is_warning=name in _HARMLESS)
 
 
-def compare_schemes(member: Mapping[str, Any], schemes: Collection[str]) -> Iterator[Finding]:
-    """Yield a finding for each of the source's `schemes` with which no client of the member can authenticate."""
+def compare_schemes(member: Mapping[str, Any], schemes: Collection[str]) -> Iterator[Objection]:
+    """Yield an objection for each of the source's `schemes` with which no client of the member can authenticate."""
     for scheme, names in _SCHEME_SETTINGS.items():
         if scheme in schemes and all(member[name] in (False, "none") for name in names):
             text = f"the source uses the scheme {scheme}, which needs {' or '.join(names)}"
-            yield Finding(text, scheme, is_warning=member["auth.skip_acl"])
+            yield Objection(text, scheme, is_warning=member["auth.skip_acl"])
 
 
 def _suffices(name: str, actual: Any, expected: Any) -> bool:

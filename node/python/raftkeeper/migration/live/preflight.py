@@ -14,8 +14,8 @@ from typing import Any, Final
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.health import probe_ensemble
 from raftkeeper.client.session import CONNECT_S, Server, UnusableServer, connected
-from raftkeeper.migration.config.zookeeper_members import ServerLine, parse_members
-from raftkeeper.migration.live.client_settings import Finding, SourceSettings, compare_schemes
+from raftkeeper.migration.config.zookeeper_members import ServerLine, parse_server_lines
+from raftkeeper.migration.live.client_settings import Objection, SourceSettings, compare_schemes
 from raftkeeper.migration.live.source_check import ask_server
 from raftkeeper.migration.offline.report import unsupported_scheme_warnings
 from raftkeeper.protocol import wire
@@ -46,7 +46,7 @@ class Preflight:
     """The source, unless it is read from files."""
     source_config: Path | None = None
     accepted: Collection[str] = ()
-    """The names of the findings that are only warnings."""
+    """The names of the objections that are only warnings."""
     is_unattended: bool = False
     """Whether the cutover was requested in advance, so that nobody is there to repeat the request."""
     settings: SourceSettings = field(default_factory=SourceSettings)
@@ -56,7 +56,7 @@ class Preflight:
     _due_at: float = 0.0
 
     async def permits(
-        self, inspect: Callable[[], Awaitable[list[Finding]]], *, is_requested: bool
+        self, inspect: Callable[[], Awaitable[list[Objection]]], *, is_requested: bool
     ) -> bool:
         """Run the checks if they are due, and return whether the cutover may start.
 
@@ -78,9 +78,9 @@ class Preflight:
                 self.notify(self.failure or "the preflight passed")
         return is_requested and not self.failure
 
-    def require(self, findings: Sequence[Finding]) -> None:
-        """Report the warnings, and raise ClientError if there are other findings."""
-        self._judge(findings)
+    def require(self, objections: Sequence[Objection]) -> None:
+        """Report the warnings, and raise ClientError if there are other objections."""
+        self._judge(objections)
         if self.failure:
             raise ClientError(self.failure)
         self.notify("the preflight passed")
@@ -96,51 +96,53 @@ class Preflight:
 
     async def inspect(
         self, schemes: Collection[str], membership: str | None = None
-    ) -> list[Finding]:
+    ) -> list[Objection]:
         """Check every member of the target, and compare it with the source.
 
         Args:
             schemes: The schemes in the source's ACLs.
             membership: The source's /zookeeper/config if its clients keep running, and otherwise None.
         """
-        findings = [Finding(one, is_warning=True) for one in unsupported_scheme_warnings(schemes)]
-        findings += await self._read_source()
+        objections = [
+            Objection(one, is_warning=True) for one in unsupported_scheme_warnings(schemes)
+        ]
+        objections += await self._read_source()
         try:
             lines, members, missing = await _read_target(self.target)
         except ClientError as error:
-            return [*findings, Finding(str(error) or "the connection to the target was lost")]
+            return [*objections, Objection(str(error) or "the connection to the target was lost")]
         # Applications that restart can be reconfigured, so their settings are binding only if the user supplied them.
         is_binding = membership is not None or self.source_config is not None
-        places: dict[Finding, list[str]] = {}
+        places: dict[Objection, list[str]] = {}
         for address, member in members.items():
             found = list(self.settings.compare(member))
             if not is_binding:
                 found = [one._replace(is_warning=True) for one in found]
             for one in (*compare_schemes(member, {*schemes, *self.settings.schemes}), *found):
                 places.setdefault(one, []).append(address)
-        findings += [f._replace(text=f"{', '.join(at)}: {f.text}") for f, at in places.items()]
+        objections += [f._replace(text=f"{', '.join(at)}: {f.text}") for f, at in places.items()]
         if membership is not None:
-            findings += _compare_published(parse_members(membership), lines)
-        return [*missing, *findings, *await _read_problems(self.target, list(members))]
+            objections += _compare_published(parse_server_lines(membership), lines)
+        return [*missing, *objections, *await _read_problems(self.target, list(members))]
 
-    async def _read_source(self) -> list[Finding]:
+    async def _read_source(self) -> list[Objection]:
         try:
             if self.source_config is not None:
                 self.settings = SourceSettings.of_file(self.source_config)
-                return [Finding(text, "security") for text in self.settings.untranslatable]
+                return [Objection(text, "security") for text in self.settings.untranslatable]
             if self.source is not None:
                 response = await ask_server(self.source, self.source.endpoints()[0], "conf")
                 self.settings = SourceSettings.of_conf(response)
         except ConfigError as error:
-            return [Finding(f"cannot compare the settings: {error}", "settings")]
+            return [Objection(f"cannot compare the settings: {error}", "settings")]
         text = f"{'few' if self.settings.values else 'none'} of the source's settings were compared"
         advice = ". Pass --source-config, or set ensemble.configMapName" if self.source else ""
-        return [Finding(text + advice, is_warning=True)]
+        return [Objection(text + advice, is_warning=True)]
 
-    def _judge(self, findings: Sequence[Finding]) -> None:
+    def _judge(self, objections: Sequence[Objection]) -> None:
         accepted = set(self.accepted) - {""}
-        problems = [one for one in findings if not (one.is_warning or one.name in accepted)]
-        warnings = [f"warning: {one.text}" for one in findings if one not in problems]
+        problems = [one for one in objections if not (one.is_warning or one.name in accepted)]
+        warnings = [f"warning: {one.text}" for one in objections if one not in problems]
         for warning in warnings:
             if warning not in self.warnings:
                 self.notify(warning)
@@ -153,14 +155,14 @@ class Preflight:
 
 async def _read_target(
     target: Server,
-) -> tuple[list[ServerLine], dict[str, Mapping[str, Any]], list[Finding]]:
+) -> tuple[list[ServerLine], dict[str, Mapping[str, Any]], list[Objection]]:
     """Return the membership, the settings at each address that accepts a session, and what is wrong with the others."""
     async with connected_as_superuser(target, PROBE_S) as session:
         cluster_id, port = (await read_status(session)).cluster_id, session.endpoint[1]
         _, (error, body) = await session.send_batch(
             [wire.path_request(wire.SYNC, CONFIG), wire.read_request(wire.GET_DATA, CONFIG)]
         )
-    lines = [] if error else parse_members(wire.parse_data(body).decode())
+    lines = [] if error else parse_server_lines(wire.parse_data(body).decode())
     members: dict[str, Mapping[str, Any]] = {}
     failures: dict[str, str] = {}
 
@@ -189,27 +191,29 @@ async def _read_target(
     # A member that is not listed, for example because it joined later, usually has the same client port.
     others = {format_address(line.member.host, port) for line in unchecked()} - listed
     await asyncio.gather(*map(probe, others))
-    findings = [Finding(failures[address], is_warning=True) for address in sorted(failures)]
+    objections = [Objection(failures[address], is_warning=True) for address in sorted(failures)]
     for member, _, _ in unchecked():
         text = f"target member {member.number} ({member.host}) accepts no session. Start it, and list its address"
-        findings.append(Finding(text, "members"))
-    return lines, dict(sorted(members.items())), findings
+        objections.append(Objection(text, "members"))
+    return lines, dict(sorted(members.items())), objections
 
 
-async def _read_problems(target: Server, addresses: Sequence[str]) -> list[Finding]:
+async def _read_problems(target: Server, addresses: Sequence[str]) -> list[Objection]:
     """Return the problems that `raftkeeper status` would show, if the members allow its commands."""
     reports = await asyncio.to_thread(probe_ensemble, addresses, CONNECT_S, target.tls)
     problems = {(one.runbook, one.member_id): one for report in reports for one in report.problems}
     return [
-        Finding(f"target: {one.message}", "health", is_warning=one.runbook not in _REJECTS_WRITES)
+        Objection(f"target: {one.message}", "health", is_warning=one.runbook not in _REJECTS_WRITES)
         for one in problems.values()
     ]
 
 
-def _compare_published(source: Sequence[ServerLine], target: Sequence[ServerLine]) -> list[Finding]:
+def _compare_published(
+    source: Sequence[ServerLine], target: Sequence[ServerLine]
+) -> list[Objection]:
     old, new = ({line.client_address for line in lines} - {""} for lines in (source, target))
     text = (
         f"the source publishes the client addresses {sorted(old)}, and the target {sorted(new)} (client.address)."
         " Curator connects only to published addresses, unless it is built with ensembleTracker(false)"
     )
-    return [Finding(text, is_warning=True)] if old != new else []
+    return [Objection(text, is_warning=True)] if old != new else []

@@ -11,7 +11,7 @@ from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CannotReach, RequestSender, SingleSession, connected
-from raftkeeper.migration.live.client_settings import Finding
+from raftkeeper.migration.live.client_settings import Objection
 from raftkeeper.migration.live.migration import FIRST_CONNECT_TIMEOUT_S, Migration
 from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, CONNECT_TIMEOUT_S, Ownership
 from raftkeeper.migration.live.preflight import Preflight
@@ -52,7 +52,7 @@ async def run_migration(migration: Migration, preflight: Preflight) -> str:
         stopped = migration.changes.writers_stopped
         return "cutting over" if stopped else phase, migration.znodes, message
 
-    async def inspect() -> list[Finding]:
+    async def inspect() -> list[Objection]:
         return await preflight.inspect(migration.outcome.findings.schemes)
 
     if not await ownership.acquire(check_empty, resume=options.resume, dry_run=options.dry_run):

@@ -125,7 +125,7 @@ async def kube(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
 def stops_of_the_fence(members: list[Member], leader: Member) -> list[list[Member]]:
     source = SimpleNamespace(voters=members, members=members)
     link = SimpleNamespace(leader=leader, learner=SimpleNamespace(shadow=object()), close=None)
-    fence = cast("Any", Fence)(source, link, None, print)
+    fence = cast("Any", Fence)(source, link, None, print, {})
     return [fence._spare, fence._needed, fence._rest]
 
 

@@ -325,3 +325,16 @@ async def test_cancelled_push_loses_nothing(target: FakeServer) -> None:
             await asyncio.wait([push])
         await push
     assert contents(target) == (source.tree, source.sessions)
+
+
+async def test_released_target_reports_the_sessions_that_await_their_clients(
+    target: FakeServer,
+) -> None:
+    source = with_a_lock()
+    async with mirror_to(target) as mirror:
+        await mirror.release(source.shadow, "done")
+        assert (await mirror.count_sessions()).awaited == {source.sessions[SESSION]: 1}
+        await mirror.conclude("clients missing", "0 of 1")
+    assert phase(target) == "clients missing"
+    with pytest.raises(AlreadyComplete):
+        await check_target(target.server, resume=True)
