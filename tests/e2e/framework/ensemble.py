@@ -3,7 +3,7 @@
 import threading
 import time
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any, Self, TypeVar
 
@@ -266,17 +266,19 @@ class AvailabilityWatch:
         assert self.samples > 0, "the watch took no samples"
 
     def _watch(self) -> None:
-        with closing(self._sites[0].api):
+        with ExitStack() as stack:
+            for site in self._sites:
+                stack.callback(site.api.close)
             while not self._stop.wait(WATCH_INTERVAL_S):
                 self._sample()
 
     def _sample(self) -> None:
         try:
-            pods = [pod for site in self._sites for pod in site.pods()]
+            pods = [(at, pod) for at, site in enumerate(self._sites) for pod in site.pods()]
         except (ApiError, OSError):
             return  # the API server may be restarting, so skip this sample
         self.samples += 1
-        ready = {f"{pod['metadata']['namespace']}/{name_of(pod)}" for pod in pods if is_ready(pod)}
+        ready = {f"{name_of(pod)} at site {at}" for at, pod in pods if is_ready(pod)}
         self._been_ready |= ready
         unavailable = sorted(self._been_ready - ready)
         if len(unavailable) > len(self.most_unavailable):

@@ -27,11 +27,11 @@ class Operator:
         self._api = api
         self._release = release
 
-    def install(self) -> None:
+    def install(self, **overrides: object) -> None:
         """Install both charts with this checkout's images and wait until the operator is ready."""
         chart = REPOSITORY / "charts" / "raftkeeper-crds"
         self._helm("upgrade", "--install", CRDS_RELEASE, chart, "--create-namespace")
-        self.install_operator_chart()
+        self.install_operator_chart(**overrides)
 
     def install_operator_chart(self, **overrides: object) -> None:
         """Install or upgrade the operator chart, without the CRD chart.

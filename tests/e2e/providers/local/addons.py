@@ -6,17 +6,17 @@ from e2e.framework import archive
 from e2e.framework.api import Object
 from e2e.framework.cache import built_once
 from e2e.providers.local import binaries
-from e2e.providers.local.layout import DNS_SERVICE_ADDRESS, PROVISIONER, STORAGE_CLASS
+from e2e.providers.local.layout import DNS_SERVICE_ADDRESS, OWN, PROVISIONER, SITES, STORAGE_CLASS
 from e2e.providers.local.node import PAUSE_IMAGE
 
 COREDNS_IMAGE = "localhost/coredns:e2e"
 
 # Resolve only cluster names, because the tests need no others. CoreDNS does not cache them.
-COREFILE = """cluster.local:53 in-addr.arpa:53 {
+COREFILE = """DOMAIN:53 in-addr.arpa:53 {
     errors
     health
     ready
-    kubernetes cluster.local in-addr.arpa {
+    kubernetes DOMAIN in-addr.arpa {
         ttl 30
     }
     loadbalance
@@ -98,11 +98,15 @@ def _dns_account() -> list[Object]:
 
 
 def _dns_config() -> Object:
+    corefile = COREFILE.replace("DOMAIN", OWN.domain)
+    for site in SITES if OWN in SITES else ():
+        if site != OWN:
+            corefile += f"{site.domain}:53 {{\n    forward . {site.dns_address}\n}}\n"
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": "coredns", "namespace": "kube-system"},
-        "data": {"Corefile": COREFILE},
+        "data": {"Corefile": corefile},
     }
 
 

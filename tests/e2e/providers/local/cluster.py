@@ -18,9 +18,21 @@ from e2e.framework.api import Api, ApiError
 from e2e.framework.cache import REPOSITORY, home, progress
 from e2e.framework.shell import CommandFailed, MissingTool, require, run
 from e2e.providers.local import addons, binaries, certificates, control_plane, network, node
-from e2e.providers.local.layout import CGROUPS, NODES, STORAGE_CLASS, Node, kubeconfig, logs, state
+from e2e.providers.local.layout import (
+    CGROUPS,
+    MAIN,
+    NODES,
+    OWN,
+    SITES,
+    STORAGE_CLASS,
+    Node,
+    kubeconfig,
+    logs,
+    state,
+)
 from e2e.providers.local.processes import Processes
 from e2e.providers.local.provisioner import api as local_api
+from e2e.providers.local.sites import Site
 from harness.polling import wait_until
 
 PROGRAMS = (
@@ -142,7 +154,7 @@ class LocalCluster:
 
     def _start(self) -> None:
         images = addons.images()  # build the images first, because that can take minutes
-        progress("starting three nodes and a control plane")
+        progress("starting the nodes and a control plane")
         state().mkdir(parents=True, exist_ok=True)
         certificates.make()
         network.up()
@@ -208,7 +220,10 @@ class LocalCluster:
         for item in NODES:
             node.kill_node_processes(item)
             node.remove(item)
-        _remove_empty_cgroups()
+        if OWN == MAIN:
+            for layout in SITES:
+                Site(layout).down()
+            _remove_empty_cgroups()
         kept = logs()
         for path in state().iterdir() if state().exists() else ():
             if path != kept and not path.name.endswith(".lock"):

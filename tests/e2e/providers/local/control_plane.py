@@ -8,6 +8,7 @@ from e2e.providers.local.layout import (
     CONTROL_PLANE_ADDRESS,
     ETCD_PEER_PORT,
     ETCD_PORT,
+    NODES,
     POD_NETWORK,
     SERVICE_NETWORK,
     certificates,
@@ -113,7 +114,7 @@ def _write_proxy_config() -> str:
         "clientConnection": {"kubeconfig": str(kubeconfig("proxy"))},
         "mode": "iptables",
         "clusterCIDR": POD_NETWORK,
-        "hostnameOverride": "node1",
+        "hostnameOverride": NODES[0].name,
         "healthzBindAddress": f"{CONTROL_PLANE_ADDRESS}:10256",
         "metricsBindAddress": f"{CONTROL_PLANE_ADDRESS}:10249",
         # Leave the host's conntrack limits unchanged.

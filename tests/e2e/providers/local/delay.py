@@ -1,4 +1,4 @@
-"""A delay between the zones of the local cluster, for kernels without `tc netem`.
+"""A delay between the local sites, for kernels without `tc netem`.
 
 Policy routing sends the packets of the chosen ports into a TUN device. A thread holds each packet, and then writes
 it back to the device, from which it is routed normally.
@@ -17,7 +17,7 @@ from itertools import permutations, product
 from pathlib import Path
 
 from e2e.framework.shell import run, succeeds
-from e2e.providers.local.layout import NODES
+from e2e.providers.local.layout import SITES
 
 DEVICE = "raftkeeper-wan"
 TABLE = "245"
@@ -26,7 +26,7 @@ TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 
 @contextmanager
 def delayed(ports: Sequence[int], round_trip_ms: int) -> Iterator[list[int]]:
-    """Delay TCP traffic on `ports` between pods in different zones.
+    """Delay TCP traffic on `ports` between pods at different sites.
 
     Yields a list whose only item counts the delayed packets.
     """
@@ -40,7 +40,8 @@ def delayed(ports: Sequence[int], round_trip_ms: int) -> Iterator[list[int]]:
         run("ip", "link", "set", DEVICE, "up")
         run("ip", "route", "replace", "default", "dev", DEVICE, "table", TABLE)
         run("ip", "rule", "add", "priority", "2450", "iif", DEVICE, "lookup", "main")
-        for (one, other), port, end in product(permutations(NODES, 2), ports, ("sport", "dport")):
+        nodes = [node for site in SITES for node in site.nodes]
+        for (one, other), port, end in product(permutations(nodes, 2), ports, ("sport", "dport")):
             run(
                 *["ip", "rule", "add", "priority", "2451", "from", one.pod_network],
                 *["to", other.pod_network, "ipproto", "tcp", end, port, "lookup", TABLE],

@@ -1,20 +1,16 @@
 """Names, addresses and paths of the local cluster."""
 
+import os
 from dataclasses import dataclass
 from pathlib import Path
 
 from e2e.framework.cache import home
 
-NODE_NUMBERS = (1, 2, 3)
-CONTROL_PLANE_ADDRESS = "10.245.0.100"
 API_PORT = 6443
 ETCD_PORT = 2379
 ETCD_PEER_PORT = 2380
 # Pods on node N get addresses in 10.244.N.0/24, which the host can also reach.
 POD_NETWORK = "10.244.0.0/16"
-SERVICE_NETWORK = "10.96.0.0/16"
-API_SERVICE_ADDRESS = "10.96.0.1"
-DNS_SERVICE_ADDRESS = "10.96.0.10"
 STORAGE_CLASS = "local"
 PROVISIONER = "raftkeeper.io/e2e-local"
 CGROUPS = Path("/sys/fs/cgroup")
@@ -22,7 +18,7 @@ CGROUPS = Path("/sys/fs/cgroup")
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """One of the local cluster's three Kubernetes nodes."""
+    """One of the local cluster's Kubernetes nodes."""
 
     number: int
 
@@ -70,12 +66,47 @@ class Node:
         return CGROUPS / "pids" / "raftkeeper-e2e" / f"{self.name}-daemons"
 
 
-NODES = tuple(Node(number) for number in NODE_NUMBERS)
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """What differs between the main cluster, whose number is 0, and the additional clusters of `sites.py`."""
+
+    number: int
+    domain: str
+    nodes: tuple[Node, ...]
+
+    @property
+    def control_plane_address(self) -> str:
+        return f"10.245.0.{100 + self.number}"
+
+    @property
+    def service_network(self) -> str:
+        return f"10.{96 + self.number}.0.0/16"
+
+    @property
+    def dns_address(self) -> str:
+        return f"10.{96 + self.number}.0.10"
+
+    @property
+    def state(self) -> Path:
+        return home() / (f"site{self.number}" if self.number else "local")
+
+
+MAIN = Layout(0, "cluster.local", (Node(1), Node(2), Node(3)))
+SITES = tuple(Layout(number, f"site{number}.test", (Node(3 + number),)) for number in (1, 2, 3))
+# A process manages one cluster, because it has to run in that cluster's network namespace.
+SITE_VARIABLE = "RAFTKEEPER_E2E_SITE"
+OWN = (MAIN, *SITES)[int(os.environ.get(SITE_VARIABLE, "0"))]
+
+NODES = OWN.nodes
+CONTROL_PLANE_ADDRESS = OWN.control_plane_address
+SERVICE_NETWORK = OWN.service_network
+API_SERVICE_ADDRESS = f"10.{96 + OWN.number}.0.1"
+DNS_SERVICE_ADDRESS = OWN.dns_address
 
 
 def state() -> Path:
     """Return the state directory of the running cluster."""
-    return home() / "local"
+    return OWN.state
 
 
 def certificates() -> Path:

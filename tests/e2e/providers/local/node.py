@@ -10,6 +10,7 @@ from e2e.providers.local.binaries import binary
 from e2e.providers.local.layout import (
     CGROUPS,
     DNS_SERVICE_ADDRESS,
+    OWN,
     Node,
     certificates,
     kubeconfig,
@@ -165,7 +166,7 @@ def _kubelet_config(node: Node) -> dict[str, object]:
         "enforceNodeAllocatable": [],
         "failCgroupV1": False,
         "failSwapOn": False,
-        "clusterDomain": "cluster.local",
+        "clusterDomain": OWN.domain,
         "clusterDNS": [DNS_SERVICE_ADDRESS],
         "podLogsDir": str(node.directory / "pod-logs"),
         "volumePluginDir": str(node.directory / "volume-plugins"),
