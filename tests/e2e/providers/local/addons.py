@@ -12,11 +12,11 @@ from e2e.providers.local.node import PAUSE_IMAGE
 COREDNS_IMAGE = "localhost/coredns:e2e"
 
 # Resolve only cluster names, because the tests need no others. CoreDNS does not cache them.
-COREFILE = """DOMAIN:53 in-addr.arpa:53 {
+COREFILE = """cluster.local:53 in-addr.arpa:53 {
     errors
     health
     ready
-    kubernetes DOMAIN in-addr.arpa {
+    kubernetes cluster.local in-addr.arpa {
         ttl 30
     }
     loadbalance
@@ -98,7 +98,7 @@ def _dns_account() -> list[Object]:
 
 
 def _dns_config() -> Object:
-    corefile = COREFILE.replace("DOMAIN", OWN.domain)
+    corefile = COREFILE.replace("cluster.local", OWN.domain)
     for site in SITES if OWN in SITES else ():
         if site != OWN:
             corefile += f"{site.domain}:53 {{\n    forward . {site.dns_address}\n}}\n"
