@@ -150,7 +150,7 @@ class Repository(Protocol):
 
     def store(self, record: BackupRecord, file: Path, progress: Progress = no_progress) -> None:
         """Store a backup durably under an unused name, or the name of the same ensemble's interrupted attempt."""
-        name = record.name
+        name, other = record.name, None
         self.check_absent(name)
         if not self._write_record(record, overwrite=False):
             other = self.record(name)
@@ -161,6 +161,8 @@ class Repository(Protocol):
                 )
             self._write_record(record, overwrite=True)
         if not self._create_snapshot(name, file, progress):
+            if other is not None and self.record(name) == record:  # it was not interrupted
+                self._write_record(other, overwrite=True)
             raise BackupError(f"another process has already stored backup {name} in {self.url}")
         if self.record(name) != record:  # a concurrent attempt took this one for interrupted
             self._write_record(record, overwrite=True)

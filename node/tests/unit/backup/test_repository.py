@@ -158,6 +158,17 @@ def test_only_the_same_ensemble_repeats_an_interrupted_backup(
     assert read_records(repository) == {RECORD.name: later}
 
 
+def test_attempt_that_loses_a_race_leaves_the_record_of_the_winner(
+    repository: Repository, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    repository.store(RECORD, file)
+    # The winner's snapshot appears only after the loser's checks.
+    monkeypatch.setattr(type(repository), "check_absent", lambda *_: None)
+    with pytest.raises(BackupError, match="another process"):
+        repository.store(replace(RECORD, index=43), file)
+    assert read_records(repository) == {RECORD.name: RECORD}
+
+
 def test_other_users_cannot_read_a_backup(tmp_path: Path, file: Path) -> None:
     open_repository(str(tmp_path))[0].store(RECORD, file)
     assert [path.stat().st_mode & 0o027 for path in tmp_path.glob("*.snap*")] == [0, 0]
