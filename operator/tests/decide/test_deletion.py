@@ -8,6 +8,7 @@ from tests.decide.states import (
     add_volume,
     change_stateful_set,
     change_volume,
+    empty,
     healthy_cluster,
     leaderless,
     make_volume,
@@ -63,6 +64,15 @@ def test_delete_policy_deletes_retired_volumes() -> None:
     assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
     for changes in ({"terminating": True}, {"owned": False}):
         assert decide(change_volume(state, "data-x-3", **changes)).action == FinishDeletion()
+
+
+def test_renaming_a_blocked_cluster_keeps_the_volume_of_its_predecessor() -> None:
+    bootstrap = healthy_cluster().bootstrap
+    assert bootstrap is not None
+    state = add_volume(empty(delete_volumes=True), make_volume("x-0", 1, retired_ms=LONG_AGO))
+    state = replace(state, bootstrap=replace(bootstrap, cluster_id=""))
+    assert "use another cluster name" in decide(state).message
+    assert decide(replace(state, deleting=True)).action == FinishDeletion()
 
 
 def test_delete_policy_deletes_volumes_that_have_no_owner_reference() -> None:

@@ -48,6 +48,8 @@ def delete_cluster(facts: Facts) -> Plan | None:
             if (volume.retired_ms or not volume.owner_uids)
             and volume.owned
             and not volume.terminating
+            # Until this cluster has an ensemble, any data belongs to a previous cluster of the same name.
+            and (facts.cluster_id or not (volume.retired_ms or volume.member_id))
         )
     else:
         plan = detach_volumes(facts) or _retire_removed(facts)
