@@ -138,9 +138,12 @@ def test_azure_workload_identity_is_used_without_a_key() -> None:
         assert pod["metadata"]["labels"]["azure.workload.identity/use"] == "true"
 
 
-def test_backup_file_name_depends_on_the_namespace_and_ensemble_but_not_the_uid() -> None:
-    def name(namespace: str, cluster_id: str, uid: str) -> str:
-        cluster = replace(make_cluster(), namespace=namespace)
+def test_backup_file_name_depends_on_the_site_namespace_and_ensemble_but_not_the_uid() -> None:
+    def name(namespace: str, cluster_id: str, uid: str, site: str = "") -> str:
+        sites = [{"name": one, "domain": f"{one}.test"} for one in ("east", "west")]
+        multi_site = {"localSite": site, "sites": sites, "credentialsSecret": "shared"}
+        wanted = {"multiSite": multi_site, "tls": {"peer": {"secretName": "peers"}}} if site else {}
+        cluster = replace(make_cluster(wanted), namespace=namespace)
         spec = BackupSpec.model_validate({"cluster": "zoo", "destination": AZURE})
         template = build_pod_template(cluster).template
         job = build_backup_job(cluster, template, "b", uid, spec, pods=(), cluster_id=cluster_id)
@@ -149,3 +152,4 @@ def test_backup_file_name_depends_on_the_namespace_and_ensemble_but_not_the_uid(
 
     assert name("a", "c1", "u1") == name("a", "c1", "u2")
     assert name("a", "c1", "u1") not in {name("b", "c1", "u1"), name("a", "c2", "u1")}
+    assert name("a", "c1", "u1", "east") != name("a", "c1", "u1", "west")

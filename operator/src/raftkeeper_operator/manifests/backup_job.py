@@ -70,8 +70,9 @@ def build_backup_job(
     are the members to back up from. The backup command prefers a follower.
     """
     storage = backup_storage_of(spec.destination)
-    # Namespaces and ensembles can share a location. Omit the UID, so that a recreated object finds its file.
-    origin = hashlib.sha256(f"{cluster.namespace}/{backup}/{cluster_id}".encode()).hexdigest()
+    # Sites, namespaces and ensembles can share a location. Omit the UID, so that a recreated object finds its file.
+    place = cluster.names.site_domain or cluster.namespace
+    origin = hashlib.sha256(f"{place}/{backup}/{cluster_id}".encode()).hexdigest()
     name = f"{backup[:FILE_PREFIX_MAX]}-{origin[:12]}"
     return _job(
         cluster,
