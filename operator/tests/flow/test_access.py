@@ -30,7 +30,7 @@ def condition(world: World, kind: str) -> Object:
 async def reconcile_until(world: World, reason: str) -> None:
     for _ in range(40):
         with contextlib.suppress(Crashed):
-            await world._start("after:*")(KEY)
+            await world.start("after:*")(KEY)
         await world.controllers.tick()
         if world.plan().get("reason") == reason:
             return

@@ -19,7 +19,7 @@ async def delete_and_apply(world: World, **spec: object) -> None:
     body["metadata"]["finalizers"] = ["raftkeeper.io/finalizer"]
     world.api.objects.delete(key, {})
     for _ in range(STEPS_MAX):
-        if (await world._start("")(KEY)).finished:
+        if (await world.start("")(KEY)).finished:
             break
         await world.controllers.tick()
     world.api.objects.merge(key, {"metadata": {"finalizers": []}}, status=False)

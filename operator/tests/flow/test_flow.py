@@ -57,7 +57,7 @@ class World:
         self._keeper = keeper
         self._step: ClusterReconciler | None = None
 
-    def _start(self, failpoint: str) -> ClusterReconciler:
+    def start(self, failpoint: str) -> ClusterReconciler:
         self.starts += 1
         clock_ms: Callable[[], int] = lambda: self.controllers.now_ms  # noqa: E731
         seconds: Callable[[], float] = lambda: self.controllers.now_ms / 1000  # noqa: E731
@@ -83,7 +83,7 @@ class World:
     async def settle(self, failpoint: str = "after:*") -> None:
         """Reconcile until the cluster is stable, restarting the operator after each crash."""
         for _ in range(STEPS_MAX):
-            step = self._step = self._step or self._start(failpoint)
+            step = self._step = self._step or self.start(failpoint)
             try:
                 await step(KEY)
             except Crashed:
@@ -97,7 +97,7 @@ class World:
 
     async def run_until(self, text: str) -> None:
         """Start a new operator, and reconcile until the plan's message contains `text`."""
-        step = self._step = self._start("")
+        step = self._step = self.start("")
         for _ in range(STEPS_MAX):
             await step(KEY)
             if text in self.plan().get("message", ""):
@@ -201,7 +201,7 @@ async def apply_missing_storage_class(world: World) -> None:
     world.want(storage=FST)
     for _ in range(STEPS_MAX):
         with contextlib.suppress(Crashed):
-            await world._start("after:*")(KEY)
+            await world.start("after:*")(KEY)
         await world.controllers.tick()
         if world.plan().get("reason") == "Bootstrapping":
             break
@@ -384,7 +384,7 @@ async def test_apply_failures_do_not_block_replacing_a_lost_member(
     world.want(networkPolicy={"enabled": True})
     world.failed_voters = 1
     await world.controllers.lose_disk("zoo-0")
-    step = world._start("")
+    step = world.start("")
     for _ in range(60):
         await world.controllers.tick()
         await step(KEY)
@@ -410,7 +410,7 @@ async def test_cluster_hibernates_and_resumes_with_the_same_members(world: World
     for _ in range(10):
         await world.controllers.tick()
         try:
-            await world._start("")(KEY)
+            await world.start("")(KEY)
         except Crashed:
             continue
     assert world.controllers.of("pods") == {}
@@ -434,7 +434,7 @@ async def test_switching_to_retain_while_hibernated_preserves_volumes(world: Wor
     world.want(hibernate=True)
     for _ in range(STEPS_MAX):
         with contextlib.suppress(Crashed):
-            await world._start("after:*")(KEY)
+            await world.start("after:*")(KEY)
         await world.controllers.tick()
         if not world.controllers.of("pods"):
             break
@@ -443,7 +443,7 @@ async def test_switching_to_retain_while_hibernated_preserves_volumes(world: Wor
     world.api.objects.delete(("raftkeeperclusters", *KEY), {})
     for _ in range(STEPS_MAX):
         with contextlib.suppress(Crashed):
-            if (await world._start("after:RemoveVolumeOwner")(KEY)).finished:
+            if (await world.start("after:RemoveVolumeOwner")(KEY)).finished:
                 break
         await world.controllers.tick()
     world.api.objects.merge(
@@ -460,7 +460,7 @@ async def test_forced_recovery_completes_despite_operator_crashes(world: World) 
     survivor = f"zoo-2.zoo-members.{SPACE}.svc.cluster.local:2888"
     await world.controllers.lose_disk("zoo-0")
     await world.controllers.lose_disk("zoo-1")
-    step = world._start("")
+    step = world.start("")
     for _ in range(6):
         await world.controllers.tick()
         await step(KEY)
@@ -489,7 +489,7 @@ async def test_forced_recovery_completes_despite_operator_crashes(world: World) 
 async def test_two_concurrent_operators_add_each_new_member_only_once(world: World) -> None:
     await world.settle("")
     world.want(replicas=5)
-    one, two = world._start(""), world._start("")
+    one, two = world.start(""), world._start("")
     for _ in range(60):
         await asyncio.gather(one(KEY), two(KEY))
         await world.controllers.tick()
@@ -503,5 +503,5 @@ async def test_failpoint_annotation_crashes_the_operator(world: World) -> None:
     world.cluster()["metadata"]["annotations"][ANNOTATION] = "after:CreateBootstrapConfig"
     world.api.objects.touch(("raftkeeperclusters", *KEY))
     with pytest.raises(Crashed):
-        await world._start("")(KEY)
+        await world.start("")(KEY)
     assert "zoo-bootstrap" in world.controllers.of("configmaps")

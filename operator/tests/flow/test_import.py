@@ -23,7 +23,7 @@ async def reach(world: World, phase: str, text: str = "") -> None:
     """Reconcile until the import is waiting in `phase`, with `text` in the operator's message."""
     for _ in range(STEPS_MAX):
         with contextlib.suppress(Crashed):
-            await world._start("after:*")(KEY)
+            await world.start("after:*")(KEY)
             found = world.cluster()["status"]["import"]
             if found["phase"] == phase and text in found["message"]:
                 return
@@ -124,7 +124,7 @@ async def test_learner_that_dies_during_its_cutover_is_replaced_at_once(world: W
     await reach(world, "CuttingOver")
     finish(world, world.controllers.of("pods")[pod["metadata"]["name"]], 137, {})
     with contextlib.suppress(Crashed):
-        await world._start("after:*")(KEY)
+        await world.start("after:*")(KEY)
     assert not world.controllers.of("jobs")
 
     await reach(world, "Pending", "Job zoo-import is starting")
@@ -143,7 +143,7 @@ async def test_source_that_comes_back_is_reported(world: World) -> None:
     for replicas in (0, 3):
         metadata = {"namespace": SPACE, "name": "zk"}
         world.api.put({"kind": "StatefulSet", "metadata": metadata, "spec": {"replicas": replicas}})
-        await world._start("after:*")(KEY)
+        await world.start("after:*")(KEY)
         assert ("StatefulSet zk runs again" in str(world.cluster()["status"])) == bool(replicas)
 
 

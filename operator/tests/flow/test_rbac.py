@@ -87,7 +87,7 @@ async def test_operator_uses_every_rbac_permission_it_is_granted(world: World) -
     # Run this after every step that connects to the members. The operator reissues the certificate using the
     # simulated clock, which is ahead of real time, so OpenSSL rejects it as not yet valid.
     lose_certificate(world)
-    await world._start("")((SPACE, "zoo"))
+    await world.start("")((SPACE, "zoo"))
     await restore_another(world)
     used = api.used | set(ELSEWHERE)
     assert all_granted() - used == set(), "granted but unused"
@@ -142,4 +142,4 @@ async def restore_another(world: World) -> None:
         world.api.objects.by_key.pop(("persistentvolumeclaims", SPACE, claim))
     kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
     world.api.put({**kind, "metadata": meta, "spec": spec})
-    await world._start("")((SPACE, "zoo"))
+    await world.start("")((SPACE, "zoo"))

@@ -67,7 +67,7 @@ async def test_connection_string_reaches_every_member_through_scaling_and_zone_c
 
 async def test_silent_member_is_withdrawn_and_reported_until_it_returns(world: World) -> None:
     await world.settle("")
-    step, servers = world._start(""), world.controllers.servers
+    step, servers = world.start(""), world.controllers.servers
     node, address = world.keepers.nodes["zoo-2"], servers.endpoint("zoo-2").rpartition(":")[0]
     await servers.stop("zoo-2")  # without a tick, so Kubernetes still considers the pod ready
     await step(KEY)
@@ -87,10 +87,10 @@ async def test_silent_member_is_withdrawn_and_reported_until_it_returns(world: W
 async def test_members_that_the_operator_cannot_reach_stay_in_the_services(world: World) -> None:
     await world.settle("")
     await world.controllers.servers._runners.pop("zoo-2").cleanup()
-    await world._start("")(KEY)
+    await world.start("")(KEY)
     assert len(selected(world, "zoo")) == 3, "the leader is in contact with it"
     world.keepers.token = "another"
-    await world._start("")(KEY)
+    await world.start("")(KEY)
     assert len(selected(world, "zoo")) == 3
 
 
@@ -168,7 +168,7 @@ async def test_ca_is_retained_or_deleted_with_the_volumes(world: World, policy: 
     key, spec = ("raftkeeperclusters", *KEY), world.cluster()["spec"]
     world.cluster()["metadata"]["finalizers"] = ["operator"]
     world.api.objects.delete(key, {})
-    step = world._start("")
+    step = world.start("")
     for _ in range(10):
         if (await step(KEY)).finished:
             world.api.objects.merge(key, {"metadata": {"finalizers": []}}, status=False)
@@ -189,7 +189,7 @@ async def test_ca_is_retained_or_deleted_with_the_volumes(world: World, policy: 
 async def test_status_texts_are_bounded_and_keep_their_end(world: World) -> None:
     world.want(replicas=9)
     world.controllers.admission_error = "denied " * 200 + "the end"
-    step = world._start("")
+    step = world.start("")
     for _ in range(30):
         await step(KEY)
         await world.controllers.tick()

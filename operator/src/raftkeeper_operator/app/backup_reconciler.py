@@ -51,6 +51,8 @@ async def reconcile_backups(kube: Kube, observation: Observation) -> tuple[Obser
             await _report(context)
     except KubeError as error:
         log.warning("backups.failed", cluster=observation.cluster.name, error=str(error))
+        if isinstance(error, Rejected):  # a retry alone will not help
+            return replace(observation, backups_error=str(error)), RUNNING_S
         return observation, RUNNING_S
     return replace(observation, backups=observed), 0.0 if acted else _seconds_until_due(observed)
 

@@ -1,10 +1,13 @@
 """A single reconcile of a cluster: observe, decide, execute at most one action, and report."""
 
+from collections.abc import Mapping
 from dataclasses import replace
+from typing import Any
 
 import structlog
 
 from raftkeeper_operator.act.executor import Executor, Report, Result
+from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.app.backup_reconciler import reconcile_backups
 from raftkeeper_operator.app.failure_tracker import FailureTracker
@@ -12,12 +15,13 @@ from raftkeeper_operator.app.health import Key
 from raftkeeper_operator.app.reconcile_loop import ReconcileResult
 from raftkeeper_operator.clients.errors import KubeError, Rejected
 from raftkeeper_operator.clients.kube import Kube
-from raftkeeper_operator.clients.resources import CLUSTERS
+from raftkeeper_operator.clients.resources import CLUSTERS, VOLUME_CLAIMS
 from raftkeeper_operator.decide.plan import FinishDeletion, Plan
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.fields import uid_of
+from raftkeeper_operator.observe.fields import get_field, is_deleting, uid_of
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.observer import InvalidSpec, Observer
+from raftkeeper_operator.observe.volume_claims import stateful_set_owners
 from raftkeeper_operator.report.reporter import Reporter
 
 log = structlog.get_logger(__name__)
@@ -61,6 +65,8 @@ class ClusterReconciler:
         except Exception as error:
             is_transient = isinstance(error, KubeError) and not isinstance(error, Rejected)
             if not is_transient and (body := await self._kube.get(CLUSTERS, *key)):
+                if not isinstance(error, KubeError) and await self._can_abandon(key, body):
+                    return self._finish(key)
                 message = f"the reconcile failed with {type(error).__name__}: {error}"
                 await self._reporter.report_unobserved(body, Reason.RECONCILE_FAILED, message)
             raise
@@ -68,8 +74,7 @@ class ClusterReconciler:
     async def _reconcile(self, key: Key) -> ReconcileResult:
         observation = await self._observer.observe(*key)
         if observation is None:
-            self._forget(key)
-            return ReconcileResult(IMMEDIATE_S, finished=True)
+            return self._finish(key)
         self._uids[key] = uid_of(observation.body)
         backoffs = self._failures.of(key, observation.state.generation)
         observation = replace(observation, state=replace(observation.state, backed_off=backoffs))
@@ -78,8 +83,7 @@ class ClusterReconciler:
         if plan.action is not None:
             report = await self._executor.act(observation, plan.action)
         if isinstance(plan.action, FinishDeletion) and report == Report(Result.DONE):
-            self._forget(key)
-            return ReconcileResult(IMMEDIATE_S, finished=True)
+            return self._finish(key)
         observation, backups_due_s = await reconcile_backups(self._kube, observation)
         await self._reporter.report(observation, plan, report)
         min_delay_s = self._failures.note(key, plan, report)
@@ -88,20 +92,29 @@ class ClusterReconciler:
 
     async def _handle_invalid_spec(self, key: Key, error: InvalidSpec) -> ReconcileResult:
         body = await self._kube.get(CLUSTERS, *key)
-        if body is None or body["metadata"].get("deletionTimestamp"):
-            # The cluster is gone or is being deleted. Stop reconciling it, so that its invalid spec does not block
-            # the deletion.
-            self._forget(key)
-            return ReconcileResult(IMMEDIATE_S, finished=True)
+        if body is None or await self._can_abandon(key, body):
+            return self._finish(key)
         log.warning("reconcile.spec_invalid", namespace=key[0], cluster=key[1], error=str(error))
         await self._reporter.report_unobserved(body, Reason.SPEC_INVALID, str(error))
         return ReconcileResult(INVALID_SPEC_S)
 
-    def _forget(self, key: Key) -> None:
+    async def _can_abandon(self, key: Key, body: Mapping[str, Any]) -> bool:
+        """Return whether a cluster with an unusable spec is being deleted, and would lose no retained volume."""
+        if not is_deleting(body):
+            return False
+        if get_field(body, "spec", "storage", "retention", "whenDeleted") == "Delete":
+            return True
+        claims = await self._kube.list_objects(
+            VOLUME_CLAIMS, key[0], labels=f"{labels.CLUSTER}={key[1]}"
+        )
+        return not any(map(stateful_set_owners, claims))
+
+    def _finish(self, key: Key) -> ReconcileResult:
         uid = self._uids.pop(key, "")
         self._failures.forget(key)
         self._observer.forget(uid)
         self._reporter.forget(uid)
+        return ReconcileResult(IMMEDIATE_S, finished=True)
 
 
 def _unchanged_s(state: ObservedState, plan: Plan) -> float:

@@ -106,6 +106,8 @@ class Observation:
     """Admin API host and port, keyed by pod name."""
     backups: ObservedBackups | None = None
     """Backups, added by the backup reconciler. None if they could not be listed."""
+    backups_error: str = ""
+    """Why a request of the backup reconciler was rejected."""
     referenced_secrets: ReferencedSecrets = field(default_factory=ReferencedSecrets)
     """Problems with Secrets that the spec references."""
     last_good: Object | None = None

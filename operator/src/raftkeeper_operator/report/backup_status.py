@@ -90,12 +90,16 @@ def _schedule_condition(observed: ObservedBackups, schedule: ObservedSchedule) -
     return "Scheduled", "True", "OnSchedule", f"backups run as scheduled{waiting}"
 
 
-def backup_condition(observed: ObservedBackups | None, before: Mapping[str, Any]) -> Verdict:
+def backup_condition(
+    observed: ObservedBackups | None, before: Mapping[str, Any], error: str = ""
+) -> Verdict:
     """Compute the BackupHealthy condition from the latest finished backup.
 
-    If the backups could not be listed, keep the previous condition.
+    If the backups could not be listed, keep the previous condition, unless the `error` is permanent.
     """
     kind = "BackupHealthy"
+    if error:
+        return kind, "False", "BackupFailed", f"backups cannot be reconciled: {error}"
     if observed is None and before:
         return kind, before["status"], before["reason"], before.get("message", "")
     ended = _finished(observed)

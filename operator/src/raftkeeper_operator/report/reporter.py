@@ -121,7 +121,11 @@ class Reporter:
                 verdicts
             )  # before BackupHealthy, which does not stall a cluster
         verdicts.append(
-            backup_condition(observation.backups, condition(observation.body, "BackupHealthy"))
+            backup_condition(
+                observation.backups,
+                condition(observation.body, "BackupHealthy"),
+                observation.backups_error,
+            )
         )
         status = bounded(
             build_status(observation, result)
