@@ -80,7 +80,7 @@ spec:
                         default: ''
                   s3:
                     type: object
-                    description: An S3-compatible bucket.
+                    description: An S3-compatible bucket (experimental).
                     required:
                     - bucket
                     properties:
@@ -113,7 +113,7 @@ spec:
                           the cluster''s spec.serviceAccount.'
                   gcs:
                     type: object
-                    description: A Google Cloud Storage bucket.
+                    description: A Google Cloud Storage bucket (experimental).
                     required:
                     - bucket
                     properties:
@@ -142,7 +142,7 @@ spec:
                           spec.serviceAccount.
                   azure:
                     type: object
-                    description: An Azure Blob Storage container.
+                    description: An Azure Blob Storage container (experimental).
                     required:
                     - account
                     - container
@@ -379,7 +379,7 @@ spec:
                         default: ''
                   s3:
                     type: object
-                    description: An S3-compatible bucket.
+                    description: An S3-compatible bucket (experimental).
                     required:
                     - bucket
                     properties:
@@ -412,7 +412,7 @@ spec:
                           the cluster''s spec.serviceAccount.'
                   gcs:
                     type: object
-                    description: A Google Cloud Storage bucket.
+                    description: A Google Cloud Storage bucket (experimental).
                     required:
                     - bucket
                     properties:
@@ -441,7 +441,7 @@ spec:
                           spec.serviceAccount.
                   azure:
                     type: object
-                    description: An Azure Blob Storage container.
+                    description: An Azure Blob Storage container (experimental).
                     required:
                     - account
                     - container
@@ -948,7 +948,8 @@ spec:
               multiSite:
                 type: object
                 description: Run this cluster as one site of an ensemble that spans several Kubernetes
-                  clusters. Every site has its own RaftKeeperCluster and operator. See docs/operating/multi-site.md.
+                  clusters (experimental). Every site has its own RaftKeeperCluster and operator. See
+                  docs/operating/multi-site.md.
                 required:
                 - credentialsSecret
                 - localSite
@@ -2111,7 +2112,7 @@ spec:
                                 default: ''
                           s3:
                             type: object
-                            description: An S3-compatible bucket.
+                            description: An S3-compatible bucket (experimental).
                             required:
                             - bucket
                             properties:
@@ -2144,7 +2145,7 @@ spec:
                                   profile. See the cluster''s spec.serviceAccount.'
                           gcs:
                             type: object
-                            description: A Google Cloud Storage bucket.
+                            description: A Google Cloud Storage bucket (experimental).
                             required:
                             - bucket
                             properties:
@@ -2173,7 +2174,7 @@ spec:
                                   for GKE. See the cluster's spec.serviceAccount.
                           azure:
                             type: object
-                            description: An Azure Blob Storage container.
+                            description: An Azure Blob Storage container (experimental).
                             required:
                             - account
                             - container
@@ -2228,8 +2229,12 @@ spec:
                       message: exactly one of backupName and source must be set
                   import:
                     type: object
-                    description: Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another
+                    description: 'Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another
                       RaftKeeper.
+
+
+                      Importing from ClickHouse Keeper, or from RaftKeeper 2.x''s snapshot versions 0,
+                      1 and 3, is experimental.'
                     properties:
                       ensemble:
                         type: object

@@ -71,7 +71,7 @@ spec:
                         default: ''
                   s3:
                     type: object
-                    description: An S3-compatible bucket.
+                    description: An S3-compatible bucket (experimental).
                     required:
                     - bucket
                     properties:
@@ -104,7 +104,7 @@ spec:
                           the cluster''s spec.serviceAccount.'
                   gcs:
                     type: object
-                    description: A Google Cloud Storage bucket.
+                    description: A Google Cloud Storage bucket (experimental).
                     required:
                     - bucket
                     properties:
@@ -133,7 +133,7 @@ spec:
                           spec.serviceAccount.
                   azure:
                     type: object
-                    description: An Azure Blob Storage container.
+                    description: An Azure Blob Storage container (experimental).
                     required:
                     - account
                     - container

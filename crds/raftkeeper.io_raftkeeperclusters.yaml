@@ -367,7 +367,8 @@ spec:
               multiSite:
                 type: object
                 description: Run this cluster as one site of an ensemble that spans several Kubernetes
-                  clusters. Every site has its own RaftKeeperCluster and operator. See docs/operating/multi-site.md.
+                  clusters (experimental). Every site has its own RaftKeeperCluster and operator. See
+                  docs/operating/multi-site.md.
                 required:
                 - credentialsSecret
                 - localSite
@@ -1530,7 +1531,7 @@ spec:
                                 default: ''
                           s3:
                             type: object
-                            description: An S3-compatible bucket.
+                            description: An S3-compatible bucket (experimental).
                             required:
                             - bucket
                             properties:
@@ -1563,7 +1564,7 @@ spec:
                                   profile. See the cluster''s spec.serviceAccount.'
                           gcs:
                             type: object
-                            description: A Google Cloud Storage bucket.
+                            description: A Google Cloud Storage bucket (experimental).
                             required:
                             - bucket
                             properties:
@@ -1592,7 +1593,7 @@ spec:
                                   for GKE. See the cluster's spec.serviceAccount.
                           azure:
                             type: object
-                            description: An Azure Blob Storage container.
+                            description: An Azure Blob Storage container (experimental).
                             required:
                             - account
                             - container
@@ -1647,8 +1648,12 @@ spec:
                       message: exactly one of backupName and source must be set
                   import:
                     type: object
-                    description: Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another
+                    description: 'Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another
                       RaftKeeper.
+
+
+                      Importing from ClickHouse Keeper, or from RaftKeeper 2.x''s snapshot versions 0,
+                      1 and 3, is experimental.'
                     properties:
                       ensemble:
                         type: object

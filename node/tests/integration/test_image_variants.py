@@ -192,6 +192,7 @@ def test_standalone_node_converts_zookeeper_data_once(
     assert node.restart().cli("ls", "/") == (0, "[a, new, zookeeper]\n")
     node.stop()
     assert node.zookeeper_files() == original
+    assert "experimental" not in node.log_path.read_text()
 
     node.write_zookeeper_data("/a", "/b")
     assert "log is now log.1 up to zxid 0x2 (was log.1 up to zxid 0x1)" in node.refusal()
@@ -290,6 +291,7 @@ def test_enabling_authentication_restricts_the_root_acl(make: Make, size: int) -
 def test_member_responds_to_ruok_before_the_ensemble_forms(make: Make) -> None:
     first, *others = make_ensemble(make)
     first.launch().wait_for_log("node.waiting")
+    assert "an ensemble of this image is experimental" in first.log_path.read_text()
     assert_alive_but_not_serving(first)
     for member in others:
         member.launch()

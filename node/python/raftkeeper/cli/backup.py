@@ -30,7 +30,8 @@ from raftkeeper.wording import count, format_size
 RepositoryArgument = Annotated[
     str,
     typer.Argument(
-        help="Backup location: a directory, s3://bucket/prefix, gs://bucket/prefix or az://container/prefix."
+        help="Backup location: a directory, s3://bucket/prefix, gs://bucket/prefix or az://container/prefix. "
+        "Cloud storage is experimental."
     ),
 ]
 

@@ -39,8 +39,8 @@ def translate(
 ) -> None:
     """Translate another server's configuration to RaftKeeper's TOML.
 
-    Supports ZooKeeper, ClickHouse Keeper and RaftKeeper 2.x (C++). Comments in the output list the
-    remaining manual steps and the settings that were not translated.
+    Supports ZooKeeper, ClickHouse Keeper (experimental) and RaftKeeper 2.x (C++). Comments in the
+    output list the remaining manual steps and the settings that were not translated.
     """
     from raftkeeper.migration.config import translate_config
 

@@ -266,7 +266,8 @@ def migrate(
 
     A standalone ZooKeeper, ClickHouse Keeper, RaftKeeper or a subtree is copied over the client
     protocol. Sessions are then lost, and writers must stop before the cutover. --auth, --ca,
-    --certificate and --key apply to the source's client port.
+    --certificate and --key apply to the source's client port. Migration from ClickHouse Keeper is
+    experimental.
 
     After the initial copy, changes are replicated continuously. Press Enter or send SIGUSR1 to cut
     over. Progress is recorded in the target, so --resume continues after Ctrl-C or a crash, and never

@@ -65,7 +65,8 @@ def _state(
         str | None,
         typer.Option(
             metavar="LOCATION",
-            help="Restore the newest full backup in this location. Pass LOCATION/NAME.snap to choose one.",
+            help="Restore the newest full backup in this location. Pass LOCATION/NAME.snap to choose one. "
+            "Cloud storage is experimental.",
         ),
     ] = None,
 ) -> ZxidRange | Point | str:

@@ -65,6 +65,11 @@ def _start(file: Path, variant: Variant) -> int:
             config = settings.config
             set_up_logging("info", config.log.format)
             attempt = JoinAttempt(config, settings.servers)
+            if attempt.listed:
+                _notify(
+                    "an ensemble of this image is experimental; on Kubernetes, use the RaftKeeper "
+                    "operator instead (docs/migrating/kubernetes.md)"
+                )
             may_bootstrap = Volume(config, settings.data_dir, settings.log_dir, attempt).prepare(
                 os.environ.get(CONVERT_FROM, ""), variant.start_options().root_users, _notify
             )

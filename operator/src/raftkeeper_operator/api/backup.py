@@ -33,7 +33,7 @@ Endpoint = Annotated[str, Field(max_length=512, pattern=r"^https?://[^ ]+$")]
 
 
 class BackupBucket(ApiModel):
-    """An S3-compatible bucket."""
+    """An S3-compatible bucket (experimental)."""
 
     bucket: Annotated[str, Field(pattern=r"^[a-z0-9][-.a-z0-9]+[a-z0-9]$", max_length=63)]
     prefix: Prefix = ""
@@ -50,7 +50,7 @@ class BackupBucket(ApiModel):
 
 
 class GcsBucket(ApiModel):
-    """A Google Cloud Storage bucket."""
+    """A Google Cloud Storage bucket (experimental)."""
 
     bucket: Annotated[str, Field(pattern=r"^[a-z0-9][-._a-z0-9]+[a-z0-9]$", max_length=222)]
     prefix: Prefix = ""
@@ -66,7 +66,7 @@ class GcsBucket(ApiModel):
 
 
 class AzureContainer(ApiModel):
-    """An Azure Blob Storage container."""
+    """An Azure Blob Storage container (experimental)."""
 
     account: Annotated[str, Field(pattern=r"^[a-z0-9]{3,24}$", max_length=24)]
     """Name of the storage account."""

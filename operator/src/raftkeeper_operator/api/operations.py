@@ -113,7 +113,10 @@ class BootstrapSpec(ApiModel):
     restore: RestoreSpec | None = None
     """Initialize the ensemble from a backup."""
     import_: Annotated[ImportSpec | None, Field(alias="import")] = None
-    """Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another RaftKeeper."""
+    """Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another RaftKeeper.
+
+    Importing from ClickHouse Keeper, or from RaftKeeper 2.x's snapshot versions 0, 1 and 3, is experimental.
+    """
 
 
 class ForceQuorumSpec(ApiModel):
