@@ -2,19 +2,19 @@
 
 from collections.abc import Sequence
 
-from raftkeeper.admin.node_access import MemberView, Status
 from raftkeeper.protocol.disruption import Disruption, GrantStatus, Standing, check_disruption
 from raftkeeper.server.ensemble.leader_placement import DRAINED, SLOW_DISK
+from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
 
 
-def describe_grant(status: Status) -> GrantStatus | None:
+def describe_grant(status: EnsembleStatus) -> GrantStatus | None:
     """Return the current disruption grant, or None if there is none."""
     if (grant := status.grant) is None:
         return None
     return GrantStatus(member_id=grant.member, holder=grant.holder, granted_ms=grant.granted_ms)
 
 
-def standing_of(member: MemberView, config_index: int = 0) -> Standing:
+def standing_of(member: MemberStatus, config_index: int = 0) -> Standing:
     """Return a member's health, and whether it has stored `config_index`. This is meaningful only on the leader."""
     fault = ""
     if not (member.link_up and member.active and member.caught_up):
@@ -27,7 +27,11 @@ def standing_of(member: MemberView, config_index: int = 0) -> Standing:
 
 
 def judge_disruption(
-    member: MemberView, members: Sequence[MemberView], status: Status, *, removal: bool = False
+    member: MemberStatus,
+    members: Sequence[MemberStatus],
+    status: EnsembleStatus,
+    *,
+    removal: bool = False,
 ) -> Disruption | None:
     """Return whether `member` may be stopped or removed now, or None if this member is not the leader."""
     if status.leader_id != status.member_id:

@@ -7,7 +7,7 @@ sync with them.
 from enum import Enum
 from http import HTTPStatus
 
-from raftkeeper.raft import ChangeRejected, ChangeRejection, NotLeader
+from raftkeeper.raft import ChangeRejected, ChangeRejection
 
 
 class Code(Enum):
@@ -112,8 +112,3 @@ def not_leader(leader_id: int, address: str = "") -> AdminApiError:
         leader_id=leader_id,
         leader_address=address,
     )
-
-
-def from_not_leader(error: NotLeader, address: str = "") -> AdminApiError:
-    """Convert Raft's NotLeader exception to an API error."""
-    return not_leader(error.leader_id, address)

@@ -13,9 +13,10 @@ from contextlib import suppress
 
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import DISCOVERY_TIMEOUT_S, MembershipChanges, NewMember
-from raftkeeper.admin.node_access import MemberView, NodeAccess
+from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.protocol.addresses import is_address
 from raftkeeper.raft import Role
+from raftkeeper.server.ensemble.views import MemberStatus
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.peers.handshake import Hello, JoinRole
@@ -109,7 +110,7 @@ async def _take_next_step(access: NodeAccess, transport: PeerTransport, address:
     log.info("ensemble.join_step", address=address, **result)
 
 
-async def _is_former(transport: PeerTransport, other: MemberView, member: MemberView) -> bool:
+async def _is_former(transport: PeerTransport, other: MemberStatus, member: MemberStatus) -> bool:
     """Return whether the address of `other` now leads to `member`. One host can have several names."""
     if other.address == member.address:
         return True

@@ -10,7 +10,7 @@ from aiohttp import web
 
 from raftkeeper.admin.disruptions import judge_disruption
 from raftkeeper.admin.errors import AdminApiError
-from raftkeeper.admin.node_access import MemberView, NodeAccess
+from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.node_api import role_without_data
 from raftkeeper.admin.problems import find_problems
 from raftkeeper.admin.prometheus import render_metrics
@@ -37,6 +37,7 @@ from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.problems import Problem
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.server import logs
+from raftkeeper.server.ensemble.views import MemberStatus
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.settings.section import is_secret
@@ -133,7 +134,7 @@ class MemberApi:
             members=peers,
         )
 
-    def _describe_peer(self, member: MemberView, commit_index: int) -> Peer:
+    def _describe_peer(self, member: MemberStatus, commit_index: int) -> Peer:
         view = self._node.view
         if member.id == view.member_id:
             admin_address = view.config.admin_address

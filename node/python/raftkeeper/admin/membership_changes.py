@@ -10,20 +10,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from raftkeeper.admin.disruptions import describe_grant, judge_disruption, standing_of
-from raftkeeper.admin.errors import (
-    AdminApiError,
-    Code,
-    from_change_rejected,
-    from_not_leader,
-    not_leader,
-)
-from raftkeeper.admin.node_access import (
-    Discovery,
-    MemberView,
-    Operations,
-    Status,
-    Views,
-)
+from raftkeeper.admin.errors import AdminApiError, Code, from_change_rejected, not_leader
+from raftkeeper.admin.node_access import Views
 from raftkeeper.protocol.addresses import is_address
 from raftkeeper.protocol.disruption import explain_grant, tally_voters, why_grant_is_unproven
 from raftkeeper.raft import (
@@ -43,10 +31,13 @@ from raftkeeper.raft import (
     TransferRejected,
     Update,
 )
-from raftkeeper.server.ensemble.bootstrap import DiscoveredNode
+from raftkeeper.server.ensemble.bootstrap import Discovery
 from raftkeeper.server.ensemble.feature_level import why_not_raise, why_too_low
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
+from raftkeeper.server.ensemble.operations import Operations
+from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
 from raftkeeper.server.memory.alarm import why_too_small
+from raftkeeper.server.peers import DiscoveredNode
 
 DISCOVERY_TIMEOUT_S = 3.0
 """Timeout for querying a new node's identity. A node responds in milliseconds, but DNS can take a second."""
@@ -305,7 +296,7 @@ class MembershipChanges:
         try:
             leader_id = await self._operations.transfer(to, timeout_s=timeout_s)
         except NotLeader as error:
-            raise from_not_leader(error, self._address(error.leader_id)) from error
+            raise not_leader(error.leader_id, self._address(error.leader_id)) from error
         except TransferRejected as error:
             raise AdminApiError(
                 Code.TRANSFER_REJECTED,
@@ -321,7 +312,7 @@ class MembershipChanges:
             ) from error
         return {"operation": "transfer", "leader_id": leader_id, "changed": True}
 
-    def _require_leader(self, *, settled: bool = True) -> Status:
+    def _require_leader(self, *, settled: bool = True) -> EnsembleStatus:
         """Return this member's status, or raise AdminApiError if it is not the leader.
 
         With `settled`, also raise if a membership change is in progress.
@@ -438,7 +429,7 @@ class MembershipChanges:
         try:
             await self._operations.change(change, config_index, timeout_s=timeout_s)
         except NotLeader as error:
-            raise from_not_leader(error, self._address(error.leader_id)) from error
+            raise not_leader(error.leader_id, self._address(error.leader_id)) from error
         except TimeoutError as error:
             raise AdminApiError(
                 Code.OUTCOME_UNKNOWN,
@@ -475,10 +466,10 @@ class MembershipChanges:
             )
         return result
 
-    def _member(self, member: MemberId) -> MemberView | None:
+    def _member(self, member: MemberId) -> MemberStatus | None:
         return next((m for m in self._views.members() if m.id == member), None)
 
-    def _known_member(self, member: MemberId) -> MemberView:
+    def _known_member(self, member: MemberId) -> MemberStatus:
         if (found := self._member(member)) is None:
             unknown = ChangeRejected(ChangeRejection.UNKNOWN_MEMBER, member)
             raise from_change_rejected(unknown, self._views.status().config_index)
@@ -514,7 +505,7 @@ def _check_memory(problem: str) -> None:
         )
 
 
-def _details(member: MemberView) -> dict[str, Any]:
+def _details(member: MemberStatus) -> dict[str, Any]:
     return {name: getattr(member, name) for name in CHECKS}
 
 

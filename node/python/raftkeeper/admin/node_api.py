@@ -8,7 +8,7 @@ from typing import Any
 from raftkeeper.admin import monitoring
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges
-from raftkeeper.admin.node_access import MemberView, NodeAccess
+from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import format_address
@@ -18,6 +18,7 @@ from raftkeeper.protocol.import_record import ImportRecord
 from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.ensemble.views import MemberStatus
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.serving import assess_serving
@@ -182,7 +183,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
     }
 
 
-def describe_member(member: MemberView) -> models.Member:
+def describe_member(member: MemberStatus) -> models.Member:
     """Return a member's replicated attributes, which are the same on every node."""
     return {
         "id": member.id,

@@ -32,9 +32,10 @@ from typing import Any
 
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges, NewMember, check_address
-from raftkeeper.admin.node_access import MemberView, NodeAccess, Views
+from raftkeeper.admin.node_access import NodeAccess, Views
 from raftkeeper.protocol.addresses import PORT_MAX, format_address, is_address
 from raftkeeper.raft import NO_MEMBER
+from raftkeeper.server.ensemble.views import MemberStatus
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.view import NodeView
 
@@ -255,7 +256,7 @@ class ReconfigCommand:
         )
 
     async def _check_joining(
-        self, joining: Sequence[Joining], known: Mapping[int, MemberView]
+        self, joining: Sequence[Joining], known: Mapping[int, MemberStatus]
     ) -> None:
         """Verify the joining servers' IDs and addresses before changing anything."""
         next_id = self._views.next_id()
@@ -283,7 +284,7 @@ class ReconfigCommand:
                 if member is None:
                     self._changes.check_capacity(node, server.address)
 
-    async def _add_or_update(self, server: Joining, known: MemberView | None, index: int) -> int:
+    async def _add_or_update(self, server: Joining, known: MemberStatus | None, index: int) -> int:
         """Add or update a member to match `server`, and return the resulting config index."""
         if known is None:
             new = NewMember(server.address, priority=server.priority)

@@ -32,14 +32,14 @@ from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import EXIT_OK
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.peers.handshake import Hello, JoinRole
-from raftkeeper.server.peers.peer_snapshots import SnapshotFile, Snapshots
+from raftkeeper.server.peers.peer_snapshots import Snapshots
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.node_settings import build_transport
 from raftkeeper.server.shutdown import StopRequest
 from raftkeeper.server.startup import lock_data
 from raftkeeper.server.view import NodeParts, NodeView
-from raftkeeper.storage import DataDirectory, IncomingSnapshot, SnapshotStore
+from raftkeeper.storage import DataDirectory, IncomingSnapshot, SnapshotFile, SnapshotStore
 from raftkeeper.storage.files import RealFiles, translate_os_errors
 
 log = get_logger(__name__)

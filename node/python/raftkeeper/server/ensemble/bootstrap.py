@@ -17,6 +17,7 @@ from raftkeeper.raft import Member, Membership
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.peers import DiscoveredNode
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.storage import DataDirectory, Identity
@@ -29,29 +30,8 @@ DEFAULT_PRIORITY = 1
 """The default leader priority of a member, which expresses no preference."""
 
 
-class DiscoveredNode(Protocol):
-    """The identity that a node reports in response to a discovery request."""
-
-    @property
-    def cluster_id(self) -> bytes: ...
-    @property
-    def member_id(self) -> int: ...
-    @property
-    def incarnation(self) -> bytes: ...
-    @property
-    def feature_level(self) -> int: ...
-    @property
-    def zone(self) -> str: ...
-    @property
-    def priority(self) -> int: ...
-    @property
-    def client_address(self) -> str: ...
-    @property
-    def capacity_bytes(self) -> int: ...
-
-
 class Discovery(Protocol):
-    """The part of the peer transport that is used before the node has an identity."""
+    """The part of the peer transport that deals with nodes that may not be members yet."""
 
     def wait(self, incarnation: bytes, on_adopted: "Callable[[bytes, int], None]") -> None:
         """Start waiting to be added to an ensemble. `on_adopted` is called with the assigned cluster and member IDs."""

@@ -12,6 +12,7 @@ class EnsembleStatus:
 
     member_id: int
     role: str
+    """One of leader, follower, learner, candidate or pre-candidate."""
     leader_id: int
     """The current leader, or 0 if unknown."""
     term: int

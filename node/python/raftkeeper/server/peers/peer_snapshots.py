@@ -23,54 +23,12 @@ from raftkeeper.server.peers.handshake import Rejection, RejectionCause, encode_
 from raftkeeper.server.peers.peer_connection import ConnectionClosed, DialFailed, PeerConnection
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.peers.send_window import SendWindow
-from raftkeeper.storage import SnapshotMeta, StorageError
+from raftkeeper.storage import IncomingSnapshot, SnapshotFile, SnapshotMeta, StorageError
 
 log = get_logger(__name__)
 
 MakeExecutor = Callable[[int, str], Executor]
 """A function that creates worker threads for disk I/O, given their number and name."""
-
-
-class SnapshotFile(Protocol):
-    """An open snapshot file."""
-
-    @property
-    def index(self) -> int:
-        """Index of the last log entry that the snapshot covers."""
-
-    @property
-    def term(self) -> int:
-        """Term of the last log entry that the snapshot covers."""
-
-    @property
-    def size(self) -> int:
-        """Size of the file in bytes."""
-
-    def read(self, offset: int, length: int) -> bytes:
-        """Read up to `length` bytes at `offset`."""
-
-    def close(self) -> None:
-        """Close the file."""
-
-
-class IncomingSnapshot(Protocol):
-    """A partially received snapshot."""
-
-    @property
-    def offset(self) -> int:
-        """Number of bytes received so far."""
-
-    def add(self, data: bytes) -> None:
-        """Append the next bytes."""
-
-    def finish(self) -> SnapshotMeta:
-        """Verify the snapshot and durably add it to the store."""
-
-    def abandon(self) -> None:
-        """Delete the partial file."""
-
-    def close(self) -> None:
-        """Close the partial file, keeping it for a later attempt."""
 
 
 class Snapshots(Protocol):
