@@ -26,6 +26,13 @@ from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.peers.transport import PeerTransport
 from raftkeeper.server.state.recovered_state import initial_state_from
 from raftkeeper.server.wiring import build_driver
+from raftkeeper.server.write_path.interfaces import (
+    Capacity,
+    ControlMessage,
+    Demand,
+    LeaseGrant,
+    Touches,
+)
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
@@ -151,12 +158,14 @@ class PeerLinks:
     # Use the real transport's methods, so that they appear in call traces.
     send = PeerTransport.send
     send_batch = PeerTransport.send_batch
-    send_touches = PeerTransport.send_touches
-    send_lease_grant = PeerTransport.send_lease_grant
-    send_capacity = PeerTransport.send_capacity
+
+    def send_control(self, to: int, message: ControlMessage) -> None:
+        """Send only the messages that the write path depends on."""
+        if to in self.links and isinstance(message, Touches | LeaseGrant | Capacity | Demand):
+            self.links[to].send(message)
 
     def __getattr__(self, name: str) -> Callable[..., None]:
-        """Discard peer messages that are not part of the write path, such as state digests and snapshot transfers."""
+        """Ignore calls that are not part of the write path, such as snapshot transfers."""
         return lambda *_arguments, **_named: None
 
 

@@ -22,7 +22,7 @@ from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.peers import codec, handshake
 from raftkeeper.server.peers.authentication import Role, Transcript
 from raftkeeper.server.sasl.digest_md5 import PasswordExchange
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.write_path.interfaces import ForwardedBatch, Touches
 
 SEPARATOR = b"\xfe|\xfe"
 """The byte sequence that separates frames or records within one fuzzer input."""
@@ -141,7 +141,7 @@ def run_peer(data: bytes) -> None:
                 node.engine.disconnect(row["conn"])
             node.engine.queue_batch(2, number, batch)
             node.commit()
-        elif isinstance(message, codec.Touches):
+        elif isinstance(message, Touches):
             populated_node().engine.merge_touches(message.touches, NOW_US)
 
 
@@ -154,12 +154,10 @@ def peer_seeds() -> Iterator[bytes]:
     config = Entry(1, 1, EntryKind.CONFIG, Membership.of(voters=[1, 2]).encode())
     # `ON_THE_WIRE` has a sample of each message. Its `ForwardedBatch` and `Touches` samples have placeholder
     # payloads that the engine would reject, so replace them with valid ones.
-    messages = [
-        one for one, _ in ON_THE_WIRE if not isinstance(one, ForwardedBatch | codec.Touches)
-    ]
+    messages = [one for one, _ in ON_THE_WIRE if not isinstance(one, ForwardedBatch | Touches)]
     messages += (
         ForwardedBatch(1, *batch),
-        codec.Touches(1, populated_node().engine.take_touches(NOW_US)),
+        Touches(1, populated_node().engine.take_touches(NOW_US)),
     )
     for message in *messages, Append(1, 2, 1, 0, 0, (config,), 0, 0):
         yield codec.MESSAGE_CODEC.frame(message)[codec.FRAME_HEAD_BYTES :]

@@ -114,29 +114,11 @@ class PeerNode:
     def on_batch(self, *arguments: Any) -> None:
         self.received.append(arguments)
 
-    def on_lease_grant(self, *arguments: Any) -> None:
-        self.on_touches(*arguments)
-
-    def on_touches(self, *arguments: Any) -> None:
-        self.received.append(arguments)
-
-    def on_eligibility(self, *arguments: Any) -> None:
-        self.received.append(arguments)
-
-    def on_capacity(self, *arguments: Any) -> None:
+    def on_control(self, *arguments: Any) -> None:
         self.received.append(arguments)
 
     def on_contact(self, member: int, *, is_inbound: bool) -> None:
         pass
-
-    def on_digest(self, *arguments: Any) -> None:
-        self.received.append(arguments)
-
-    def on_reconfig_request(self, *arguments: Any) -> None:
-        self.received.append(arguments)
-
-    def on_reconfig_result(self, *arguments: Any) -> None:
-        self.received.append(arguments)
 
     def on_link_up(self, member: int) -> None:
         self.events.append(("up", member))

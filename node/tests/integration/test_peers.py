@@ -17,7 +17,7 @@ from raftkeeper._engine import frame_body
 from raftkeeper.raft import Entry
 from raftkeeper.raft.messages import Append, Heartbeat
 from raftkeeper.server.peers import link_limits
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.write_path.interfaces import Digest, Eligibility, ForwardedBatch, Touches
 
 
 @on_uvloop
@@ -28,17 +28,17 @@ async def test_one_connection_carries_messages_in_both_directions() -> None:
         one.transport.send(append)
         two.transport.send(beat)
         two.transport.send_batch(1, ForwardedBatch(3, 1, b"batch"))
-        two.transport.send_touches(1, 3, b"touches")
-        two.transport.send_eligibility(1, 3, "no space")
-        two.transport.send_digest(1, 5, 6, (1 << 64) - 1)
+        two.transport.send_control(1, Touches(3, b"touches"))
+        two.transport.send_control(1, Eligibility(3, "no space"))
+        two.transport.send_control(1, Digest(5, 6, (1 << 64) - 1))
         await async_wait_until(lambda: len(one.received) == 5 and two.received)
         assert two.received == [append]
         assert one.received == [
             beat,
             (2, ForwardedBatch(3, 1, b"batch")),
-            (2, 3, b"touches"),
-            (2, 3, "no space"),
-            (2, 5, 6, (1 << 64) - 1),
+            (2, Touches(3, b"touches")),
+            (2, Eligibility(3, "no space")),
+            (2, Digest(5, 6, (1 << 64) - 1)),
         ]
         (view,) = one.transport.views()
         (back,) = two.transport.views()

@@ -16,6 +16,7 @@ from raftkeeper.server.peers.authentication import Role, Transcript
 from raftkeeper.server.peers.codec import unpack
 from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
 from raftkeeper.server.write_path.barriers import Barriers
+from raftkeeper.server.write_path.interfaces import Touches
 from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory
 
@@ -160,7 +161,7 @@ def level_forgotten_by_a_change(replace: Replace) -> None:
 def lease_renewed_without_a_grant(replace: Replace) -> None:
     def tick(self: Leases, now_us: int) -> None:
         core, touches = self._core, self._engine.take_touches(now_us)
-        self._links.send_touches(core.leader_id, core.term, touches)
+        self._links.send_control(core.leader_id, Touches(core.term, touches))
         self._engine.renew_leases(self._engine.merge_touches(touches, now_us), now_us)
 
     replace(Leases, "tick", tick)

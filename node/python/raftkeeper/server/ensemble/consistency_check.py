@@ -18,7 +18,7 @@ from raftkeeper.raft import Index, MemberId, Membership, RaftCore
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.digests import Digests, State
 from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.write_path.interfaces import PeerLinks
+from raftkeeper.server.write_path.interfaces import Digest, PeerLinks
 
 
 class ConsistencyCheck:
@@ -112,7 +112,7 @@ class ConsistencyCheck:
         index, zxid, digest = self._engine.digest()
         majority = self._digests.record_own(index, zxid, digest, self._core.membership)
         for member in self._core.members:
-            self._links.send_digest(member, index, zxid, digest)
+            self._links.send_control(member, Digest(index, zxid, digest))
         if majority:
             self._on_mismatch(majority)
 
@@ -123,4 +123,4 @@ class ConsistencyCheck:
     def _respond(self, sender: MemberId, index: Index, mine: State) -> None:
         if self._responded.get(sender) != index:
             self._responded[sender] = index
-            self._links.send_digest(sender, index, *mine)
+            self._links.send_control(sender, Digest(index, *mine))

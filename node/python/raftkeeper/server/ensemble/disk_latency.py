@@ -11,7 +11,7 @@ from raftkeeper.raft import MemberId, RaftCore
 from raftkeeper.raft.quorum import majority
 from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.interfaces import PeerLinks
+from raftkeeper.server.write_path.interfaces import DiskReport, PeerLinks
 
 log = get_logger(__name__)
 
@@ -64,7 +64,7 @@ class DiskLatency:
         own_us = self._total_us // self._count
         self._total_us = self._count = 0
         for member in sorted(self._core.members & self._core.membership.voters):
-            self._links.send_disk_latency(member, own_us)
+            self._links.send_control(member, DiskReport(own_us))
         self._compare(own_us)
 
     def _compare(self, own_us: int) -> None:

@@ -21,7 +21,7 @@ from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.barriers import Barriers
-from raftkeeper.server.write_path.interfaces import LeaseGrant
+from raftkeeper.server.write_path.interfaces import LeaseGrant, Touches
 from raftkeeper.server.write_path.storage_health import StorageHealth
 
 log = get_logger(__name__)
@@ -152,7 +152,9 @@ class Leases:
         if core.leader is not None:
             self._acknowledge(core.leader_id, core.term, self._engine.take_touches(now_us))
         elif self._links.is_up(core.leader_id):
-            self._links.send_touches(core.leader_id, core.term, self._engine.take_touches(now_us))
+            self._links.send_control(
+                core.leader_id, Touches(core.term, self._engine.take_touches(now_us))
+            )
         else:
             return
         self._reported_term = core.term
@@ -165,4 +167,4 @@ class Leases:
         if to == self._core.config.member_id:
             self.on_grant(to, grant)
         else:
-            self._links.send_lease_grant(to, grant)
+            self._links.send_control(to, grant)

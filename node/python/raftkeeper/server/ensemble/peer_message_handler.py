@@ -7,7 +7,19 @@ run per event loop iteration.
 from raftkeeper.raft import Append, InvalidMessage, MemberId, Message
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.server.write_path.interfaces import Capacity, Demand, ForwardedBatch, LeaseGrant
+from raftkeeper.server.write_path.interfaces import (
+    Capacity,
+    ControlMessage,
+    Demand,
+    Digest,
+    DiskReport,
+    Eligibility,
+    ForwardedBatch,
+    LeaseGrant,
+    ReconfigRequest,
+    ReconfigResult,
+    Touches,
+)
 from raftkeeper.storage import SnapshotMeta
 
 log = get_logger(__name__)
@@ -48,40 +60,30 @@ class PeerMessageHandler:
     def on_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:
         self._driver.runner.guarded(self._take_batch, sender, batch)
 
-    def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
-        self._driver.runner.guarded(self._driver.leases.on_touches, sender, term, touches)
-        self._driver.runner.schedule()
-
-    def on_lease_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
-        self._driver.runner.guarded(self._driver.leases.on_grant, sender, grant)
-
-    def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
-        self._driver.runner.guarded(self._driver.peering.on_eligibility, sender, term, ineligible)
-
-    def on_capacity(self, sender: MemberId, report: Capacity | Demand) -> None:
-        self._driver.runner.guarded(self._driver.memory_alarm.on_report, sender, report)
+    def on_control(self, sender: MemberId, message: ControlMessage) -> None:
+        driver, guarded = self._driver, self._driver.runner.guarded
+        match message:
+            case Touches(term, touches):
+                guarded(driver.leases.on_touches, sender, term, touches)
+                driver.runner.schedule()
+            case LeaseGrant():
+                guarded(driver.leases.on_grant, sender, message)
+            case Eligibility(term, ineligible):
+                guarded(driver.peering.on_eligibility, sender, term, ineligible)
+            case Capacity() | Demand():
+                guarded(driver.memory_alarm.on_report, sender, message)
+            case DiskReport(fsync_us):
+                guarded(driver.disk_latency.on_report, sender, fsync_us)
+            case Digest(index, zxid, digest):
+                guarded(driver.consistency.on_digest, sender, index, zxid, digest)
+            case ReconfigRequest(number, body):
+                guarded(driver.reconfigs.on_reconfig_request, sender, number, body)
+            case ReconfigResult(number, error, config_index):
+                guarded(driver.reconfigs.on_reconfig_result, sender, number, error, config_index)
+                driver.runner.schedule()
 
     def on_contact(self, member: MemberId, *, is_inbound: bool) -> None:
         self._driver.core.note_contact(member, is_inbound=is_inbound)
-
-    def on_disk_latency(self, sender: MemberId, fsync_us: int) -> None:
-        self._driver.runner.guarded(self._driver.disk_latency.on_report, sender, fsync_us)
-
-    def on_digest(self, sender: MemberId, index: int, zxid: int, digest: int) -> None:
-        self._driver.runner.guarded(self._driver.consistency.on_digest, sender, index, zxid, digest)
-
-    def on_reconfig_request(self, sender: MemberId, number: int, body: bytes) -> None:
-        reconfigs = self._driver.reconfigs
-        self._driver.runner.guarded(reconfigs.on_reconfig_request, sender, number, body)
-
-    def on_reconfig_result(
-        self, sender: MemberId, number: int, error: int, config_index: int
-    ) -> None:
-        reconfigs = self._driver.reconfigs
-        self._driver.runner.guarded(
-            reconfigs.on_reconfig_result, sender, number, error, config_index
-        )
-        self._driver.runner.schedule()
 
     def on_link_up(self, member: MemberId) -> None:
         self._driver.runner.guarded(self._driver.peering.link_up, member)

@@ -29,7 +29,13 @@ from raftkeeper.server.write_path.batchers import (
     NoBatcher,
 )
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionMetrics
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, Loop, PeerLinks, RandInt
+from raftkeeper.server.write_path.interfaces import (
+    Eligibility,
+    ForwardedBatch,
+    Loop,
+    PeerLinks,
+    RandInt,
+)
 from raftkeeper.storage import Writer
 
 log = get_logger(__name__)
@@ -196,7 +202,7 @@ class Peering:
         report, now_us = (self._core.term, ineligible), self._clock.now_us()
         if (report != self._reported or now_us >= self._repeat_at_us) and self._is_linked_to_leader:
             self._reported, self._repeat_at_us = report, now_us + limits.REPEAT_REPORTS_US
-            self.links.send_eligibility(self._core.leader_id, *report)
+            self.links.send_control(self._core.leader_id, Eligibility(*report))
 
     def connect_new_members(self) -> None:
         """Connect to newly added members once their member IDs are final.

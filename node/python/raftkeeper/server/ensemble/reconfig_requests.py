@@ -14,7 +14,7 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.zookeeper_config import render_config
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
-from raftkeeper.server.write_path.interfaces import PeerLinks
+from raftkeeper.server.write_path.interfaces import PeerLinks, ReconfigRequest, ReconfigResult
 
 UNIMPLEMENTED = -6
 RECONFIG_IN_PROGRESS = -14
@@ -74,7 +74,7 @@ class ReconfigRequests:
                 self._number += 1
                 until_us = self._clock.now_us() + int(limits.RECONFIG_TIMEOUT_S * 1_000_000)
                 self._forwarded[self._number] = _Forwarded(conn, leader, until_us)
-                self._links.send_reconfig_request(leader, self._number, body)
+                self._links.send_control(leader, ReconfigRequest(self._number, body))
 
     def on_reconfig_result(
         self, sender: MemberId, number: int, error: int, config_index: int
@@ -117,7 +117,7 @@ class ReconfigRequests:
         """
 
         def reply(code: int) -> None:
-            self._links.send_reconfig_result(sender, number, -code, self._core.config_index)
+            self._links.send_control(sender, ReconfigResult(number, -code, self._core.config_index))
 
         if self.on_request is None:
             reply(UNIMPLEMENTED)

@@ -81,7 +81,7 @@ class MemoryAlarm:
             now_us, votes = self._clock.now_us(), core.membership.may_vote(core.config.member_id)
             if report != self._sent or now_us >= self._repeat_at_us or not votes:
                 self._sent, self._repeat_at_us = report, now_us + limits.REPEAT_REPORTS_US
-                self._links.send_capacity(core.leader_id, report)
+                self._links.send_control(core.leader_id, report)
         elif is_current and core.term_at(self._engine.applied_index) == core.term:
             self.on_report(core.config.member_id, report)
             self._propose_if_changed()
@@ -102,10 +102,10 @@ class MemoryAlarm:
             return
         if core.membership.may_vote(sender):
             # The member may not know of its promotion yet, and the quorum must not wait for it to find out.
-            self._links.send_capacity(sender, Demand(index, 0, 0))
+            self._links.send_control(sender, Demand(index, 0, 0))
         elif core.term_at(index) == core.term:
             limit_bytes = read_alarm(self._engine).state_limit_bytes
-            self._links.send_capacity(
+            self._links.send_control(
                 sender, Demand(index, read_needed_bytes(self._engine), limit_bytes)
             )
 

@@ -13,55 +13,21 @@ import msgpack  # type: ignore[import-untyped]
 from raftkeeper._engine import MessageCodec, frame_body
 from raftkeeper.raft import Entry, Membership
 from raftkeeper.raft.messages import BATCH, CONFIG, MESSAGES, NOOP
-from raftkeeper.server.write_path.interfaces import Capacity, Demand, ForwardedBatch, LeaseGrant
+from raftkeeper.server.write_path.interfaces import (
+    Capacity,
+    ControlMessage,
+    Demand,
+    Digest,
+    DiskReport,
+    Eligibility,
+    ForwardedBatch,
+    LeaseGrant,
+    ReconfigRequest,
+    ReconfigResult,
+    Touches,
+)
 
 _FIRST_NODE_MESSAGE = 64
-
-
-class Touches(NamedTuple):
-    """A report of session activity for the leader of `term`."""
-
-    term: int
-    touches: bytes
-
-
-class Digest(NamedTuple):
-    """The sender's state digest at log index `index`."""
-
-    index: int  # type: ignore[assignment]  # shadows tuple.index, which is unused
-    zxid: int
-    digest: int
-
-
-class ReconfigRequest(NamedTuple):
-    """A client's reconfig request, forwarded to the leader unchanged."""
-
-    number: int
-    """A request ID that the result echoes."""
-    body: bytes
-
-
-class ReconfigResult(NamedTuple):
-    """The result of the `ReconfigRequest` with the same number."""
-
-    number: int
-    error: int
-    """The negated ZooKeeper error code, or 0 for success."""
-    config_index: int
-    """Index of the leader's current membership."""
-
-
-class Eligibility(NamedTuple):
-    """A member's report to the leader on whether it is eligible for leadership, and if not, why."""
-
-    term: int
-    ineligible: str
-
-
-class DiskReport(NamedTuple):
-    """The sender's recent mean fsync time."""
-
-    fsync_us: int
 
 
 class Fragment(NamedTuple):
@@ -77,20 +43,7 @@ class FragmentAck(NamedTuple):
     """A message that acknowledges the oldest unacknowledged `Fragment`."""
 
 
-NodeMessage: TypeAlias = (
-    ForwardedBatch
-    | Touches
-    | Digest
-    | ReconfigRequest
-    | ReconfigResult
-    | Eligibility
-    | LeaseGrant
-    | Capacity
-    | DiskReport
-    | Fragment
-    | FragmentAck
-    | Demand
-)
+NodeMessage: TypeAlias = ForwardedBatch | ControlMessage | Fragment | FragmentAck
 
 NODE_MESSAGES: tuple[type[NodeMessage], ...] = (
     ForwardedBatch,

@@ -21,27 +21,16 @@ from typing import Self
 from raftkeeper._engine import FrameReader, MessageStream
 from raftkeeper.raft import Append, Message
 from raftkeeper.server.peers import link_limits
-from raftkeeper.server.peers.codec import (
-    MESSAGE_CODEC,
-    Digest,
-    DiskReport,
-    Eligibility,
-    Fragment,
-    FragmentAck,
-    NodeMessage,
-    ReconfigRequest,
-    ReconfigResult,
-    Touches,
-)
+from raftkeeper.server.peers.codec import MESSAGE_CODEC, Fragment, FragmentAck, NodeMessage
 from raftkeeper.server.peers.handshake import Hello, printable
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.peers.send_window import SendWindow
 from raftkeeper.server.write_path.interfaces import (
-    Capacity,
-    Demand,
+    ControlMessage,
+    Eligibility,
     ForwardedBatch,
-    LeaseGrant,
     PeerHandler,
+    ReconfigRequest,
 )
 from raftkeeper.storage.storage_options import ENTRY_BYTES_MAX
 
@@ -135,22 +124,10 @@ class Link(MessageStream, asyncio.Protocol):
                 self._on_fragment(data)
             case FragmentAck():
                 self._on_fragment_ack()
-            case DiskReport(fsync_us):
-                handler.on_disk_latency(self.member_id, fsync_us)
-            case Touches(term, touches):
-                handler.on_touches(self.member_id, term, touches)
-            case LeaseGrant():
-                handler.on_lease_grant(self.member_id, message)
             case Eligibility(term, ineligible):
-                handler.on_eligibility(self.member_id, term, printable(ineligible))
-            case Capacity() | Demand():
-                handler.on_capacity(self.member_id, message)
-            case Digest(index, zxid, digest):
-                handler.on_digest(self.member_id, index, zxid, digest)
-            case ReconfigRequest(number, body):
-                handler.on_reconfig_request(self.member_id, number, body)
-            case ReconfigResult(number, error, config_index):
-                handler.on_reconfig_result(self.member_id, number, error, config_index)
+                handler.on_control(self.member_id, Eligibility(term, printable(ineligible)))
+            case _ if isinstance(message, ControlMessage):
+                handler.on_control(self.member_id, message)
             case _:
                 self._on_malformed(
                     f"received a message from {message.sender} to {message.to} on the link from "

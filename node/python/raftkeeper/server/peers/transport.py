@@ -30,15 +30,7 @@ from raftkeeper.server.peers.authentication import (
     Tickets,
     dial_handshake,
 )
-from raftkeeper.server.peers.codec import (
-    CodecError,
-    Digest,
-    DiskReport,
-    Eligibility,
-    ReconfigRequest,
-    ReconfigResult,
-    Touches,
-)
+from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (
     NO_CLUSTER,
     NO_MEMBER,
@@ -72,10 +64,8 @@ from raftkeeper.server.peers.peer_snapshots import (
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
 from raftkeeper.server.write_path.interfaces import (
-    Capacity,
-    Demand,
+    ControlMessage,
     ForwardedBatch,
-    LeaseGrant,
     PeerHandler,
 )
 from raftkeeper.storage import Identity
@@ -297,47 +287,10 @@ class PeerTransport:
         if link:
             link.send_batch(batch)
 
-    def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
+    def send_control(self, to: MemberId, message: ControlMessage) -> None:
         link = self._link_table and self._link_table.links.get(to)
         if link:
-            link.send(Touches(term, touches))
-
-    def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(grant)
-
-    def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(Eligibility(term, ineligible))
-
-    def send_capacity(self, to: MemberId, report: Capacity | Demand) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(report)
-
-    def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(DiskReport(fsync_us))
-
-    def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(Digest(index, zxid, digest))
-
-    def send_reconfig_request(self, to: MemberId, number: int, body: bytes) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(ReconfigRequest(number, body))
-
-    def send_reconfig_result(
-        self, to: MemberId, number: int, error: int, config_index: int
-    ) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(ReconfigResult(number, error, config_index))
+            link.send(message)
 
     def fetch_snapshot(self, sender: MemberId, covers_index: int) -> None:
         if self._fetcher is not None:

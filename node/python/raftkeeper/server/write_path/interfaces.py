@@ -5,7 +5,7 @@ may block, and all callbacks run on the event loop's thread.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import NamedTuple, Protocol
+from typing import NamedTuple, Protocol, TypeAlias
 
 from raftkeeper.raft import Member, MemberId, Membership, Message
 from raftkeeper.storage import DataFault, SnapshotMeta
@@ -57,6 +57,68 @@ class LeaseGrant(NamedTuple):
     """The leader's commit index. Unlike the one in heartbeats, it is not capped at the receiver's match index."""
     log_stalled: bool
     """Whether the leader's log has stopped making progress."""
+
+
+class Touches(NamedTuple):
+    """A report of session activity for the leader of `term`."""
+
+    term: int
+    touches: bytes
+    """The result of `Engine.take_touches`."""
+
+
+class Digest(NamedTuple):
+    """The sender's state digest at log index `index`."""
+
+    index: int  # type: ignore[assignment]  # shadows tuple.index, which is unused
+    zxid: int
+    digest: int
+
+
+class ReconfigRequest(NamedTuple):
+    """A client's reconfig request, forwarded to the leader unchanged."""
+
+    number: int
+    """A request ID that the result echoes."""
+    body: bytes
+
+
+class ReconfigResult(NamedTuple):
+    """The result of the `ReconfigRequest` with the same number."""
+
+    number: int
+    error: int
+    """The negated ZooKeeper error code, or 0 for success."""
+    config_index: int
+    """Index of the leader's current membership."""
+
+
+class Eligibility(NamedTuple):
+    """A member's report to the leader on whether it is eligible for leadership, and if not, why."""
+
+    term: int
+    ineligible: str
+    """The reason, or '' if the member is eligible."""
+
+
+class DiskReport(NamedTuple):
+    """The sender's recent mean fsync time."""
+
+    fsync_us: int
+
+
+ControlMessage: TypeAlias = (
+    Touches
+    | LeaseGrant
+    | Eligibility
+    | Capacity
+    | Demand
+    | DiskReport
+    | Digest
+    | ReconfigRequest
+    | ReconfigResult
+)
+"""The messages between members, other than Raft's and the batches. Any of them may be lost."""
 
 
 class Loop(Protocol):
@@ -160,56 +222,8 @@ class PeerLinks(Protocol):
         all pending batches after reconnecting.
         """
 
-    def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
-        """Report session activity to the leader.
-
-        Args:
-            to: The leader.
-            term: The leader's term.
-            touches: The result of `Engine.take_touches`.
-        """
-
-    def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
-        """Acknowledge a member's session activity report, which renews that member's session leases."""
-
-    def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
-        """Tell the leader whether this member is eligible for leadership.
-
-        Args:
-            to: The leader.
-            term: The leader's term.
-            ineligible: The reason why this member is ineligible, or '' if it is eligible.
-        """
-
-    def send_capacity(self, to: MemberId, report: Capacity | Demand) -> None:
-        """Report to the leader how much state this member can hold, or respond to such a report."""
-
-    def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
-        """Report this member's mean fsync time."""
-
-    def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
-        """Send this member's last zxid and state digest at log index `index`."""
-
-    def send_reconfig_request(self, to: MemberId, number: int, body: bytes) -> None:
-        """Forward a client's reconfig request to the leader.
-
-        Args:
-            to: The leader.
-            number: A request ID that the result echoes.
-            body: The request in ZooKeeper's wire format.
-        """
-
-    def send_reconfig_result(
-        self, to: MemberId, number: int, error: int, config_index: int
-    ) -> None:
-        """Return the result of a forwarded reconfig request.
-
-        Args:
-            to: The member that forwarded it.
-            number: The request ID.
-            error: The negated ZooKeeper error code, or 0 for success.
-            config_index: The index of the leader's current membership.
-        """
+    def send_control(self, to: MemberId, message: ControlMessage) -> None:
+        """Send a control message to a member."""
 
     def fetch_snapshot(self, sender: MemberId, covers_index: int) -> None:
         """Fetch a snapshot in the background. Unless it is canceled, `on_snapshot` is called exactly once.
@@ -238,34 +252,11 @@ class PeerHandler(Protocol):
     def on_batch(self, sender: MemberId, batch: ForwardedBatch) -> None:
         """Handle a batch forwarded by a follower."""
 
-    def on_touches(self, sender: MemberId, term: int, touches: bytes) -> None:
-        """Handle a follower's report of session activity."""
-
-    def on_lease_grant(self, sender: MemberId, grant: LeaseGrant) -> None:
-        """Handle the leader's response to this member's report of session activity."""
-
-    def on_eligibility(self, sender: MemberId, term: int, ineligible: str) -> None:
-        """Record the reason why a follower is ineligible for leadership, or '' if it is eligible."""
-
-    def on_capacity(self, sender: MemberId, report: Capacity | Demand) -> None:
-        """Record how much state a follower can hold."""
+    def on_control(self, sender: MemberId, message: ControlMessage) -> None:
+        """Handle a control message."""
 
     def on_contact(self, member: MemberId, *, is_inbound: bool) -> None:
         """Record that a fragment arrived from `member` (`is_inbound`), or that it acknowledged one."""
-
-    def on_disk_latency(self, sender: MemberId, fsync_us: int) -> None:
-        """Handle a member's report of its mean fsync time."""
-
-    def on_digest(self, sender: MemberId, index: int, zxid: int, digest: int) -> None:
-        """Handle a member's state digest at log index `index`."""
-
-    def on_reconfig_request(self, sender: MemberId, number: int, body: bytes) -> None:
-        """Handle a reconfig request forwarded by another member."""
-
-    def on_reconfig_result(
-        self, sender: MemberId, number: int, error: int, config_index: int
-    ) -> None:
-        """Handle the leader's result for a forwarded reconfig request."""
 
     def on_link_up(self, member: MemberId) -> None:
         """Handle a new connection to a member. Nothing queued on an earlier connection is carried over."""
@@ -316,30 +307,7 @@ class NoLinks:
     def send_batch(self, to: MemberId, batch: ForwardedBatch) -> None:
         pass
 
-    def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
-        pass
-
-    def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
-        pass
-
-    def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
-        pass
-
-    def send_capacity(self, to: MemberId, report: Capacity | Demand) -> None:
-        pass
-
-    def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
-        pass
-
-    def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
-        pass
-
-    def send_reconfig_request(self, to: MemberId, number: int, body: bytes) -> None:
-        pass
-
-    def send_reconfig_result(
-        self, to: MemberId, number: int, error: int, config_index: int
-    ) -> None:
+    def send_control(self, to: MemberId, message: ControlMessage) -> None:
         pass
 
     def fetch_snapshot(self, sender: MemberId, covers_index: int) -> None:

@@ -7,7 +7,16 @@ from typing import Any
 
 from harness.faulty_files import InlineExecutor
 from raftkeeper.raft import NO_MEMBER, Member, Membership, Message, NotLeader, RaftCore, Role
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, LeaseGrant
+from raftkeeper.server.write_path.interfaces import (
+    ControlMessage,
+    Digest,
+    Eligibility,
+    ForwardedBatch,
+    LeaseGrant,
+    ReconfigRequest,
+    ReconfigResult,
+    Touches,
+)
 
 
 class BatchEngine:
@@ -265,23 +274,18 @@ class RecordingLinks:
     def send_batch(self, to: int, batch: ForwardedBatch) -> None:
         self.batches.append((to, batch))
 
-    def send_lease_grant(self, to: int, grant: LeaseGrant) -> None:
-        self.grants.append((to, grant.data))
-
-    def send_touches(self, to: int, term: int, touches: bytes) -> None:
-        self.touches.append((to, term, touches))
-
-    def send_eligibility(self, to: int, term: int, ineligible: str) -> None:
-        self.eligibility.append((to, term, ineligible))
-
-    def send_digest(self, to: int, index: int, zxid: int, digest: int) -> None:
-        self.digests.append((to, index, zxid, digest))
-
-    def send_reconfig_request(self, to: int, number: int, body: bytes) -> None:
-        self.asks.append((to, number, body))
-
-    def send_reconfig_result(self, to: int, number: int, error: int, config_index: int) -> None:
-        self.responses.append((to, number, error, config_index))
+    def send_control(self, to: int, message: ControlMessage) -> None:
+        if isinstance(message, LeaseGrant):
+            self.grants.append((to, message.data))
+            return
+        sent = {
+            Touches: self.touches,
+            Eligibility: self.eligibility,
+            Digest: self.digests,
+            ReconfigRequest: self.asks,
+            ReconfigResult: self.responses,
+        }
+        sent[type(message)].append((to, *message))
 
     def fetch_snapshot(self, sender: int, covers_index: int) -> None:
         self.fetches.append(sender)

@@ -26,19 +26,19 @@ from raftkeeper.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from raftkeeper.server.peers.codec import (
-    MESSAGE_CODEC,
-    NODE_MESSAGES,
+from raftkeeper.server.peers.codec import MESSAGE_CODEC, NODE_MESSAGES, Fragment, FragmentAck
+from raftkeeper.server.write_path.interfaces import (
+    Capacity,
+    Demand,
     Digest,
     DiskReport,
     Eligibility,
-    Fragment,
-    FragmentAck,
+    ForwardedBatch,
+    LeaseGrant,
     ReconfigRequest,
     ReconfigResult,
     Touches,
 )
-from raftkeeper.server.write_path.interfaces import Capacity, Demand, ForwardedBatch, LeaseGrant
 
 NUMBERS = st.integers(0, (1 << 63) - 1)
 VALUES: dict[object, st.SearchStrategy[Any]] = {

@@ -8,20 +8,18 @@ from tests.unit.server.fakes import FakeTransport
 from raftkeeper._engine import frame_body
 from raftkeeper.raft.messages import Append, Heartbeat
 from raftkeeper.server.peers import link_limits
-from raftkeeper.server.peers.codec import (
-    MESSAGE_CODEC,
+from raftkeeper.server.peers.codec import MESSAGE_CODEC, Fragment, FragmentAck
+from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
+from raftkeeper.server.peers.link import Link, LinkContext, Loss
+from raftkeeper.server.peers.peer_metrics import PeerMetrics
+from raftkeeper.server.write_path.interfaces import (
     Digest,
     Eligibility,
-    Fragment,
-    FragmentAck,
+    ForwardedBatch,
     ReconfigRequest,
     ReconfigResult,
     Touches,
 )
-from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
-from raftkeeper.server.peers.link import Link, LinkContext, Loss
-from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
 
 frame = MESSAGE_CODEC.frame
 PEER = LocalMember(b"c" * 16, 2, b"2" * 16, 7, "host:1", "test")
@@ -75,12 +73,12 @@ def test_messages_in_one_read_are_dispatched_in_order(fixture: Fixture) -> None:
     assert fixture.handler.calls == [
         ("on_batch", 2, ForwardedBatch(3, 1, b"g")),
         ("on_message", heartbeat),
-        ("on_touches", 2, 3, b"t"),
-        ("on_digest", 2, 7, 8, 9),
+        ("on_control", 2, Touches(3, b"t")),
+        ("on_control", 2, Digest(7, 8, 9)),
         ("on_batch", 2, ForwardedBatch(3, 2, b"h")),
-        ("on_reconfig_request", 2, 1, b"r"),
-        ("on_reconfig_result", 2, 1, 14, 5),
-        ("on_eligibility", 2, 3, "no?space"),
+        ("on_control", 2, ReconfigRequest(1, b"r")),
+        ("on_control", 2, ReconfigResult(1, 14, 5)),
+        ("on_control", 2, Eligibility(3, "no?space")),
     ]
 
 
