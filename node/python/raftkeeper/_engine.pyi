@@ -1331,10 +1331,8 @@ class LogWriter:
     """The size of the log segment to allocate next, or 0 if an empty one with room for the next block exists."""
     durable_segment: Final[int]
     """The sequence number of the first log segment that may contain blocks that are not durable yet."""
-    blocks: Final[int]
     bytes_written: Final[int]
     """Total size of the blocks written since startup."""
-    waiting_bytes: Final[int]
 
     def __new__(
         cls,

@@ -205,18 +205,8 @@ impl LogWriter {
     }
 
     #[getter]
-    const fn blocks(&self) -> u64 {
-        self.log.blocks
-    }
-
-    #[getter]
     const fn bytes_written(&self) -> u64 {
         self.log.bytes_written
-    }
-
-    #[getter]
-    const fn waiting_bytes(&self) -> u64 {
-        self.log.waiting_bytes
     }
 }
 

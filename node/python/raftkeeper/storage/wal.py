@@ -49,10 +49,6 @@ class Wal:
         return 0 if self._index.is_empty else self._index.last_index
 
     @property
-    def disk_bytes(self) -> int:
-        return sum(segment.size for segment in (*self._segments, *self._spares))
-
-    @property
     def has_full_segment(self) -> bool:
         self.follow()
         return len(self._segments) > 1

@@ -249,17 +249,6 @@ class Writer(LogWriter):
         self.depth = self._write_depth.update(fsyncs)
         return fsyncs
 
-    def metrics(self) -> dict[str, float]:
-        return {
-            "log_blocks": self.blocks,
-            "log_bytes": self.bytes_written,
-            "log_disk_bytes": self._wal.disk_bytes,
-            "log_first_index": self._wal.first_index,
-            "log_last_index": self._wal.last_index,
-            "log_waiting_bytes": self.waiting_bytes,
-            "log_full": float(bool(self.full)),
-        }
-
     def close(self) -> None:
         """Flush the pending records for which the log has space, stop the threads and close the files."""
         if self._failure is None:

@@ -272,7 +272,7 @@ def test_log_that_lost_every_entry_after_a_purge_is_truncated(member: Member) ->
     recovered = member.recover()
     assert (recovered.last_index, recovered.lost_tail) == (10, (1, LAST))
     _, writer = member.start()
-    assert writer.first_index == writer.metrics()["log_last_index"] == 0
+    assert writer.first_index == 0
 
 
 def test_mark_of_a_truncated_log_names_its_last_remaining_entry(member: Member) -> None:

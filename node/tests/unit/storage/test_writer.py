@@ -211,7 +211,7 @@ def test_hard_state_is_durable_before_the_log_is_reset() -> None:
         durable = fixture.writer.poll()
         assert durable != 1 or fixture.writer.idle
     assert durable == 1
-    assert fixture.writer.metrics()["log_first_index"] == 51
+    assert fixture.writer.first_index == 51
 
 
 def mark_on_disk(fixture: WriterFixture) -> LogMark:
@@ -376,14 +376,10 @@ def test_io_error_during_segment_allocation_is_fatal(step: int) -> None:
         work()
 
 
-def test_metrics_report_blocks_bytes_and_indexes() -> None:
+def test_written_bytes_are_counted() -> None:
     fixture = WriterFixture(manual=False)
     fixture.writer.write(1, None, [(1, 1, 2, b"x")])
-    metrics = fixture.writer.metrics()
-    assert metrics["log_blocks"] == 1
-    assert metrics["log_bytes"] == 512
-    assert metrics["log_disk_bytes"] == 2 * 8192
-    assert (metrics["log_first_index"], metrics["log_last_index"]) == (1, 1)
+    assert (fixture.writer.bytes_written, fixture.writer.first_index) == (512, 1)
     assert fixture.writer.collect_fsyncs() == []
 
 

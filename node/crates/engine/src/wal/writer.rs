@@ -118,7 +118,7 @@ pub struct LogWriter<P> {
     /// The file descriptor and offset at which the log's durable position (`Mark`) is stored.
     mark_position: (i32, u64),
     waiting: VecDeque<QueuedBlock<P>>,
-    pub waiting_bytes: u64,
+    waiting_bytes: u64,
     last_number: u64,
     /// The number of group commits that may be in flight. The active segment's descriptors limit it further.
     pub depth: usize,
@@ -135,7 +135,6 @@ pub struct LogWriter<P> {
     /// The sequence number of the first log segment that may contain blocks that are not durable yet.
     pub durable_segment: u64,
     positions: Vec<BlockPosition>,
-    pub blocks: u64,
     pub bytes_written: u64,
 }
 
@@ -165,7 +164,6 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
             durable_segment: segment.sequence,
             segments: VecDeque::from([segment]),
             positions: Vec::new(),
-            blocks: 0,
             bytes_written: 0,
         }
     }
@@ -409,7 +407,6 @@ impl<P: AsRef<[u8]>> LogWriter<P> {
         let last = views.last().map_or((0, 0), |record| (record.term, record.index));
         self.mark.advance(end, last);
         self.next_index = last.1.checked_add(1);
-        self.blocks += 1;
         self.bytes_written += data.len() as u64;
         let headers = records.iter().map(|(index, term, kind, _)| (*index, *term, *kind)).collect();
         self.positions.push((segment.sequence, start, segment.end, headers));
