@@ -789,8 +789,6 @@ class Usage(TypedDict):
 class UsageScan:
     """An incremental scan that measures a subtree. Znodes that change during the scan may be miscounted."""
 
-    scanned: Final[int]
-    """The number of znodes visited so far."""
     def step(self) -> Usage | None:
         """Scan for a few milliseconds.
 

@@ -260,11 +260,6 @@ pub struct UsageScan {
 
 #[pymethods]
 impl UsageScan {
-    #[getter]
-    const fn scanned(&self) -> u64 {
-        self.scan.scanned()
-    }
-
     fn step<'py>(&mut self, py: Python<'py>) -> PyResult<Option<results::Row<'py>>> {
         let Self { engine, scan } = self;
         let usage = engine.borrow_mut(py).with(|front| scan.step(front.machine()).cloned());

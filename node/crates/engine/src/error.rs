@@ -8,7 +8,6 @@ impl ErrorCode {
     pub const OK: Self = Self(0);
     pub const SYSTEM_ERROR: Self = Self(-1);
     pub const RUNTIME_INCONSISTENCY: Self = Self(-2);
-    pub const CONNECTION_LOSS: Self = Self(-4);
     pub const MARSHALLING_ERROR: Self = Self(-5);
     pub const UNIMPLEMENTED: Self = Self(-6);
     pub const BAD_ARGUMENTS: Self = Self(-8);

@@ -345,7 +345,7 @@ impl AclTable {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::jute::Reader;
 
@@ -353,7 +353,7 @@ mod tests {
         AuthId { scheme: scheme.into(), id: id.into() }
     }
 
-    fn encode(entries: &[(i32, &str, &str)]) -> Vec<u8> {
+    pub fn encode(entries: &[(i32, &str, &str)]) -> Vec<u8> {
         let mut out = Vec::new();
         out.put_i32(entries.len() as i32);
         for (perms, scheme, id) in entries {

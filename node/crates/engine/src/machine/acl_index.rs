@@ -142,18 +142,7 @@ mod tests {
 
     use super::super::acl_list::matches;
     use super::*;
-    use crate::jute::Writer;
-
-    fn encode(entries: &[(i32, &str, &str)]) -> Vec<u8> {
-        let mut out = Vec::new();
-        out.put_i32(entries.len() as i32);
-        for (perms, scheme, id) in entries {
-            out.put_i32(*perms);
-            out.put_string(scheme);
-            out.put_string(id);
-        }
-        out
-    }
+    use crate::machine::acl::tests::encode;
 
     fn scan_allows(encoded: &[u8], perms: i32, auth: &[AuthId]) -> bool {
         Entries::new(encoded).any(|entry| {

@@ -601,11 +601,6 @@ impl Machine {
         let entries = self.acls().flat_map(|(_, list)| acl_list::Entries::new(list));
         entries.map(|entry| entry.scheme.to_owned()).collect()
     }
-
-    /// Returns the number of distinct ACLs.
-    pub fn acl_count(&self) -> usize {
-        self.tree.acls.count()
-    }
 }
 
 /// Returns whether a request consumes a zxid. All do, except those that attach a session, bootstrap the cluster or set

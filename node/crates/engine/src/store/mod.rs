@@ -12,7 +12,7 @@
 //! | `history`, `versions` | point-in-time views for long reads |
 //! | `walk`, `restore` | writing a snapshot during updates, and loading one |
 //!
-//! The store does not interpret ACLs, sessions or zxids. Except for `restore_end`, no call takes time
+//! The store does not interpret ACLs, sessions or zxids. No call takes time
 //! proportional to the number of znodes, and every access counts toward the engine's work limit. A stale
 //! `NodeId` reads as an empty znode and never causes a panic.
 

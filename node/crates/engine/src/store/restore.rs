@@ -136,15 +136,6 @@ impl Store {
         Ok(true)
     }
 
-    /// Runs `restore_step` to completion.
-    ///
-    /// # Errors
-    /// Same as [`Self::restore_step`].
-    pub fn restore_end(&mut self, count: u64) -> Result<(), Corrupt> {
-        while self.restore_step(count, u32::MAX, |_, _, _| {})? {}
-        Ok(())
-    }
-
     fn restore_root(&mut self, parent: u32, name: &[u8]) -> Result<(), Corrupt> {
         let restore = self.restoring.as_mut().ok_or(Corrupt)?;
         if parent != NIL || !name.is_empty() || restore.has_root {

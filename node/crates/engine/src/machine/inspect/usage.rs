@@ -141,7 +141,6 @@ pub struct UsageScan {
     limit: usize,
     depth_max: usize,
     stack: Vec<Frame>,
-    scanned: u64,
     subtrees: Ranking,
     child_lists: Ranking,
     usage: Usage,
@@ -170,16 +169,10 @@ impl UsageScan {
             limit,
             depth_max,
             stack: vec![top],
-            scanned: 1,
             subtrees: Ranking::default(),
             child_lists: Ranking::default(),
             usage: Usage { total, ..Usage::default() },
         })
-    }
-
-    /// Returns the number of znodes visited so far.
-    pub const fn scanned(&self) -> u64 {
-        self.scanned
     }
 
     /// Scans until the work limit is reached. Returns the result once the scan is complete.
@@ -225,7 +218,6 @@ impl UsageScan {
         };
         parent.next = cursor.next(store);
         let Some((id, znode)) = cursor.child(store) else { return };
-        self.scanned += 1;
         parent.tally.children += 1;
         parent.tally.response_bytes += NAME_PREFIX_BYTES + znode.name.len() as u64;
         let (tally, is_visible) = (Tally::new(id, &znode), parent.is_listable);

@@ -98,7 +98,7 @@ fn failed_multi_is_rolled_back_completely() {
     assert_eq!(paths.map(|path| (world.stat(path), world.data(path))), before);
     assert_eq!(world.machine.ephemeral_paths(world.session), ["/e"]);
     assert_eq!(world.create("/a/b/c"), ErrorCode::OK, "the tree is intact");
-    assert_eq!(world.machine.acl_count(), 2, "the ACL of the failed create was removed");
+    assert_eq!(world.machine.tree.acls.count(), 2, "the ACL of the failed create was removed");
 }
 
 #[test]

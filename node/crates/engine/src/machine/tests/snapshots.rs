@@ -60,7 +60,7 @@ fn snapshot_restore_reproduces_the_state_for_any_chunk_size() {
         assert!(machine.sessions().eq(world.machine.sessions()));
         assert_eq!(machine.ephemeral_paths(world.session), ["/c/e-0000000000"]);
         assert_eq!((machine.tree.ttls.len(), machine.tree.containers.len()), (1, 1));
-        assert_eq!(machine.acl_count(), world.machine.acl_count());
+        assert_eq!(machine.tree.acls.count(), world.machine.tree.acls.count());
         let again: Vec<u8> = snapshot(&mut machine, 1 << 20).concat();
         assert_eq!(unframed(&again), unframed(&bytes));
         world.machine = machine;

@@ -210,7 +210,7 @@ fn set_acl_increments_the_acl_version_and_does_not_fire_watches() {
     world.auth = vec![id("super", "")];
     assert_eq!(world.send(ops::SET_ACL, &set_acl("/a", ANYONE, -1)), ErrorCode::OK);
     assert_eq!(world.create("/b"), ErrorCode::OK);
-    assert_eq!(world.machine.acl_count(), 2, "the open one, and that of /zookeeper/config");
+    assert_eq!(world.machine.tree.acls.count(), 2, "the open one, and that of /zookeeper/config");
 }
 
 #[test]

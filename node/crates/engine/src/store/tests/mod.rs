@@ -118,7 +118,7 @@ fn restored(records: &[Vec<u8>]) -> Result<Store, Corrupt> {
     for record in records {
         store.restore(&mut Reader::new(record))?;
     }
-    store.restore_end(records.len() as u64)?;
+    while store.restore_step(records.len() as u64, u32::MAX, |_, _, _| {})? {}
     Ok(store)
 }
 
