@@ -1278,6 +1278,9 @@ def certificate_dates(certificate: bytes) -> tuple[int, int]:
 
 # Writing and reading the write-ahead log
 
+SECTOR_BYTES_MAX: int
+"""The largest supported sector, which is also the unit in which the page cache writes."""
+
 _Mark: TypeAlias = tuple[tuple[int, int], tuple[int, int], tuple[int, int], bool]
 """The durable position of the log, as the fields of `storage.hard_state.LogMark`."""
 _DiskWrite: TypeAlias = tuple[int, int, bytes]

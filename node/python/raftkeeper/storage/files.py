@@ -14,8 +14,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Protocol, TypeGuard
 
-from raftkeeper._engine import direct_alignment
-from raftkeeper.storage.layout import SECTOR_BYTES, SECTOR_BYTES_MAX
+from raftkeeper._engine import SECTOR_BYTES_MAX, direct_alignment
+from raftkeeper.storage.layout import SECTOR_BYTES
 from raftkeeper.storage.storage_errors import StorageError, StorageFull
 
 NO_SPACE = frozenset({errno.ENOSPC, errno.EDQUOT})

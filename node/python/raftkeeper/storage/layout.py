@@ -46,8 +46,6 @@ It is not a Raft entry.
 
 SECTOR_BYTES = 512
 """The smallest unit that disks write atomically. Segment headers and hard state slots fit in one."""
-SECTOR_BYTES_MAX = 4096
-"""The largest supported sector, which is also the unit in which the page cache writes."""
 
 _SEGMENT = re.compile(r"(\d{20})\.log")
 _SNAPSHOT = re.compile(r"(\d{20})-(\d{20})(\.installed)?\.snap")

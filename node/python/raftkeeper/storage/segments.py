@@ -17,15 +17,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from raftkeeper._engine import crc32c
+from raftkeeper._engine import SECTOR_BYTES_MAX, crc32c
 from raftkeeper.storage.files import NO_DESCRIPTOR, Files, opened
-from raftkeeper.storage.layout import (
-    FORMAT_VERSION,
-    SECTOR_BYTES,
-    SECTOR_BYTES_MAX,
-    segment_name,
-    temporary_path,
-)
+from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, segment_name, temporary_path
 from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
 from raftkeeper.storage.storage_options import ZERO_CHUNK_BYTES
 
