@@ -49,18 +49,6 @@ pub struct ClientServer {
     server: Server,
 }
 
-impl ClientServer {
-    fn with_engine<T: Send>(
-        &self,
-        py: Python<'_>,
-        work: impl FnOnce(&mut RoutedEngine) -> T + Send,
-    ) -> T {
-        let mut engine = self.engine.borrow_mut(py);
-        let Engine { shared, key } = &mut *engine;
-        shared.call(key, work)
-    }
-}
-
 #[pymethods]
 impl ClientServer {
     #[new]
@@ -120,11 +108,11 @@ impl ClientServer {
     }
 
     fn admit(&self, py: Python<'_>) {
-        self.with_engine(py, |routed| routed.is_admitting = true);
+        self.engine.borrow_mut(py).with_routes(|routed| routed.is_admitting = true);
     }
 
     fn disconnect_all(&self, py: Python<'_>) {
-        self.with_engine(py, |routed| routed.is_admitting = false);
+        self.engine.borrow_mut(py).with_routes(|routed| routed.is_admitting = false);
         self.server.broadcast(Broadcast::Abort);
     }
 
@@ -136,7 +124,7 @@ impl ClientServer {
 
     #[getter]
     fn connected(&self, py: Python<'_>) -> usize {
-        self.with_engine(py, |routed| routed.connected())
+        self.engine.borrow_mut(py).with_routes(|routed| routed.connected())
     }
 
     fn take_notices(&self) -> Vec<NoticeRow> {
@@ -170,7 +158,7 @@ impl ClientServer {
     }
 
     fn stop_reading(&self, py: Python<'_>) {
-        self.with_engine(py, RoutedEngine::stop_reading);
+        self.engine.borrow_mut(py).with_routes(RoutedEngine::stop_reading);
         self.server.broadcast(Broadcast::StopReading);
     }
 

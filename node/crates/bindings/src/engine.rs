@@ -27,7 +27,11 @@ pub struct Engine {
 
 impl Engine {
     pub fn with<T: Send>(&mut self, work: impl FnOnce(&mut Front) -> T + Send) -> T {
-        self.shared.call(&mut self.key, |routed| work(&mut routed.front))
+        self.with_routes(|routed| work(&mut routed.front))
+    }
+
+    pub fn with_routes<T: Send>(&mut self, work: impl FnOnce(&mut RoutedEngine) -> T + Send) -> T {
+        self.shared.call(&mut self.key, work)
     }
 }
 
@@ -116,18 +120,11 @@ impl Engine {
         self.with(|front| front.connect(address, now_us))
     }
 
-    fn feed<'py>(
-        &mut self,
-        py: Python<'py>,
-        conn: u64,
-        data: &[u8],
-        now_us: i64,
-    ) -> Bound<'py, PyBytes> {
-        let output = self.with(|front| {
+    fn feed(&mut self, conn: u64, data: &[u8], now_us: i64) -> Vec<u8> {
+        self.with(|front| {
             front.feed(conn, data, now_us);
             front.take_output(conn)
-        });
-        PyBytes::new(py, &output)
+        })
     }
 
     fn disconnect(&mut self, conn: u64) {
@@ -147,18 +144,15 @@ impl Engine {
     // Proposing and applying log entries
 
     #[pyo3(signature = (*, cluster_id, secret, first_session, now_ms, hold = false))]
-    fn bootstrap_entry<'py>(
+    fn bootstrap_entry(
         &mut self,
-        py: Python<'py>,
         cluster_id: &[u8],
         secret: &[u8],
         first_session: i64,
         now_ms: i64,
         hold: bool,
-    ) -> Bound<'py, PyBytes> {
-        let entry = self
-            .with(|front| front.bootstrap_entry(cluster_id, secret, first_session, now_ms, hold));
-        PyBytes::new(py, &entry)
+    ) -> Vec<u8> {
+        self.with(|front| front.bootstrap_entry(cluster_id, secret, first_session, now_ms, hold))
     }
 
     #[getter]
@@ -171,19 +165,16 @@ impl Engine {
         self.with(|front| front.machine().bootstrapped())
     }
 
-    fn take_entry<'py>(&mut self, py: Python<'py>, now_ms: i64) -> Option<Bound<'py, PyBytes>> {
-        let batch = self.with(|front| front.take_entry(now_ms))?;
-        Some(PyBytes::new(py, &batch))
+    fn take_entry(&mut self, now_ms: i64) -> Option<Vec<u8>> {
+        self.with(|front| front.take_entry(now_ms))
     }
 
     fn apply(&mut self, index: u64, payload: &[u8], now_us: i64) -> PyResult<bool> {
         self.with(|front| front.apply(index, payload, now_us)).map_err(to_py)
     }
 
-    fn take_replies<'py>(&mut self, py: Python<'py>) -> Vec<(u64, Bound<'py, PyBytes>)> {
-        let replies: Vec<_> =
-            self.with(|front| core::iter::from_fn(|| front.take_reply()).collect());
-        replies.into_iter().map(|(conn, output)| (conn, PyBytes::new(py, &output))).collect()
+    fn take_replies(&mut self) -> Vec<(u64, Vec<u8>)> {
+        self.with(|front| core::iter::from_fn(|| front.take_reply()).collect())
     }
 
     #[getter]
@@ -303,14 +294,9 @@ impl Engine {
         self.with(|front| front.discard_queued_batches(member));
     }
 
-    fn next_entry<'py>(
-        &mut self,
-        py: Python<'py>,
-        now_ms: i64,
-        pending_bytes_max: usize,
-    ) -> Option<(Bound<'py, PyBytes>, Vec<u32>)> {
+    fn next_entry(&mut self, now_ms: i64, pending_bytes_max: usize) -> Option<(Vec<u8>, Vec<u32>)> {
         let proposal = self.with(|front| front.next_entry(now_ms, pending_bytes_max))?;
-        Some((PyBytes::new(py, &proposal.payload), proposal.followers))
+        Some((proposal.payload, proposal.followers))
     }
 
     fn discard_batches(&mut self) {
@@ -331,21 +317,13 @@ impl Engine {
         self.with(|front| front.has_urgent_touches())
     }
 
-    fn take_touches<'py>(&mut self, py: Python<'py>, now_us: i64) -> Bound<'py, PyBytes> {
-        PyBytes::new(py, &self.with(|front| front.take_touches(now_us)))
+    fn take_touches(&mut self, now_us: i64) -> Vec<u8> {
+        self.with(|front| front.take_touches(now_us))
     }
 
-    fn merge_touches<'py>(
-        &mut self,
-        py: Python<'py>,
-        touches: &[u8],
-        now_us: i64,
-    ) -> PyResult<Bound<'py, PyBytes>> {
+    fn merge_touches(&mut self, touches: &[u8], now_us: i64) -> PyResult<Vec<u8>> {
         let grant = self.with(|front| front.merge_touches(touches, now_us));
-        Ok(PyBytes::new(
-            py,
-            &grant.map_err(|_| PyValueError::new_err("malformed session activity report"))?,
-        ))
+        grant.map_err(|_| PyValueError::new_err("malformed session activity report"))
     }
 
     fn renew_leases(&mut self, grant: &[u8], now_us: i64) -> PyResult<bool> {

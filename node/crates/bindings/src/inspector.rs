@@ -43,15 +43,6 @@ impl Inspector {
     fn with<T: Send>(&self, py: Python<'_>, work: impl FnOnce(&mut Front) -> T + Send) -> T {
         self.engine.borrow_mut(py).with(work)
     }
-
-    fn with_routes<T: Send>(
-        &self,
-        py: Python<'_>,
-        work: impl FnOnce(&RoutedEngine) -> T + Send,
-    ) -> T {
-        let Engine { shared, key } = &mut *self.engine.borrow_mut(py);
-        shared.call(key, |routed| work(routed))
-    }
 }
 
 #[pymethods]
@@ -126,7 +117,7 @@ impl Inspector {
     ) -> Dict<'py> {
         let cursor = cursor.unwrap_or(i64::MIN);
         let query = SessionQuery { cursor, limit: clamp(limit), local_only, address };
-        let (ports, page) = self.with_routes(py, |routed| {
+        let (ports, page) = self.engine.borrow_mut(py).with_routes(|routed| {
             let page = routed.front.session_page(query);
             (ports(routed, &page.sessions), page)
         });
@@ -152,7 +143,7 @@ impl Inspector {
                 )));
             }
         };
-        let (ports, sessions) = self.with_routes(py, |routed| {
+        let (ports, sessions) = self.engine.borrow_mut(py).with_routes(|routed| {
             let sessions = routed.front.top_sessions(order, address, clamp(limit));
             (ports(routed, &sessions), sessions)
         });
@@ -166,7 +157,7 @@ impl Inspector {
         session: i64,
         limit: i64,
     ) -> PyResult<Option<results::Row<'py>>> {
-        let found = self.with_routes(py, |routed| {
+        let found = self.engine.borrow_mut(py).with_routes(|routed| {
             let detail = routed.front.session_detail(session, clamp(limit))?;
             Ok(detail.map(|detail| (port(routed, &detail.info), detail)))
         });

@@ -42,11 +42,7 @@ impl Rows {
 
     fn __next__<'py>(&mut self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let Self { engine, next, cursor } = self;
-        let row = {
-            let mut engine = engine.borrow_mut(py);
-            let Engine { shared, key } = &mut *engine;
-            shared.call(key, |routed| next(routed, cursor))
-        };
+        let row = engine.borrow_mut(py).with_routes(|routed| next(routed, cursor));
         match row {
             None => Ok(None),
             Some(Row::Connection(view, port)) => {
