@@ -34,7 +34,9 @@ from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges, NewMember, check_address
 from raftkeeper.admin.node_access import NodeAccess, Views
 from raftkeeper.protocol.addresses import PORT_MAX, format_address, is_address
+from raftkeeper.protocol.wire import BAD_VERSION, OK, SYSTEM_ERROR, take_whole_buffer
 from raftkeeper.raft import NO_MEMBER
+from raftkeeper.server.ensemble.reconfig_requests import RECONFIG_IN_PROGRESS
 from raftkeeper.server.ensemble.views import MemberStatus
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.view import NodeView
@@ -85,7 +87,7 @@ def parse_request(body: bytes) -> Reconfig:
         leaving, at = _string(body, at)
         members, at = _string(body, at)
         (version,) = struct.unpack_from(">q", body, at)
-    except (struct.error, UnicodeDecodeError) as error:
+    except (struct.error, ValueError) as error:
         raise ReconfigError("the reconfig request is truncated or is not valid UTF-8") from error
     if members:
         # The Java client sends the member list in configuration file format, with one server per line and a
@@ -134,11 +136,8 @@ def parse_server(text: str) -> Joining:
 
 
 def _string(body: bytes, at: int) -> tuple[str, int]:
-    (length,) = struct.unpack_from(">i", body, at)
-    end = at + 4 + max(length, 0)
-    if end > len(body):
-        raise struct.error("truncated string")
-    return body[at + 4 : end].decode(), end
+    data, end = take_whole_buffer(body, at)
+    return data.decode(), end
 
 
 def _split(text: str) -> list[str]:
@@ -162,12 +161,8 @@ that, even with the default minimum session timeout.
 CATCH_UP_POLL_S = 0.05
 """Polling interval while a learner catches up. Polling is needed because replication progress raises no event."""
 
-OK = 0
-SYSTEM_ERROR = -1
 BAD_ARGUMENTS = -8
 NEW_CONFIG_NO_QUORUM = -13
-RECONFIG_IN_PROGRESS = -14
-BAD_VERSION = -103
 
 _CODES = {
     Code.CONFIG_INDEX_STALE: BAD_VERSION,

@@ -8,11 +8,11 @@ import asyncio
 import secrets
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 
 from raftkeeper._engine import Engine, StateImport
 from raftkeeper.client.session import Reply
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.paths import child_path
 from raftkeeper.server import limits
 from raftkeeper.server.state.forced_recovery import SECRET_BYTES
 from raftkeeper.server.state.recovered_state import load_state
@@ -20,19 +20,6 @@ from raftkeeper.server.state.recovered_state import load_state
 _SIZE_LIMIT_BYTES = 1 << 30
 _ABORT, _PAUSE_READING = 2, 3
 """The codes with which `Engine.take_actions` asks to abort a connection or to pause reading from it."""
-
-
-@dataclass(frozen=True, slots=True)
-class Znode:
-    """A znode's path, data and main stat fields."""
-
-    path: str
-    data: bytes
-    czxid: int
-    mzxid: int
-    version: int
-    owner: int
-    children: int
 
 
 def empty_engine() -> Engine:
@@ -129,15 +116,14 @@ class SnapshotTree:
         self.sessions = [(session, timeout) for session, timeout, _ in self._engine.sessions()]
         self._client = EngineClient(self._engine)
 
-    def walk(self) -> Iterator[Znode]:
-        """Yield every znode depth-first, with siblings sorted by name."""
+    def walk(self) -> Iterator[tuple[str, bytes, wire.Stat]]:
+        """Yield the path, data and Stat of every znode, depth-first, with siblings sorted by name."""
         stack = ["/"]
         while stack:
             path = stack.pop()
-            yield self._get(path)
+            yield path, *wire.parse_data_and_stat(self._read(wire.GET_DATA, path))
             names = sorted(wire.parse_names(self._read(wire.GET_CHILDREN, path)), reverse=True)
-            prefix = path if path == "/" else f"{path}/"
-            stack.extend(prefix + name for name in names)
+            stack.extend(child_path(path, name) for name in names)
 
     def _read(self, op: int, path: str) -> bytes:
         reply = self._client.call(wire.read_request(op, path))
@@ -146,16 +132,3 @@ class SnapshotTree:
                 f"reading {path} from the snapshot failed: {wire.describe_error(reply.error)}"
             )
         return reply.body
-
-    def _get(self, path: str) -> Znode:
-        reply = self._read(wire.GET_DATA, path)
-        stat = wire.parse_stat(reply)
-        return Znode(
-            path=path,
-            data=wire.parse_data(reply),
-            czxid=stat.czxid,
-            mzxid=stat.mzxid,
-            version=stat.version,
-            owner=stat.owner,
-            children=stat.children,
-        )

@@ -195,25 +195,25 @@ def _print_tree(
         print(f"# entry {tree.index}, zxid 0x{tree.zxid:x}, {len(tree.sessions)} sessions")
         for session, timeout_ms in tree.sessions:
             print(f"# session {format_hex(session)}, timeout {timeout_ms} ms")
-    for znode in tree.walk():
-        owner = format_hex(znode.owner)
+    for path, content, stat in tree.walk():
+        owner = format_hex(stat.owner)
         if as_json:
             row: dict[str, Any] = {
-                "path": znode.path,
-                "bytes": len(znode.data),
-                "version": znode.version,
-                "czxid": f"0x{znode.czxid:x}",
-                "mzxid": f"0x{znode.mzxid:x}",
+                "path": path,
+                "bytes": len(content),
+                "version": stat.version,
+                "czxid": f"0x{stat.czxid:x}",
+                "mzxid": f"0x{stat.mzxid:x}",
                 "owner": owner,
-                "children": znode.children,
+                "children": stat.children,
             }
             if with_data:
-                row["data_hex"] = znode.data.hex()
+                row["data_hex"] = content.hex()
             print(json.dumps(row))
             continue
-        ephemeral = f", ephemeral owner {owner}" if znode.owner else ""
-        line = f"{znode.path}  {len(znode.data)} bytes, version {znode.version}{ephemeral}"
-        print_text(f"{line}  {znode.data!r}" if with_data else line, multiline=False)
+        ephemeral = f", ephemeral owner {owner}" if stat.owner else ""
+        line = f"{path}  {len(content)} bytes, version {stat.version}{ephemeral}"
+        print_text(f"{line}  {content!r}" if with_data else line, multiline=False)
 
 
 def _find_snapshot(found: Inspection, name: str) -> SnapshotMeta:

@@ -22,7 +22,6 @@ REQUEST_TIMEOUT_S: Final = 10.0
 SESSIONS_MAX: Final = 16
 """Maximum number of pooled ZooKeeper sessions. Users with the same identities share a session."""
 
-_SKIPPED_IN_MULTI: Final = -2
 _INT: Final = struct.Struct(">i")
 _MESSAGES: Final = {
     wire.BAD_VERSION: "another client has changed the znode",
@@ -167,7 +166,9 @@ class Znodes:
         # If the multi failed, each result consists of a header with opcode -1, followed by an error code.
         if wire.MULTI_HEADER.unpack_from(results)[0] == -1:
             codes = struct.unpack_from(">" + "9xi" * len(versions), results)
-            raise _rejection(next(code for code in codes if code not in {0, _SKIPPED_IN_MULTI}))
+            raise _rejection(
+                next(code for code in codes if code not in {0, wire.RUNTIME_INCONSISTENCY})
+            )
 
     async def _call(self, request: bytes) -> bytes:
         (reply,) = await self._pool.send(self._identities, [request])

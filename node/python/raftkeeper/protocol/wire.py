@@ -445,6 +445,14 @@ def take_buffer(body: bytes, at: int) -> tuple[bytes, int]:
     return body[at + 4 : end], end
 
 
+def take_whole_buffer(body: bytes, at: int) -> tuple[bytes, int]:
+    """Return the same as `take_buffer`, but raise ValueError if the buffer is truncated."""
+    data, end = take_buffer(body, at)
+    if end > len(body):
+        raise ValueError(f"invalid string length {end - at - 4}")
+    return data, end
+
+
 def take_stat(body: bytes, at: int) -> tuple[Stat, int]:
     """Return the Stat at offset `at` and the offset after it."""
     return Stat(*STAT.unpack_from(body, at)), at + STAT_BYTES

@@ -8,13 +8,12 @@ execution. The conversion fails if a request might have had a different result o
 import base64
 import hashlib
 import struct
-from collections.abc import Iterable, Iterator, Sequence
-from typing import Protocol
+from collections.abc import Iterable, Iterator
 
+from raftkeeper._engine import StateImport
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.records import (
     OPEN,
-    AclEntry,
     AclList,
     AuthIdentity,
     LogRequest,
@@ -23,6 +22,7 @@ from raftkeeper.migration.offline.records import (
     SnapshotHeader,
     Znode,
 )
+from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import KEEPER, ZOOKEEPER, is_server_metadata
 
 CREATE, DELETE, SET_DATA, SET_ACL, CHECK, MULTI, CREATE2 = 1, 2, 5, 7, 13, 14, 15
@@ -67,37 +67,16 @@ ZNODE_BATCH_SIZE = 2_000
 TIMEOUT_MS_MAX = 0x7FFFFFFF
 
 _LENGTH = struct.Struct(">i")
-_MULTI_HEADER = struct.Struct(">i?i")
 _TIMEOUTS = {20: struct.Struct(">8xq4x"), 16: struct.Struct(">8xi4x")}
 """The layout of a new-session request, keyed by its length: 20 bytes in ClickHouse Keeper, 16 in RaftKeeper 2.x."""
 
 PlainZnode = tuple[str, bytes | None, tuple[int, ...]]
 
 
-class State(Protocol):
-    """The subset of `StateImport` that the replay uses."""
-
-    zxid: int
-    is_clickhouse: bool
-
-    def put_acl(self, encoded: bytes) -> int: ...
-    def put_znodes(self, znodes: Sequence[PlainZnode]) -> None: ...
-    def put_session(self, session: int, timeout_ms: int) -> None: ...
-    def request(  # noqa: PLR0917  matches the engine's signature
-        self,
-        session: int,
-        op: int,
-        body: bytes,
-        auth: Sequence[tuple[str, str]],
-        zxid: int,
-        time_ms: int,
-    ) -> int: ...
-
-
 class Replay:
     """Applies a snapshot and the following log to a state."""
 
-    def __init__(self, state: State, *, is_clickhouse: bool = False) -> None:
+    def __init__(self, state: StateImport, *, is_clickhouse: bool = False) -> None:
         self._state = state
         self._is_clickhouse = state.is_clickhouse = is_clickhouse
         self._uncertain_roots = {KEEPER} if is_clickhouse else {KEEPER, ZOOKEEPER}
@@ -127,7 +106,8 @@ class Replay:
                     self._state.put_znodes(znodes)
                     znodes = []
             elif isinstance(record, AclList):
-                self._acls[record.number] = self._state.put_acl(_encode_acl(record.entries))
+                acl = [wire.AclEntry(bits, *identity) for bits, identity in record.entries]
+                self._acls[record.number] = self._state.put_acl(wire.encode_acl(acl))
             elif isinstance(record, Session):
                 self._put_session(record)
             elif isinstance(record, SnapshotHeader):
@@ -239,8 +219,8 @@ class Replay:
 
     def _authenticate(self, request: LogRequest) -> None:
         """Apply an auth request (kind i32, scheme, credentials). Both servers support only the digest scheme."""
-        scheme, pos = _parse_string(request.body, _LENGTH.size)
-        credentials, _ = _parse_string(request.body, pos)
+        scheme, pos = wire.take_whole_buffer(request.body, _LENGTH.size)
+        credentials, _ = wire.take_whole_buffer(request.body, pos)
         if scheme != b"digest" or credentials.count(b":") != 1:
             return
         hashed = base64.b64encode(hashlib.sha1(credentials, usedforsecurity=False).digest())
@@ -263,23 +243,12 @@ def _ambiguous(request: LogRequest, problem: str) -> ConversionError:
     )
 
 
-def _encode_acl(entries: Sequence[AclEntry]) -> bytes:
-    """Encode an ACL in wire format."""
-    out = [_LENGTH.pack(len(entries))]
-    for entry in entries:
-        out.append(_LENGTH.pack(entry.permissions))
-        for text in entry.identity:
-            encoded = text.encode()
-            out += [_LENGTH.pack(len(encoded)), encoded]
-    return b"".join(out)
-
-
 def _check_multi(request: LogRequest, uncertain_roots: set[str]) -> None:
     """Check that every operation in a multi will have the same result on replay as it had on the old server."""
     body, pos = request.body, 0
     while True:
-        op, is_end, _ = _MULTI_HEADER.unpack_from(body, pos)
-        pos += _MULTI_HEADER.size
+        op, is_end, _ = wire.MULTI_HEADER.unpack_from(body, pos)
+        pos += wire.MULTI_HEADER.size
         if is_end:
             return
         if op not in IN_MULTI:
@@ -290,7 +259,7 @@ def _check_multi(request: LogRequest, uncertain_roots: set[str]) -> None:
 def _check_operation(request: LogRequest, pos: int, op: int, uncertain_roots: set[str]) -> int:
     """Check that one operation can be replayed, and return the offset at which it ends."""
     body = request.body
-    encoded, pos = _parse_string(body, pos)
+    encoded, pos = wire.take_whole_buffer(body, pos)
     path = encoded.decode(errors="replace")
     if "/".join(path.split("/", 2)[:2]) in uncertain_roots:
         raise _ambiguous(
@@ -298,22 +267,13 @@ def _check_operation(request: LogRequest, pos: int, op: int, uncertain_roots: se
         )
     has_path_only = op in {DELETE, CHECK, CHECK_NOT_EXISTS, TRY_REMOVE, REMOVE_RECURSIVE}
     if not has_path_only and op != SET_ACL:
-        _, pos = _parse_string(body, pos)
+        _, pos = wire.take_whole_buffer(body, pos)
     if not has_path_only and op != SET_DATA:
         (count,) = _LENGTH.unpack_from(body, pos)
         pos += _LENGTH.size
         for _ in range(count):
-            scheme, pos = _parse_string(body, pos + _LENGTH.size)
+            scheme, pos = wire.take_whole_buffer(body, pos + _LENGTH.size)
             if scheme not in SCHEMES:
                 raise _ambiguous(request, "has an ACL scheme that the old server did not support")
-            _, pos = _parse_string(body, pos)
+            _, pos = wire.take_whole_buffer(body, pos)
     return pos + (12 if op == CREATE_TTL else 4)
-
-
-def _parse_string(body: bytes, pos: int) -> tuple[bytes, int]:
-    (length,) = _LENGTH.unpack_from(body, pos)
-    pos += _LENGTH.size
-    end = pos + max(length, 0)
-    if end > len(body):
-        raise ValueError(f"invalid string length {length} in a request")
-    return body[pos:end], end

@@ -37,6 +37,7 @@ from raftkeeper.migration.offline.records import (
     SnapshotHeader,
     Znode,
 )
+from raftkeeper.protocol import wire
 from raftkeeper.storage.snapshot_file import decompress_frame
 
 HEAD, TAIL = b"SnapHead", b"SnapTail"
@@ -52,7 +53,6 @@ _BATCH = struct.Struct("<II")
 _BODY = struct.Struct("<ii")
 _LENGTH = struct.Struct("<i")
 _SHORT, _LONG = struct.Struct(">i"), struct.Struct(">q")
-_STAT = struct.Struct(">qqqqiiiqiiq")
 _FLAGS_BYTES = 2
 _OPEN_IDS = {0, -1}
 
@@ -235,22 +235,15 @@ def _slice(data: bytes, pos: int, length: int) -> bytes:
     return data[pos : pos + length]
 
 
-def _parse_string(data: bytes, pos: int) -> tuple[bytes, int]:
-    (length,) = _SHORT.unpack_from(data, pos)
-    pos += _SHORT.size
-    value = _slice(data, pos, max(length, 0))
-    return value, pos + len(value)
-
-
 def _parse_number(element: bytes) -> tuple[str, int]:
-    key, pos = _parse_string(element, 0)
+    key, pos = wire.take_whole_buffer(element, 0)
     (value,) = _LONG.unpack_from(element, pos)
     return key.decode(), value
 
 
 def _parse_identity(element: bytes, pos: int) -> tuple[AuthIdentity, int]:
-    scheme, pos = _parse_string(element, pos)
-    name, pos = _parse_string(element, pos)
+    scheme, pos = wire.take_whole_buffer(element, pos)
+    name, pos = wire.take_whole_buffer(element, pos)
     return AuthIdentity(scheme.decode(), name.decode()), pos
 
 
@@ -284,8 +277,8 @@ def _parse_entries(element: bytes, pos: int) -> tuple[tuple[AclEntry, ...], int]
 
 def _parse_znode(element: bytes, version: int) -> Znode:
     """Parse a znode. Version 0 has an inline ACL, which RaftKeeper 2.x never enforced, so it is ignored."""
-    path, pos = _parse_string(element, 0)
-    data, pos = _parse_string(element, pos)
+    path, pos = wire.take_whole_buffer(element, 0)
+    data, pos = wire.take_whole_buffer(element, pos)
     acl = OPEN
     if version == 0:
         _, pos = _parse_entries(element, pos)
@@ -293,11 +286,11 @@ def _parse_znode(element: bytes, version: int) -> Znode:
         (acl,) = _LONG.unpack_from(element, pos)
         pos += _LONG.size
     pos += _FLAGS_BYTES
-    if pos + _STAT.size != len(element):
+    if pos + wire.STAT.size != len(element):
         raise ValueError(
-            f"invalid znode length: expected {pos + _STAT.size} bytes, got {len(element)}"
+            f"invalid znode length: expected {pos + wire.STAT.size} bytes, got {len(element)}"
         )
-    stat = _STAT.unpack_from(element, pos)
+    stat = wire.STAT.unpack_from(element, pos)
     czxid, mzxid, ctime, mtime, znode_version, creates, aversion, owner, _, _, pzxid = stat
     return Znode(
         path=path.decode(),
