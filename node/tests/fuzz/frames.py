@@ -160,4 +160,4 @@ def peer_seeds() -> Iterator[bytes]:
         Touches(1, populated_node().engine.take_touches(NOW_US)),
     )
     for message in *messages, Append(1, 2, 1, 0, 0, (config,), 0, 0):
-        yield codec.MESSAGE_CODEC.frame(message)[codec.FRAME_HEAD_BYTES :]
+        yield codec.MESSAGE_CODEC.frame(message)[len(frame_body(b"")) :]

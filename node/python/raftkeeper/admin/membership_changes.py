@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from raftkeeper.admin.api_messages import bad_request
 from raftkeeper.admin.disruptions import describe_grant, judge_disruption, standing_of
 from raftkeeper.admin.errors import AdminApiError, Code, from_change_rejected, not_leader
 from raftkeeper.admin.node_access import Views
@@ -516,7 +517,7 @@ def _format_ids(members: Sequence[MemberId] | set[MemberId]) -> str:
 def check_address(address: str) -> None:
     """Raise AdminApiError unless `address` has the form host:port."""
     if not is_address(address):
-        raise _bad_request(
+        raise bad_request(
             f"{_abbreviate(address)} is not a valid address",
             "use host:port, with the member's peer port",
         )
@@ -525,7 +526,7 @@ def check_address(address: str) -> None:
 def check_client_address(address: str) -> None:
     """Raise AdminApiError unless `address` is empty or has the form host:port."""
     if address and not is_address(address):
-        raise _bad_request(
+        raise bad_request(
             f"{_abbreviate(address)} is not a valid client address",
             "use host:port, or an empty string to advertise no address",
         )
@@ -534,7 +535,7 @@ def check_client_address(address: str) -> None:
 def check_zone(zone: str) -> None:
     """Raise AdminApiError unless `zone` is empty or a valid zone name."""
     if len(zone) > ZONE_CHARACTERS_MAX or not zone.isprintable():
-        raise _bad_request(
+        raise bad_request(
             f"{_abbreviate(zone)} is not a valid zone",
             f"use at most {ZONE_CHARACTERS_MAX} printable characters",
         )
@@ -543,7 +544,7 @@ def check_zone(zone: str) -> None:
 def check_priority(priority: int) -> None:
     """Raise AdminApiError if `priority` is out of range."""
     if not 0 <= priority <= PRIORITY_MAX:
-        raise _bad_request(
+        raise bad_request(
             f"{_abbreviate(str(priority))} is not a valid priority",
             f"use a value from 0 to {PRIORITY_MAX}",
         )
@@ -559,10 +560,6 @@ CHECKS: dict[str, Callable[[Any], None]] = {
 
 Only changed fields are validated, because a standalone member may have no address.
 """
-
-
-def _bad_request(message: str, hint: str) -> AdminApiError:
-    return AdminApiError(Code.BAD_REQUEST, message, hint)
 
 
 def _abbreviate(text: str) -> str:

@@ -12,12 +12,12 @@ from pathlib import Path
 from time import process_time
 from typing import Any, NamedTuple
 
+from raftkeeper._engine import Histogram
 from raftkeeper.admin.monitoring import Value, describe_mode, describe_version, read_metrics
 from raftkeeper.admin.problems import grant_age_ms
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import limiter
 from raftkeeper.server.view import NodeParts, NodeView
-from raftkeeper.server.write_path.driver_metrics import Histogram
 
 US_PER_MS = 1000
 

@@ -26,7 +26,7 @@ from raftkeeper.wording import duration, format_size
 DISK_FREE_FRACTION_MIN: Final = 0.15
 DISK_AMPLE_BYTES: Final = 8 << 30
 """Free space that is enough beside four snapshots, even if it is a small part of a large, shared disk."""
-EXPIRY_WARNING_S: Final = 7 * 86_400
+EXPIRY_WARNING_S: Final = limits.CERTIFICATE_EXPIRY_WARNING_DAYS * 86_400
 LIFETIME_DIVISOR: Final = 5
 """A certificate must also be in the last fifth of its lifetime, because a short-lived one is always near expiry."""
 

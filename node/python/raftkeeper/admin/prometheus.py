@@ -14,6 +14,7 @@ from prometheus_client import Metric, generate_latest
 from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, SummaryMetricFamily
 from prometheus_client.registry import Collector
 
+from raftkeeper._engine import Histogram
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.admin.node_metrics import ensemble_metrics, member_progress
@@ -24,7 +25,6 @@ from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.state.sequence_counters import read_counter_usage
 from raftkeeper.server.tls import LoadedTls
 from raftkeeper.server.view import NodeParts, NodeView
-from raftkeeper.server.write_path.driver_metrics import Histogram
 
 COUNTERS = node_metrics.COUNTERS | frozenset(
     (

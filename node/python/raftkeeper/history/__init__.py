@@ -32,7 +32,7 @@ from raftkeeper.history.restore import (
 )
 from raftkeeper.history.sources import DirectorySource, EnsembleSource, Source, read_windows
 from raftkeeper.history.values import read_changed_values, read_value
-from raftkeeper.transfer.findings import PathList, SubtreeRestore
+from raftkeeper.transfer.findings import SubtreeRestore
 
 __all__ = [
     "Actor",
@@ -43,7 +43,6 @@ __all__ = [
     "History",
     "HistoryError",
     "OutsideWindow",
-    "PathList",
     "Point",
     "Restore",
     "Source",

@@ -87,13 +87,12 @@ from raftkeeper.raft.messages import (
     Role,
     SnapshotFetch,
     SnapshotOffer,
-    SoftState,
     TimeoutNow,
     VoteReply,
     VoteRequest,
 )
 from raftkeeper.raft.options import InitialState, RaftConfig
-from raftkeeper.raft.progress import FollowerState, FollowerStatus
+from raftkeeper.raft.progress import FollowerState
 from raftkeeper.raft.ready import Ready, SnapshotMeta
 
 __all__ = [
@@ -112,7 +111,6 @@ __all__ = [
     "Entry",
     "EntryKind",
     "FollowerState",
-    "FollowerStatus",
     "Grant",
     "HardState",
     "Heartbeat",
@@ -147,7 +145,6 @@ __all__ = [
     "SnapshotFetch",
     "SnapshotMeta",
     "SnapshotOffer",
-    "SoftState",
     "TimeoutNow",
     "TransferInProgress",
     "TransferRejected",

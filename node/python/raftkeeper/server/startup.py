@@ -47,9 +47,8 @@ log = get_logger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class OpenData:
-    """A locked, validated data directory and the state loaded from it."""
+    """The state loaded from a locked, validated data directory."""
 
-    directory: DataDirectory
     identity: Identity
     engine: Engine
     core: RaftCore
@@ -208,7 +207,7 @@ async def open_data(
             f"the data directory belongs to an ensemble (other members: {members}), but the "
             "peer port is disabled; set peer.enabled to true"
         )
-    return OpenData(directory, identity, engine, core, recovered.snapshot, snapshot_load_us)
+    return OpenData(identity, engine, core, recovered.snapshot, snapshot_load_us)
 
 
 def _log_lost_tail(recovered: Recovered) -> None:

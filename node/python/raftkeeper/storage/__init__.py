@@ -7,7 +7,7 @@ lists the files. A failed write or fsync is fatal; a full disk is recoverable.
 
 from raftkeeper.storage.data_directory import DataDirectory
 from raftkeeper.storage.data_faults import DataFault
-from raftkeeper.storage.directory_swap import DirectorySwap, discard_data
+from raftkeeper.storage.directory_swap import discard_data
 from raftkeeper.storage.identity import Identity
 from raftkeeper.storage.recovery import Recovered
 from raftkeeper.storage.snapshot_file import SnapshotMeta
@@ -27,7 +27,6 @@ __all__ = [
     "CORRUPTION_HINT",
     "DataDirectory",
     "DataFault",
-    "DirectorySwap",
     "Identity",
     "IncomingSnapshot",
     "Record",

@@ -94,6 +94,5 @@ def read_identity(files: Files, path: Path) -> Identity | None:
         member_id=value["member_id"],
         incarnation=bytes.fromhex(value["incarnation"]),
         bootstraps=value["bootstraps"],
-        # Default to 0, because a directory that has never been through a forced recovery may lack this field.
-        recovery_epoch=value.get("recovery_epoch", 0),
+        recovery_epoch=value["recovery_epoch"],
     )

@@ -24,7 +24,6 @@ from raftkeeper.storage import (
     StorageOptions,
     discard_data,
 )
-from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.identity import read_identity
 
 ROOT = Path("/data")
@@ -268,23 +267,6 @@ def test_discard_is_a_no_op_without_data() -> None:
     files = files.copy()
     assert discard_data(ROOT, OPTIONS, 1, files=files) is None
     assert read_identity(files, ROOT / "identity") == Identity.waiting(b"w" * 16, 1)
-
-
-def test_missing_recovery_epoch_in_the_identity_defaults_to_zero(tmp_path: Path) -> None:
-    from raftkeeper._engine import crc32c
-
-    body = json.dumps(
-        {
-            "version": 1,
-            "cluster_id": OLD.cluster_id.hex(),
-            "member_id": 2,
-            "incarnation": OLD.incarnation.hex(),
-            "bootstraps": False,
-        }
-    ).encode()
-    path = tmp_path / "identity"
-    path.write_bytes(body + b"\n" + f"crc32c {crc32c(body):08x}\n".encode())
-    assert read_identity(RealFiles(), path) == OLD
 
 
 def test_invalid_swap_file_fails_startup() -> None:

@@ -8,13 +8,10 @@ The driver and `app` use `transport`, which is built on:
 - `peer_snapshots`, which sends and fetches snapshots.
 """
 
-from raftkeeper.server.peers.peer_metrics import PeerMetrics, PeerView
 from raftkeeper.server.peers.transport import DiscoveredNode, PeerSettings, PeerTransport
 
 __all__ = [
     "DiscoveredNode",
-    "PeerMetrics",
     "PeerSettings",
     "PeerTransport",
-    "PeerView",
 ]

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, TypeAlias, cast, get_type_hints
 
 import msgpack  # type: ignore[import-untyped]
 
-from raftkeeper._engine import MessageCodec, frame_body
+from raftkeeper._engine import MessageCodec
 from raftkeeper.raft import Entry, Membership
 from raftkeeper.raft.messages import BATCH, CONFIG, MESSAGES, NOOP
 from raftkeeper.server.write_path.interfaces import (
@@ -64,7 +64,6 @@ NODE_MESSAGES: tuple[type[NodeMessage], ...] = (
 A new message needs a new protocol version, because an unknown type closes the link.
 """
 
-FRAME_HEAD_BYTES: Final = len(frame_body(b""))
 _FIELDS = {
     "sender": "member",
     "to": "member",

@@ -12,13 +12,12 @@ from enum import Enum
 from typing import Any, Final, NamedTuple
 
 from raftkeeper.protocol.addresses import is_address
-from raftkeeper.raft import BASE_LEVEL
+from raftkeeper.raft import BASE_LEVEL, NO_MEMBER
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, why_incompatible, why_too_low
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
 from raftkeeper.server.peers import codec, link_limits
 
 NO_CLUSTER: Final = bytes(16)
-NO_MEMBER: Final = 0
 
 
 class Purpose(Enum):

@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from raftkeeper.raft import BASE_LEVEL, Member, MemberId, Membership, Message
+from raftkeeper.raft import BASE_LEVEL, NO_MEMBER, Member, MemberId, Membership, Message
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
@@ -33,7 +33,6 @@ from raftkeeper.server.peers.authentication import (
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (
     NO_CLUSTER,
-    NO_MEMBER,
     Hello,
     JoinRole,
     LocalMember,

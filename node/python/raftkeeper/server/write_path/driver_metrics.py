@@ -7,8 +7,6 @@ from raftkeeper.raft import NO_MEMBER, MemberId
 from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
 
-__all__ = ["DriverMetrics", "ElectionMetrics", "Histogram"]
-
 log = get_logger(__name__)
 
 
