@@ -38,7 +38,7 @@ from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTE
 from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
 from raftkeeper.server.memory.alarm import why_too_small
-from raftkeeper.server.peers import DiscoveredNode
+from raftkeeper.server.peers.handshake import Hello
 
 DISCOVERY_TIMEOUT_S = 3.0
 """Timeout for querying a new node's identity. A node responds in milliseconds, but DNS can take a second."""
@@ -347,7 +347,7 @@ class MembershipChanges:
             voters=sorted(voters),
         )
 
-    def _check_level(self, node: DiscoveredNode | None, address: str) -> None:
+    def _check_level(self, node: Hello | None, address: str) -> None:
         """Raise AdminApiError if the node to be added does not support the ensemble's feature level.
 
         An unreachable node is checked later, in the peer handshake. If the feature level is raised after this
@@ -364,7 +364,7 @@ class MembershipChanges:
                 "upgrade the new node to the release that this member runs",
             )
 
-    def check_capacity(self, node: DiscoveredNode | None, address: str) -> None:
+    def check_capacity(self, node: Hello | None, address: str) -> None:
         """Raise AdminApiError if the node to be added cannot hold the state.
 
         An unreachable node stops by itself if it is too small, and cannot be promoted.
@@ -379,13 +379,13 @@ class MembershipChanges:
         for member in sorted(voters - self._voters()):
             _check_memory(self._views.why_not_promote(member))
 
-    async def _discover(self, address: str) -> DiscoveredNode | None:
+    async def _discover(self, address: str) -> Hello | None:
         """Return the identity of the node at `address`, or None if it is unreachable."""
         if self._discovery is None:
             return None
         return await self._discovery.discover(address, DISCOVERY_TIMEOUT_S)
 
-    async def identify_node(self, address: str, cluster_id: bytes) -> DiscoveredNode:
+    async def identify_node(self, address: str, cluster_id: bytes) -> Hello:
         """Return the identity of the node at `address`.
 
         Raises:

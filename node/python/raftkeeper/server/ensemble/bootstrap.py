@@ -17,7 +17,7 @@ from raftkeeper.raft import Member, Membership
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
-from raftkeeper.server.peers import DiscoveredNode
+from raftkeeper.server.peers.handshake import Hello
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.storage import DataDirectory, Identity
@@ -36,7 +36,7 @@ class Discovery(Protocol):
     def wait(self, incarnation: bytes, on_adopted: "Callable[[bytes, int], None]") -> None:
         """Start waiting to be added to an ensemble. `on_adopted` is called with the assigned cluster and member IDs."""
 
-    async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
+    async def discover(self, address: str, timeout_s: float) -> Hello | None:
         """Return the identity of the node at `address`, or None if it does not respond."""
 
 

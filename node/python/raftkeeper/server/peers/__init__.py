@@ -8,10 +8,9 @@ The driver and `app` use `transport`, which is built on:
 - `peer_snapshots`, which sends and fetches snapshots.
 """
 
-from raftkeeper.server.peers.transport import DiscoveredNode, PeerSettings, PeerTransport
+from raftkeeper.server.peers.transport import PeerSettings, PeerTransport
 
 __all__ = [
-    "DiscoveredNode",
     "PeerSettings",
     "PeerTransport",
 ]

@@ -103,22 +103,6 @@ class PeerSettings:
     """The addresses in `ensemble.members` or else `peer.address`, at which members that have moved are looked for."""
 
 
-@dataclass(frozen=True, slots=True)
-class DiscoveredNode:
-    """The identity of the node at an address. A node waiting to be added has zero member and cluster IDs."""
-
-    cluster_id: bytes
-    member_id: int
-    incarnation: bytes
-    software: str
-    feature_level: int
-    zone: str = ""
-    priority: int = 1
-    client_address: str = ""
-    capacity_bytes: int = 0
-    joins_as: JoinRole | None = None
-
-
 class PeerTransport:
     """A node's connections to its peers. All calls and callbacks happen on the event loop's thread."""
 
@@ -323,30 +307,19 @@ class PeerTransport:
             return (PeerError(why_copy),)
         return tuple(view.last_error for view in self.views() if view.last_error)
 
-    async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
+    async def discover(self, address: str, timeout_s: float) -> Hello | None:
         """Ask the node at an address for its identity.
 
         Returns:
-            The identity, or None if the node is unreachable within `timeout_s` or authentication
-            fails.
+            Its hello, or None if the node is unreachable within `timeout_s` or authentication
+            fails. A node that is waiting to be added has zero member and cluster IDs.
         """
         response = await self._probe(address, timeout_s)
         if isinstance(response, PeerError):
             self._note_discovery(address, response)
             return None
         self._note_discovery(address, None)
-        return DiscoveredNode(
-            response.cluster_id,
-            response.member_id,
-            response.incarnation,
-            response.software,
-            response.feature_level,
-            response.zone,
-            response.priority,
-            response.client_address,
-            response.capacity_bytes,
-            response.joins_as,
-        )
+        return response
 
     async def _probe(self, address: str, timeout_s: float) -> Hello | PeerError:
         local = self._local or self._local_member(NO_CLUSTER, NO_MEMBER, NO_CLUSTER)

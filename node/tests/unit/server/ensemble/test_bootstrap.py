@@ -18,7 +18,7 @@ from raftkeeper.server.ensemble.bootstrap import (
     warn_on_member_config_mismatch,
 )
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.peers import DiscoveredNode
+from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
 MEMBERS = ("1=a:1", "2=b:1", "3=c:1")
@@ -46,7 +46,7 @@ class Network:
     def wait(self, incarnation: bytes, on_adopted: Callable[[bytes, int], None]) -> None:
         self.adopt = on_adopted
 
-    async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
+    async def discover(self, address: str, timeout_s: float) -> Hello | None:
         self.probed.append(address)
         self._round.set()
         if len(self.probed) >= 4:
@@ -56,7 +56,17 @@ class Network:
             return None
         details = self.details.get(address, ("", 1))
         level = self.levels.get(address, 2)
-        return DiscoveredNode(who.cluster_id, who.member_id, who.incarnation, "", level, *details)
+        local = LocalMember(
+            who.cluster_id,
+            who.member_id,
+            who.incarnation,
+            1,
+            address,
+            "",
+            *details,
+            feature_level=level,
+        )
+        return Hello.of(local, Purpose.DISCOVERY)
 
 
 def config_of(member: int, *, bootstrap: bool = True, **more: Any) -> Any:
