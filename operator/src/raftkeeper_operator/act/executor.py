@@ -7,7 +7,7 @@ observation.
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any
+from typing import Any, get_args
 
 import structlog
 
@@ -92,15 +92,7 @@ EFFECTS: dict[type, Effect] = {
     plans.StartImport: import_actions.start_import,
     plans.RequestCutOver: import_actions.request_cut_over,
     plans.DeleteImportJob: import_actions.delete_import_job,
-    plans.AddLearner: member_actions.add_learner,
-    plans.PromoteLearner: member_actions.promote,
-    plans.ReplaceMember: member_actions.replace,
-    plans.RemoveMember: member_actions.remove,
-    plans.UpdateMember: member_actions.update,
-    plans.FinalizeUpgrade: member_actions.finalize_upgrade,
-    plans.SetClientAddress: member_actions.set_client_address,
-    plans.RequestGrant: member_actions.request_grant,
-    plans.RevokeGrant: member_actions.revoke_grant,
+    **dict.fromkeys(get_args(plans.MembershipAction), member_actions.change_membership),
     plans.TransferLeadership: member_actions.transfer,
     plans.DrainMember: member_actions.drain,
     plans.UndrainMember: member_actions.undrain,

@@ -11,6 +11,7 @@ from raftkeeper_operator.decide.plan import (
     AddLearner,
     DrainMember,
     FinalizeUpgrade,
+    MembershipAction,
     PromoteLearner,
     RemoveMember,
     ReplaceMember,
@@ -27,71 +28,36 @@ from raftkeeper_operator.observe.ensemble import OPERATOR_HOLDER
 from raftkeeper_operator.observe.fields import get_field, uid_of
 
 
-async def add_learner(context: ActionContext, action: AddLearner) -> None:
-    """Add a waiting node to the ensemble as a learner.
-
-    The node is not added if its data directory has been replaced since the operator observed it.
-    """
+async def change_membership(context: ActionContext, action: MembershipAction) -> None:
+    """Send a membership change to the leader."""
+    keeper = context.clients.keeper
     access, leader = _leader(context)
-    await context.clients.keeper.add_learner(
-        access,
-        leader,
-        _change(context, action, action.config_index),
-        address=action.address,
-        incarnation=action.incarnation,
-        zone=action.zone,
-    )
-
-
-async def promote(context: ActionContext, action: PromoteLearner) -> None:
-    access, leader = _leader(context)
-    change = _change(context, action, action.config_index)
-    await context.clients.keeper.promote(access, leader, change, action.member_id)
-
-
-async def replace(context: ActionContext, action: ReplaceMember) -> None:
-    access, leader = _leader(context)
-    change = _change(context, action, action.config_index)
-    await context.clients.keeper.replace(access, leader, change, action.old, action.new)
-
-
-async def remove(context: ActionContext, action: RemoveMember) -> None:
-    access, leader = _leader(context)
-    change = _change(context, action, action.config_index)
-    await context.clients.keeper.remove(access, leader, change, action.member_id)
-
-
-async def update(context: ActionContext, action: UpdateMember) -> None:
-    access, leader = _leader(context)
-    change = _change(context, action, action.config_index)
-    details = {"zone": action.zone} | ({"address": action.address} if action.address else {})
-    await context.clients.keeper.update(access, leader, change, action.member_id, details)
-
-
-async def finalize_upgrade(context: ActionContext, action: FinalizeUpgrade) -> None:
-    access, leader = _leader(context)
-    change = _change(context, action, action.config_index)
-    await context.clients.keeper.finalize_upgrade(access, leader, change, action.level)
-
-
-async def set_client_address(context: ActionContext, action: SetClientAddress) -> None:
-    access, leader = _leader(context)
-    change = _change(context, action, action.config_index)
-    details = {"client_address": action.address}
-    await context.clients.keeper.update(access, leader, change, action.member_id, details)
-
-
-async def request_grant(context: ActionContext, action: RequestGrant) -> None:
-    access, leader = _leader(context)
-    change = _change(context, action, action.config_index)
-    request = {"holder": OPERATOR_HOLDER, "removal": action.removal}
-    await context.clients.keeper.set_grant(access, leader, change, action.member_id, request)
-
-
-async def revoke_grant(context: ActionContext, action: RevokeGrant) -> None:
-    access, leader = _leader(context)
-    change = _change(context, action, action.config_index)
-    await context.clients.keeper.set_grant(access, leader, change, action.member_id, None)
+    change = Change(action.config_index, _operation_id(context, action))
+    match action:
+        case AddLearner(address=address, incarnation=incarnation, zone=zone):
+            # With the incarnation, the node is not added if its data directory was replaced since it was observed.
+            await keeper.add_learner(
+                access, leader, change, address=address, incarnation=incarnation, zone=zone
+            )
+        case PromoteLearner():
+            await keeper.promote(access, leader, change, action.member_id)
+        case ReplaceMember():
+            await keeper.replace(access, leader, change, action.old, action.new)
+        case RemoveMember():
+            await keeper.remove(access, leader, change, action.member_id)
+        case UpdateMember(zone=zone, address=address):
+            details = {"zone": zone} | ({"address": address} if address else {})
+            await keeper.update(access, leader, change, action.member_id, details)
+        case SetClientAddress():
+            details = {"client_address": action.address}
+            await keeper.update(access, leader, change, action.member_id, details)
+        case FinalizeUpgrade():
+            await keeper.finalize_upgrade(access, leader, change, action.level)
+        case RequestGrant():
+            request = {"holder": OPERATOR_HOLDER, "removal": action.removal}
+            await keeper.set_grant(access, leader, change, action.member_id, request)
+        case RevokeGrant():
+            await keeper.set_grant(access, leader, change, action.member_id, None)
 
 
 async def transfer(context: ActionContext, action: TransferLeadership) -> None:
@@ -138,10 +104,6 @@ def _pod(context: ActionContext, pod: str, uid: str) -> tuple[KeeperAccess, str]
     if access is None or not endpoint or observed is None or observed.uid != uid:
         raise PreconditionFailed(f"the admin API of {pod} is unavailable")
     return access, endpoint
-
-
-def _change(context: ActionContext, action: Action, config_index: int) -> Change:
-    return Change(config_index, _operation_id(context, action))
 
 
 def _operation_id(context: ActionContext, action: Action) -> str:
