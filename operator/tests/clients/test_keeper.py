@@ -117,7 +117,6 @@ async def test_admin_requests_against_a_real_node(client: KeeperClient, node: st
     assert await error_code(transfer) in {"TRANSFER_REJECTED", "UNKNOWN_MEMBER"}
     assert (await client.drain(ACCESS, node))["operation"] == "drain"
     assert (await client.undrain(ACCESS, node))["operation"] == "undrain"
-    assert "index" in await client.snapshot(ACCESS, node)
 
 
 async def test_finalization_raises_the_level_of_a_real_node(

@@ -14,7 +14,7 @@ from raftkeeper_operator.decide.plan import (
     RetireVolume,
 )
 from raftkeeper_operator.observe.ensemble import Ensemble
-from raftkeeper_operator.observe.fields import Object, get_field, label, ordinal_of, uid_of
+from raftkeeper_operator.observe.fields import Object, get_field, label, name_of, ordinal_of, uid_of
 from raftkeeper_operator.observe.members import query_members
 from raftkeeper_operator.observe.stored_state import read_bootstrap_config
 from raftkeeper_operator.observe.volume_claims import is_unbound, stateful_set_owners
@@ -85,13 +85,7 @@ async def delete_volume(context: ActionContext, action: DeleteVolume) -> None:
     claim = await _claim(context, action.volume, action.uid)
     if not context.observation.state.deleting:
         _check_not_in_use(claim, await _membership(context))
-    await context.clients.kube.delete(
-        VOLUME_CLAIMS,
-        context.namespace,
-        action.volume,
-        uid=action.uid,
-        version=claim["metadata"]["resourceVersion"],
-    )
+    await _delete_claim(context, claim)
 
 
 async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume) -> None:
@@ -99,13 +93,7 @@ async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume)
     claim = await _claim(context, action.volume, action.uid)
     if not is_unbound(claim):
         await _check_disk_is_empty(context, action.volume.partition("-")[2])
-    await context.clients.kube.delete(
-        VOLUME_CLAIMS,
-        context.namespace,
-        action.volume,
-        uid=action.uid,
-        version=claim["metadata"]["resourceVersion"],
-    )
+    await _delete_claim(context, claim)
 
 
 async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
@@ -170,6 +158,14 @@ async def _claim(context: ActionContext, name: str, uid: str) -> Object:
     if claim is None or uid_of(claim) != uid:
         raise PreconditionFailed(f"volume {name} was deleted or replaced since it was observed")
     return claim
+
+
+async def _delete_claim(context: ActionContext, claim: Object) -> None:
+    """Delete a claim, provided that it is unchanged since it was read."""
+    name, uid, version = name_of(claim), uid_of(claim), claim["metadata"]["resourceVersion"]
+    await context.clients.kube.delete(
+        VOLUME_CLAIMS, context.namespace, name, uid=uid, version=version
+    )
 
 
 async def _patch(context: ActionContext, name: str, uid: str, metadata: Object) -> None:

@@ -118,14 +118,13 @@ class KeeperClient:
         address: str,
         incarnation: str,
         zone: str,
-        priority: int = 1,
     ) -> JsonObject:
         """Add a waiting node to the ensemble as a learner. `incarnation` identifies its data directory."""
         body = {
             "address": address,
             "incarnation": incarnation,
             "zone": zone,
-            "priority": priority,
+            "priority": 1,
         }
         return await self._operate(
             access, endpoint, "POST", "/v1/members", body=body, change=change
@@ -216,10 +215,6 @@ class KeeperClient:
         """Make the member disconnect up to `count` clients. Repeating a `round_number` has no effect."""
         body = {"count": count, "round": round_number, "imbalance": imbalance}
         return await self._operate(access, endpoint, "POST", "/v1/shed", body=body)
-
-    async def snapshot(self, access: KeeperAccess, endpoint: str) -> JsonObject:
-        """Make the member take a snapshot."""
-        return await self._operate(access, endpoint, "POST", "/v1/snapshot", body={})
 
     async def _operate(
         self,

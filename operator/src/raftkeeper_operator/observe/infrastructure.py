@@ -17,6 +17,7 @@ import structlog
 from raftkeeper_operator.clients.errors import KubeError, Rejected, Unreachable
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import NODES, STORAGE_CLASSES, VOLUMES
+from raftkeeper_operator.manifests.observer_placement import HOST_LABEL
 from raftkeeper_operator.observe.fields import (
     condition,
     get_field,
@@ -25,12 +26,7 @@ from raftkeeper_operator.observe.fields import (
     name_of,
 )
 from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
-from raftkeeper_operator.observe.volume_claims import (
-    HOST_LABEL,
-    Storage,
-    VolumeTopology,
-    read_volume_topology,
-)
+from raftkeeper_operator.observe.volume_claims import Storage, VolumeTopology, read_volume_topology
 
 log = structlog.get_logger(__name__)
 

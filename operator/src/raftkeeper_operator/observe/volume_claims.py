@@ -7,6 +7,7 @@ from typing import Any
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import DATA_CLAIM, LOG_CLAIM
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
+from raftkeeper_operator.manifests.observer_placement import HOST_LABEL
 from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
@@ -22,7 +23,6 @@ from raftkeeper_operator.observe.fields import (
 )
 from raftkeeper_operator.observe.observed_state import Volume
 
-HOST_LABEL = "kubernetes.io/hostname"
 DEPRECATED_LABELS = {"failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone"}
 """Map from each deprecated topology label to the label that replaces it."""
 VOLUME_RESIZE_FAILED = ("NodeResizeFailed", "ControllerResizeFailed", "NodeExpansionFailed")

@@ -5,6 +5,7 @@ from typing import Any
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import DATA_CLAIM, LOG_CLAIM, OBSERVERS, zone_of_label
+from raftkeeper_operator.manifests.overlay import NODE_CONTAINER
 from raftkeeper_operator.observe.container_errors import (
     OOM_KILLED,
     container_status,
@@ -37,8 +38,6 @@ from raftkeeper_operator.observe.pod_scheduling import (
 )
 
 ROLLOUT_RESTART = "kubectl.kubernetes.io/restartedAt"
-NODE_CONTAINER = "raftkeeper"
-"""Name of the main container. A pod template override may add others."""
 
 
 def read_stateful_set(body: Mapping[str, Any], *, current: bool) -> StatefulSet:

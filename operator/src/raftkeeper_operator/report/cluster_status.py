@@ -52,7 +52,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
     ensemble, before = state.ensemble, get_field(observation.body, "status") or {}
     facts = Facts(state)
     voters = ensemble.voters if ensemble is not None else ()
-    ready = sum(_is_ready(state, voter) for voter in voters)
+    ready = sum(_is_ready(facts, voter) for voter in voters)
     versions = sorted({pod.node.version for pod in state.pods if pod.node} - {""})
     pending = state.upgrade_queue is not None and not is_rolled_out(facts, target_revision(facts))
     status: Object = {
@@ -118,7 +118,7 @@ def _member(
     facts: Facts, ensemble: Ensemble, member: Member, last_seen: Mapping[Any, Any]
 ) -> Object:
     state = facts.state
-    pod = _pod_of(state, member)
+    pod = facts.pod_of(member)
     node = pod.node if pod is not None else None
     role = "leader" if member.id == ensemble.leader_id else member.role
     role = "observer" if facts.is_observer(member) else role
@@ -276,17 +276,9 @@ def _recovery(state: ObservedState) -> Object:
     return found
 
 
-def _is_ready(state: ObservedState, member: Member) -> bool:
-    pod = _pod_of(state, member)
+def _is_ready(facts: Facts, member: Member) -> bool:
+    pod = facts.pod_of(member)
     return pod is not None and pod.ready
-
-
-def _pod_of(state: ObservedState, member: Member) -> Pod | None:
-    """Return the member's pod, or None if the pod is missing or does not report this member's ID."""
-    pod = state.pod(member.pod)
-    if pod is None or pod.node is None or pod.node.member_id != member.id:
-        return None
-    return pod
 
 
 def bounded(value: Any) -> Any:
