@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from raftkeeper.raft import BASE_LEVEL, Member, MemberId, Membership, Message
+from raftkeeper.raft import BASE_LEVEL, NO_MEMBER, Member, MemberId, Membership, Message
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
@@ -30,18 +30,9 @@ from raftkeeper.server.peers.authentication import (
     Tickets,
     dial_handshake,
 )
-from raftkeeper.server.peers.codec import (
-    CodecError,
-    Digest,
-    DiskReport,
-    Eligibility,
-    ReconfigRequest,
-    ReconfigResult,
-    Touches,
-)
+from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (
     NO_CLUSTER,
-    NO_MEMBER,
     Hello,
     JoinRole,
     LocalMember,
@@ -72,10 +63,8 @@ from raftkeeper.server.peers.peer_snapshots import (
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
 from raftkeeper.server.write_path.interfaces import (
-    Capacity,
-    Demand,
+    ControlMessage,
     ForwardedBatch,
-    LeaseGrant,
     PeerHandler,
 )
 from raftkeeper.storage import Identity
@@ -112,22 +101,6 @@ class PeerSettings:
     """The host:port of the client port, which peers pass on to tools."""
     listed: tuple[str, ...] = ()
     """The addresses in `ensemble.members` or else `peer.address`, at which members that have moved are looked for."""
-
-
-@dataclass(frozen=True, slots=True)
-class DiscoveredNode:
-    """The identity of the node at an address. A node waiting to be added has zero member and cluster IDs."""
-
-    cluster_id: bytes
-    member_id: int
-    incarnation: bytes
-    software: str
-    feature_level: int
-    zone: str = ""
-    priority: int = 1
-    client_address: str = ""
-    capacity_bytes: int = 0
-    joins_as: JoinRole | None = None
 
 
 class PeerTransport:
@@ -297,47 +270,10 @@ class PeerTransport:
         if link:
             link.send_batch(batch)
 
-    def send_touches(self, to: MemberId, term: int, touches: bytes) -> None:
+    def send_control(self, to: MemberId, message: ControlMessage) -> None:
         link = self._link_table and self._link_table.links.get(to)
         if link:
-            link.send(Touches(term, touches))
-
-    def send_lease_grant(self, to: MemberId, grant: LeaseGrant) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(grant)
-
-    def send_eligibility(self, to: MemberId, term: int, ineligible: str) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(Eligibility(term, ineligible))
-
-    def send_capacity(self, to: MemberId, report: Capacity | Demand) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(report)
-
-    def send_disk_latency(self, to: MemberId, fsync_us: int) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(DiskReport(fsync_us))
-
-    def send_digest(self, to: MemberId, index: int, zxid: int, digest: int) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(Digest(index, zxid, digest))
-
-    def send_reconfig_request(self, to: MemberId, number: int, body: bytes) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(ReconfigRequest(number, body))
-
-    def send_reconfig_result(
-        self, to: MemberId, number: int, error: int, config_index: int
-    ) -> None:
-        link = self._link_table and self._link_table.links.get(to)
-        if link:
-            link.send(ReconfigResult(number, error, config_index))
+            link.send(message)
 
     def fetch_snapshot(self, sender: MemberId, covers_index: int) -> None:
         if self._fetcher is not None:
@@ -371,30 +307,19 @@ class PeerTransport:
             return (PeerError(why_copy),)
         return tuple(view.last_error for view in self.views() if view.last_error)
 
-    async def discover(self, address: str, timeout_s: float) -> DiscoveredNode | None:
+    async def discover(self, address: str, timeout_s: float) -> Hello | None:
         """Ask the node at an address for its identity.
 
         Returns:
-            The identity, or None if the node is unreachable within `timeout_s` or authentication
-            fails.
+            Its hello, or None if the node is unreachable within `timeout_s` or authentication
+            fails. A node that is waiting to be added has zero member and cluster IDs.
         """
         response = await self._probe(address, timeout_s)
         if isinstance(response, PeerError):
             self._note_discovery(address, response)
             return None
         self._note_discovery(address, None)
-        return DiscoveredNode(
-            response.cluster_id,
-            response.member_id,
-            response.incarnation,
-            response.software,
-            response.feature_level,
-            response.zone,
-            response.priority,
-            response.client_address,
-            response.capacity_bytes,
-            response.joins_as,
-        )
+        return response
 
     async def _probe(self, address: str, timeout_s: float) -> Hello | PeerError:
         local = self._local or self._local_member(NO_CLUSTER, NO_MEMBER, NO_CLUSTER)
