@@ -136,10 +136,18 @@ async def test_learner_that_dies_during_its_cutover_is_replaced_at_once(world: W
     await reach(world, "Failed", "the cut-over failed: The source serves again")
 
 
-async def test_refused_cutover_keeps_its_job_and_can_be_requested_again(world: World) -> None:
+@pytest.mark.parametrize("event", ["none", "pod dies", "spec changes"])
+async def test_refused_cutover_keeps_its_job_and_can_be_requested_again(
+    world: World, event: str
+) -> None:
     world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True}})
     await reach(world, "Pending", "Job zoo-import is starting")
-    record(world, start_pod(world, "zoo-import"), "refused")
+    record(world, pod := start_pod(world, "zoo-import"), "refused")
+    await reach(world, "Failed", "refused. To request it again")
+    if event == "pod dies":
+        finish(world, pod, 137, {})
+    if event == "spec changes":
+        world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True, "accept": ["sasl"]}})
     await world.controllers.tick(seconds=600)
     await reach(world, "Failed", "refused. To request it again")
     world.want(bootstrap={"import": {"ensemble": LEARNER}})

@@ -52,6 +52,9 @@ RETRY_MS: Final = 30_000
 AWAITING_RECHECK_MS: Final = 10_000
 """Reconcile interval while waiting for the user to request the cut-over, which may take days."""
 HOW_TO_CUT_OVER: Final = "then set spec.bootstrap.import.cutOver to true"
+HOW_TO_REPEAT: Final = (
+    ". To request it again, set spec.bootstrap.import.cutOver to false and then to true"
+)
 
 
 def import_data(facts: Facts) -> Plan | None:
@@ -134,6 +137,11 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
             "spec.bootstrap.import.cutOver to false",
             target=copy.name,
         )
+    record = facts.state.ensemble.import_record if facts.state.ensemble else None
+    # Only this Job knows that the request was refused. A replacement would cut over, perhaps days later.
+    is_ending = copy is not None and (copy.finished_ms or (copy.cut_over and not copy.current))
+    if is_ending and request.cut_over and record is not None and record.phase == "refused":
+        return wait(FAILED, record.message + HOW_TO_REPEAT)
     is_early = _may_be_running(facts, request)
     why = "the source may be running" if is_early else "the source has stopped"
     if plan := _delete(facts, (job for job in jobs if job.is_rehearsal != is_early), STARTING, why):
@@ -141,7 +149,6 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
     outdated = (job for job in jobs if not job.current)
     if plan := _delete(facts, outdated, STARTING, "the spec has changed"):
         return plan
-    record = facts.state.ensemble.import_record if facts.state.ensemble else None
     may_be_down = request.learner and record is not None and record.phase == "cutting over"
     for job in jobs:
         if not job.finished_ms or (job.succeeded and job is not copy):
@@ -183,8 +190,7 @@ def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
         why = f"is not running: {job.problem}" if job.problem else "is starting"
         return wait(STARTING, f"Job {job.name} {why}", target=job.name)
     if record.phase == "refused":
-        again = ". To request it again, set spec.bootstrap.import.cutOver to false and then to true"
-        return wait(FAILED, record.message + again * request.cut_over, target=job.name)
+        return wait(FAILED, record.message + HOW_TO_REPEAT * request.cut_over, target=job.name)
     if request.cut_over:
         return wait(CUTTING_OVER, record.message or "cutting over", target=job.name)
     if record.phase != "following":
