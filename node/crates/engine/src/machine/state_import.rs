@@ -357,6 +357,7 @@ impl StateImport {
         if check.mismatch {
             return if check.has_matched { Err(DIGEST_MISMATCH) } else { Ok(()) };
         }
+        check.non_ascii_names = 0; // the names so far cannot explain a later mismatch
         check.has_matched = true;
         check.compared += 1;
         Ok(())
