@@ -314,7 +314,7 @@ def migrate(
     --resume continues after Ctrl-C or a crash, and never repeats a complete migration.
 
     Exits with 0 on success, 1 on failure, 3 if interrupted before the cutover, and 4 if the target
-    serves but the source's clients were not seen to arrive. Do not start the source after 4.
+    serves but clients are missing or the source has come back. Do not start the source after 4.
     """
     old = replace(credentials, addresses=parse_servers(source, "SOURCE"))
     if not new.identities and new.fetch_token is None:
@@ -354,7 +354,10 @@ def _migrate_as_learner(
     if options.cut_over:
         handover.cut_over()
 
+    was_released_earlier = False
+
     async def steps() -> str:
+        nonlocal was_released_earlier
         try:
             return await (handover.check if options.dry_run else handover.run)(
                 resume=options.resume
@@ -362,11 +365,17 @@ def _migrate_as_learner(
         except AlreadyComplete:
             if not options.resume:
                 raise
-        await handover.source.check_stopped(0)
+        was_released_earlier = True
         return await handover.recall()
 
-    def finish(code: int, message: str) -> NoReturn:
-        is_done = not code and (handover.pause_s is not None or message == ALREADY_COMPLETE)
+    def finish(code: int, message: str, watch_s: float = 0) -> NoReturn:
+        if is_released := was_released_earlier or handover.pause_s is not None:
+            try:  # missing clients may have resumed on a revived source
+                asyncio.run(handover.source.check_stopped(watch_s))
+            except ClientError as error:
+                log(f"raftkeeper: {error}")
+                code, message = EXIT_CLIENTS_MISSING, f"{error}; {message}"
+        is_done = is_released and not code
         clients = handover.arrivals and handover.arrivals.as_json()
         result = {"done": is_done, "message": message, "pause_s": handover.pause_s}
         print_result({**result, "clients": clients}, message, as_json=as_json)
@@ -393,7 +402,7 @@ def _migrate_as_learner(
             f"{handover.state()}. Now disable every ZooKeeper server and rename its data directory."
             f" Watching for {handover.source.watch_s:g} s that none comes back"
         )
-        asyncio.run(handover.source.check_stopped(handover.source.watch_s))
+        finish(EXIT_OK, summary, handover.source.watch_s)
     finish(EXIT_OK, summary)
 
 

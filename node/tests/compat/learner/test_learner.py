@@ -230,7 +230,7 @@ def test_source_that_comes_back_is_reported(tmp_path: Path) -> None:
         assert not any(member.running for member in site.source.members)
         site.source.start()
         again = site.migrate("--resume")
-        assert again.process.wait(120) == 1
+        assert again.process.wait(120) == 4
         assert "ZooKeeper serves again" in again.stderr()
 
 
