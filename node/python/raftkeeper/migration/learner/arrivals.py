@@ -46,8 +46,7 @@ class Arrivals:
 
     @property
     def has_failed(self) -> bool:
-        missing = self._expected - (self.sessions - self._overdue()) - self.new
-        return missing > max(self._expected * MISSING_PERCENT_MAX / 100, int(self._expected >= 3))
+        return self._are_too_few(self.new)
 
     @property
     def is_decided(self) -> bool:
@@ -66,10 +65,19 @@ class Arrivals:
                 f". The others expire from {duration(min(+self._awaited))} after the release. Repair their route to"
                 " the target now. Do not start ZooKeeper, whose data is out of date"
             )
+        elif self._are_too_few(0):
+            text += (
+                ". The new sessions are assumed to replace the missing ones, as ClickHouse's do. If you run other"
+                " applications, check them now"
+            )
         return text
 
     def as_json(self) -> dict[str, float]:
         return {name: getattr(self, name) for name in ("sessions", "resumed", "new", "pause_s")}
+
+    def _are_too_few(self, replacements: int) -> bool:
+        missing = self._expected - (self.sessions - self._overdue()) - replacements
+        return missing > max(self._expected * MISSING_PERCENT_MAX / 100, int(self._expected >= 3))
 
     def _overdue(self) -> int:
         waits = self._awaited.items()

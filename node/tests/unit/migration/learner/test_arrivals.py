@@ -35,6 +35,14 @@ def test_expired_session_is_not_counted_and_does_not_lengthen_the_pause() -> Non
     assert arrivals.describe() == "18 of 20 sessions resumed, after a pause of at most 1.5 s"
 
 
+@pytest.mark.parametrize("awaited", [0, 10])
+def test_success_that_rests_on_new_sessions_says_so(awaited: int) -> None:
+    arrivals = Arrivals([10_000] * 10, 0.5)
+    arrivals.update(5, {10_000: awaited}, 9)
+    assert not arrivals.has_failed
+    assert ("assumed to replace" in arrivals.describe()) == bool(awaited)
+
+
 def test_source_without_sessions_needs_no_wait() -> None:
     arrivals = Arrivals([], 0.5)
     assert (arrivals.is_decided, arrivals.has_failed) == (True, False)
