@@ -2,6 +2,7 @@
 
 import os
 import pty
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -16,6 +17,8 @@ from harness.polling import wait_until
 from raftkeeper.cli.main import main
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
+from raftkeeper.migration.learner.control import ShellControl
+from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
 from raftkeeper.migration.live.preflight import Preflight
 
 
@@ -34,6 +37,31 @@ async def test_every_member_of_the_target_is_checked(tmp_path: Path) -> None:
         with pytest.raises(ClientError, match=rf"target member {follower} .*\[members\]"):
             preflight.require(findings)
         Preflight(preflight.target, print, accepted=["members"]).require(findings)
+
+
+async def test_every_sasl_user_of_the_source_must_be_able_to_log_in(tmp_path: Path) -> None:
+    config, jaas, users = (tmp_path / name for name in ("zoo.cfg", "jaas.conf", "users"))
+    config.write_text("clientPort=2181\n")
+    (tmp_path / "java.env").write_text(f'JVMFLAGS="-Djava.security.auth.login.config={jaas}"\n')
+    users.write_text("a:1\nb:2\n")
+    with Node(auth_sasl_users_file=str(users), client_connections_per_address_max=60) as target:
+        preflight = Preflight(Server(target.address), print, source_config=config)
+        preflight.require(await preflight.inspect([]))
+        assert "no SASL login was tested" in str(preflight.warnings)
+        for second in ('user_b="wrong"', 'user_c="2"'):
+            jaas.write_text(f'Server {{ DigestLoginModule required user_a="1" {second}; }};')
+            with pytest.raises(ClientError, match=r"user [bc] cannot log in.*\[sasl\]"):
+                preflight.require(await preflight.inspect([]))
+        jaas.write_text('Server { DigestLoginModule required user_a="1" user_b="2"; };')
+        preflight.require(await preflight.inspect([]))
+
+
+async def test_source_server_with_an_open_but_silent_port_is_running() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        source = ZooKeeperEnsemble(Server(address), [], ShellControl("", "", ""))
+        assert await source.running() == {address}
+    assert await source.running() == set()
 
 
 def test_acl_scheme_that_the_target_lacks_must_be_accepted(

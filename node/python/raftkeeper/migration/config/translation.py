@@ -133,6 +133,8 @@ class Translation:
     """Notes about settings that have no exact equivalent."""
     errors: list[str] = field(default_factory=list)
     """Security settings that cannot be translated."""
+    sasl_users: dict[str, str] = field(default_factory=dict, repr=False)
+    """The source's DIGEST-MD5 passwords by user name. They are not part of the output."""
     sync_limit_ms: int = 0
     """How long ZooKeeper's leader waits for a follower, or 0 if unknown. It limits the pause of a cutover."""
 

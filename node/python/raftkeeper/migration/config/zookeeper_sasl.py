@@ -42,6 +42,8 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
         )
         return
     _put_mechanism(translation, jaas, server)
+    if _uses_passwords(server):
+        translation.sasl_users = read_sasl_users(reader)
     for name, setting in (
         ("kerberos.removeHostFromPrincipal", "auth.kerberos_remove_host"),
         ("kerberos.removeRealmFromPrincipal", "auth.kerberos_remove_realm"),

@@ -126,11 +126,21 @@ class ZooKeeperEnsemble:
         return await zookeeper_modes(self.clients)
 
     async def running(self) -> set[str]:
-        """Return the client addresses at which a server responds, even if only to say that it is not serving."""
+        """Return the client addresses at which a server runs, even if it is not serving."""
         endpoints = self.clients.endpoints()
-        asked = (ask_server(self.clients, one, "srvr", PROBE_S) for one in endpoints)
-        responses = zip(endpoints, await asyncio.gather(*asked), strict=True)
-        return {format_address(*endpoint) for endpoint, response in responses if response}
+        results = zip(endpoints, await asyncio.gather(*map(self._runs_at, endpoints)), strict=True)
+        return {format_address(*endpoint) for endpoint, runs in results if runs}
+
+    async def _runs_at(self, endpoint: tuple[str, int]) -> bool:
+        if await ask_server(self.clients, endpoint, "srvr", PROBE_S):
+            return True
+        # While a server loads its snapshot, its port is open but silent. A proxy without a server hangs up.
+        with suppress(OSError), await asyncio.wait_for(open_socket(*endpoint), PROBE_S) as sock:
+            try:
+                await asyncio.wait_for(asyncio.get_running_loop().sock_recv(sock, 1), PROBE_S)
+            except TimeoutError:
+                return True
+        return False
 
     async def count_connections(self) -> float:
         """Return the number of connected clients, or infinity unless every server reports it."""

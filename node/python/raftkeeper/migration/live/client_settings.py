@@ -13,6 +13,8 @@ from raftkeeper.migration.config.zookeeper import put_settings
 from raftkeeper.migration.config.zookeeper_sasl import KEYTAB
 from raftkeeper.server.settings.public import public_settings
 
+_ZOOKEEPER_CONNECTIONS_PER_ADDRESS: Final = 60
+"""The default of `maxClientCnxns`, which the translator does not carry over."""
 _LIMITS: Final = (
     "client.connections_max client.connections_per_address_max client.frame_bytes_max session.max_timeout_ms"
 ).split()
@@ -57,6 +59,7 @@ class SourceSettings:
     """Authentication schemes that it offers by an unknown mechanism."""
     untranslatable: Collection[str] = ()
     sync_limit_ms: int = 0
+    sasl_users: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @classmethod
     def of_file(cls, file: Path) -> Self:
@@ -67,7 +70,11 @@ class SourceSettings:
             values["auth.kerberos_keytab"], schemes = False, ["sasl"]
         if not values["client.tls_port"]:
             del values["client.tls_client_auth"]
-        return cls(values, schemes, translation.errors, translation.sync_limit_ms)
+        if values["client.connections_per_address_max"] < 0:
+            values["client.connections_per_address_max"] = _ZOOKEEPER_CONNECTIONS_PER_ADDRESS
+        return cls(
+            values, schemes, translation.errors, translation.sync_limit_ms, translation.sasl_users
+        )
 
     @classmethod
     def of_conf(cls, response: str) -> Self:

@@ -116,6 +116,7 @@ class Preflight:
         places: dict[Objection, list[str]] = {}
         for address, member in members.items():
             found = list(self.settings.compare(member))
+            found += await self._try_sasl_users(address, member)
             if not is_binding:
                 found = [one._replace(is_warning=True) for one in found]
             for one in (*compare_schemes(member, {*schemes, *self.settings.schemes}), *found):
@@ -124,6 +125,22 @@ class Preflight:
         if membership is not None:
             objections += _compare_published(parse_server_lines(membership), lines)
         return [*missing, *objections, *await _read_problems(self.target, list(members))]
+
+    async def _try_sasl_users(self, address: str, member: Mapping[str, Any]) -> list[Objection]:
+        """Log in as each of the source's users. A session resumes before its login, so the arrivals would not tell."""
+        if not self.settings.sasl_users:
+            text = "no SASL login was tested, because no passwords of the source are known"
+            has_sasl = member["auth.sasl_users_file"] or member["auth.kerberos_keytab"]
+            return [Objection(text, is_warning=True)] if has_sasl else []
+        for user, password in self.settings.sasl_users.items():
+            login = ((wire.SASL_SCHEME, f"{user}:{password}"),)
+            server = replace(self.target, addresses=address, identities=login, passes_hold=True)
+            try:
+                async with connected(server, PROBE_S):
+                    pass
+            except ClientError as error:
+                return [Objection(f"the SASL user {user} cannot log in: {error}", "sasl")]
+        return []
 
     async def _read_source(self) -> list[Objection]:
         try:
