@@ -1107,6 +1107,12 @@ def uncompress_snappy(block: bytes) -> bytes:
 class EngineError(Exception):
     """An entry, snapshot or imported file is invalid. Client requests never cause this error."""
 
+SOURCE_ZXIDS_RESERVED: int
+"""The zxids that a migration leaves to its source, in case that is started again."""
+
+def next_epoch(zxid: int, now_ms: int) -> int:
+    """Return the zxid epoch in which to continue after another ensemble that may have used zxids up to `zxid`."""
+
 def describe_entry(payload: bytes) -> dict[str, Any]:
     """Decode an entry payload for display.
 

@@ -7,7 +7,7 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyDict};
 use raftkeeper_engine::auth::AuthId;
 use raftkeeper_engine::entry::Request;
-use raftkeeper_engine::machine::{Changes, ClusterIdentity, StateImport as State};
+use raftkeeper_engine::machine::{self, Changes, ClusterIdentity, StateImport as State};
 use raftkeeper_engine::store::Meta;
 use raftkeeper_engine::zookeeper_format::{self, FileReader, ZookeeperExport, format_named};
 
@@ -15,6 +15,11 @@ use crate::engine::Engine;
 use crate::errors::EngineError;
 use crate::exclusive::Exclusive;
 use crate::views::CHUNK_CAPACITY_MAX;
+
+#[pyfunction]
+pub fn next_epoch(zxid: i64, now_ms: i64) -> i64 {
+    machine::next_epoch(zxid, now_ms)
+}
 
 #[pyclass(module = "raftkeeper._engine")]
 pub struct StateImport {
@@ -199,14 +204,11 @@ impl StateImport {
                 ));
             }
         };
-        let forked = self.state.get().machine().fork_cluster(identity, now_ms);
-        forked.map_err(|_| {
+        self.state.get().fork_cluster(identity, now_ms).map_err(|_| {
             EngineError::new_err(
                 "cannot start a new zxid epoch: the epoch counter is at its maximum",
             )
-        })?;
-        self.state.get().keep_sessions();
-        Ok(())
+        })
     }
 
     fn snapshot_begin(&mut self) -> (u64, i64) {

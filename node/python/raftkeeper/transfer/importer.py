@@ -5,6 +5,7 @@ All znodes are written to the target through this module.
 
 import asyncio
 import struct
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import replace
@@ -12,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, Self
 
+from raftkeeper._engine import SOURCE_ZXIDS_RESERVED, next_epoch
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import (
@@ -172,15 +174,20 @@ class Importer:
         status = await read_status(session)
         # An import request from an earlier connection may still be in flight and start the next epoch. Skip that
         # epoch, so that this importer's epoch is higher.
-        epoch = max(_next_epoch(source_zxid), session.zxid >> EPOCH_SHIFT) + 1
+        used = max(source_zxid + (1 << EPOCH_SHIFT), session.zxid)
+        epoch = next_epoch(used, time.time_ns() // 1_000_000)
         importer = cls(session, status.request_bytes_max, epoch, guard)
-        await importer.advance(source_zxid)
+        await importer._send([b""])
         return importer
 
     async def advance(self, source_zxid: int) -> None:
-        """Advance the target's zxid to a later epoch than that of `source_zxid`."""
-        self._epoch = max(self._epoch, _next_epoch(source_zxid))
+        """Advance the target's zxid beyond those that a migration's source may reach if it is started again."""
+        self._stay_above(source_zxid + SOURCE_ZXIDS_RESERVED)
         await self._send([b""])
+
+    def _stay_above(self, zxid: int) -> None:
+        # `begin` has applied the clock. Applying it again would start an epoch every second.
+        self._epoch = max(self._epoch, next_epoch(zxid, now_ms=0))
 
     def is_writing(self, path: str) -> bool:
         """Return whether this importer is currently writing `path`, and so may have caused a watch event for it.
@@ -207,8 +214,7 @@ class Importer:
         return results
 
     async def _write(self, writes: Sequence[Write]) -> list[Result]:
-        zxid = max((record.zxid for _, record in writes), default=0)
-        self._epoch = max(self._epoch, _next_epoch(zxid))
+        self._stay_above(max((record.zxid for _, record in writes), default=0))
         record_bytes_max = self._request_bytes_max - HEADER_BYTES - OPTIONS_BYTES_MAX
         results: list[Result] = []
         encoded: list[bytes] = []
@@ -300,10 +306,6 @@ class Importer:
             "the import was repeatedly interrupted by other migrations into the same target; run "
             "one migration at a time"
         )
-
-
-def _next_epoch(zxid: int) -> int:
-    return (max(zxid, 0) >> EPOCH_SHIFT) + 1
 
 
 def _too_large(path: str, excess: int, request_bytes_max: int) -> ClientError:

@@ -45,6 +45,20 @@ const FIRST_EPOCH_MS: i64 = 1_767_225_600_000;
 /// ID. The gap exceeds the number of IDs that the old cluster could have assigned after its state was saved.
 const SESSIONS_SKIPPED: i64 = 1 << 32;
 
+/// The zxids that are left to the source of a migration. If it is started again, each election takes one epoch, and it
+/// refuses migrated clients only while it is behind them. The clock normally leaves far more, but not if it is wrong
+/// or if the source began from a recent export.
+pub const SOURCE_ZXIDS_RESERVED: i64 = 1000 << COUNT_BITS;
+
+/// Returns the zxid epoch in which to continue after another ensemble that may have used zxids up to `zxid`.
+///
+/// Recoveries, restores, migrations and exports all use this rule.
+#[must_use]
+pub fn next_epoch(zxid: i64, now_ms: i64) -> i64 {
+    let by_clock = now_ms.saturating_sub(FIRST_EPOCH_MS) / 1000;
+    ((zxid >> COUNT_BITS) + 1).max(by_clock.min(i64::from(i32::MAX)))
+}
+
 impl Machine {
     /// Replaces the secret behind session passwords, so that a copy of this state cannot take over live sessions.
     pub const fn replace_secret(&mut self, secret: [u8; 32]) {
@@ -69,9 +83,7 @@ impl Machine {
         if !self.bootstrapped() {
             return Err(ForkError::NotBootstrapped);
         }
-        let by_clock = now_ms.saturating_sub(FIRST_EPOCH_MS) / 1000;
-        let next = (self.zxid >> COUNT_BITS) + 1;
-        let epoch = next.max(by_clock.min(i64::from(i32::MAX)));
+        let epoch = next_epoch(self.zxid, now_ms);
         if epoch > i64::from(i32::MAX) {
             return Err(ForkError::LastEpoch);
         }

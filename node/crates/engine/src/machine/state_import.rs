@@ -15,6 +15,7 @@ use crate::store::{Meta, NodeId, ROOT, Znode};
 
 use super::acl_list::RawAcl;
 use super::effects::Effects;
+use super::fork::{ForkError, SOURCE_ZXIDS_RESERVED};
 use super::hold::count_contents;
 use super::journal::{Changes, Journal};
 use super::path::CONFIG;
@@ -432,12 +433,20 @@ impl StateImport {
         Ok(())
     }
 
-    /// Allows clients to resume their imported sessions. A client is still refused if it has seen a transaction
-    /// that was not imported.
+    /// Starts a new cluster in which clients can resume their imported sessions. A client is still refused if it has
+    /// seen a transaction that was not imported.
     ///
-    /// Call this after `Machine::fork_cluster`, which prevents clients from resuming existing sessions.
-    pub fn keep_sessions(&mut self) {
+    /// # Errors
+    /// As for `Machine::fork_cluster`.
+    pub fn fork_cluster(
+        &mut self,
+        identity: ClusterIdentity,
+        now_ms: i64,
+    ) -> Result<(), ForkError> {
+        self.machine.zxid = self.machine.zxid.saturating_add(SOURCE_ZXIDS_RESERVED);
+        self.machine.fork_cluster(identity, now_ms)?;
         self.machine.sessions.allow_imported_resume(self.zxid.max(self.election_zxid));
+        Ok(())
     }
 
     pub const fn machine(&mut self) -> &mut Machine {

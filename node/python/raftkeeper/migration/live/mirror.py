@@ -263,6 +263,7 @@ class Mirror:
             if self._shadow is not shadow:
                 shadow.verify()
                 await self._reset(importer)
+                await importer.advance(shadow.zxid)
                 shadow.state.begin_journal()
                 await self._prune(importer, shadow)
                 self._shadow = shadow
