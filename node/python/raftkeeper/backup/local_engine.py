@@ -6,7 +6,6 @@ node would serve. Nothing is written to disk.
 
 import asyncio
 import secrets
-import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -14,7 +13,7 @@ from raftkeeper._engine import Engine, StateImport
 from raftkeeper.client.session import Reply
 from raftkeeper.protocol import wire
 from raftkeeper.server import limits
-from raftkeeper.server.state.forced_recovery import SECRET_BYTES
+from raftkeeper.server.state.forced_recovery import fork_state
 from raftkeeper.server.state.recovered_state import load_state
 
 _SIZE_LIMIT_BYTES = 1 << 30
@@ -54,11 +53,7 @@ def engine_from(state: StateImport) -> Engine:
 
     `state` cannot be used afterward.
     """
-    state.fork_cluster(
-        cluster_id=secrets.token_bytes(16),
-        secret=secrets.token_bytes(SECRET_BYTES),
-        now_ms=time.time_ns() // 1_000_000,
-    )
+    fork_state(state, secrets.token_bytes(16))
     state.snapshot_begin()
     engine = empty_engine()
     load_state(engine, iter(lambda: state.snapshot_next(limits.SNAPSHOT_PIECE_BYTES), b""))

@@ -21,7 +21,6 @@ from tempfile import TemporaryDirectory
 from typing import Any, Self
 
 from raftkeeper._engine import Engine, EngineError
-from raftkeeper.backup.inspection import Inspector
 from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.backup.repository import (
     BackupError,
@@ -209,23 +208,6 @@ def read_snapshot(file: Path) -> LoadedSnapshot:
             f"but the data has index {engine.applied_index} and zxid {engine.last_zxid:#x}"
         )
     return LoadedSnapshot(meta, engine)
-
-
-def load_engine(source: Path) -> Engine:
-    """Load the state from a snapshot file or from a stopped node's data directory.
-
-    Raises:
-        BackupError: The data is corrupt, or there is none.
-        InspectionError: The directory is in use, or is not a data directory.
-    """
-    if source.is_file():
-        return read_snapshot(source).engine
-    inspector = Inspector(source)
-    inspection = inspector.run()
-    engine = inspector.try_state(inspection)
-    if inspection.errors or engine is None:
-        raise BackupError("; ".join(inspection.errors) or f"{source} contains no data")
-    return engine
 
 
 def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> Status:

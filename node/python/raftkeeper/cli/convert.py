@@ -8,19 +8,17 @@ from typing import Annotated, Any
 import typer
 
 from raftkeeper.backup.inspection import InspectionError
-from raftkeeper.backup.operations import load_engine
+from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import BackupError, Progress
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.detection import check_stopped, detect_source, load_most_recent
-from raftkeeper.migration.offline.report import Outage, Report
-from raftkeeper.migration.offline.source import Loaded, Source
-from raftkeeper.migration.offline.targets import (
-    write_first_member,
-    write_zookeeper,
-)
+from raftkeeper.migration.offline.detection import check_stopped, detect_source, select_most_recent
+from raftkeeper.migration.offline.own_data import load_ensemble
+from raftkeeper.migration.offline.report import Outage, Report, describe_positions
+from raftkeeper.migration.offline.source import Loaded, Position, Source
+from raftkeeper.migration.offline.targets import write_first_member, write_zookeeper
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage import StorageError
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
@@ -112,16 +110,27 @@ def convert(
     print_result(result, f"{report.as_text()}\n{next_step}", as_json=as_json)
 
 
-@commands.add("data export", "/var/lib/raftkeeper --to /var/lib/zookeeper")
+@commands.add("data export", "rk-1/ rk-2/ rk-3/ --to /var/lib/zookeeper")
 def export(
-    source: Annotated[
-        Path, typer.Argument(help="Data directory of a stopped node, or a backup's .snap file.")
+    sources: Annotated[
+        list[Path],
+        typer.Argument(help="Data directories of the stopped members, or one backup's .snap file."),
     ],
     *,
     to: Annotated[Path, typer.Option(help="Empty directory to use as ZooKeeper's dataDir.")],
+    acknowledge_data_loss: Annotated[
+        bool,
+        typer.Option(
+            "--acknowledge-data-loss",
+            help="Accept the loss of writes that were committed without these members.",
+        ),
+    ] = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Export a node's data as a ZooKeeper 3.9 snapshot.
+    """Export an ensemble's data as a ZooKeeper 3.9 snapshot.
+
+    Stop all members, then copy their directories to one machine. A majority of the voters is
+    required. The most recent one is selected by term and log index.
 
     To start a ZooKeeper ensemble, give every member a copy. Sessions that came from ZooKeeper can be
     resumed there. The others expire normally.
@@ -129,12 +138,28 @@ def export(
     check_empty(to)
     with progress_bar() as progress:
         progress("Reading", 0, 0)
-        engine = load_engine(source)
+        if len(sources) > 1 or not sources[0].is_file():
+            engine, selected, positions, risk = load_ensemble(sources)
+            if risk and not acknowledge_data_loss:
+                raise ConversionError(
+                    f"{risk}. Stop all members, and pass the directories of a majority of the voters. If those are"
+                    " lost, add --acknowledge-data-loss"
+                )
+        else:
+            engine, selected, positions = read_snapshot(sources[0]).engine, sources[0], {}
+            risk = "a backup lacks every write that was committed after it"
+        if engine.held:
+            raise ConversionError(
+                f"{selected} holds an unfinished migration; use its source's data"
+            )
         progress("Writing", 0, 0)
-        metrics, (path, maxbuffer, overflowed) = engine.metrics(), write_zookeeper(engine, to)
-    znodes, zxid = int(metrics["znode_count"]), f"0x{engine.last_zxid:x}"
+        znodes, zxid = int(engine.metrics()["znode_count"]), f"0x{engine.last_zxid:x}"
+        path, maxbuffer, overflowed = write_zookeeper(engine, to)
+    warnings = [f"WARNING: {risk}"] if risk else []
     lines = [
+        *describe_positions(positions, str(selected)),
         f"{path}: {znodes:,} znodes, up to zxid {zxid}",
+        *warnings,
         "TTL znodes require extendedTypesEnabled=true in zoo.cfg.",
     ]
     if maxbuffer:
@@ -152,6 +177,9 @@ def export(
         "file": str(path),
         "znodes": znodes,
         "zxid": zxid,
+        "members": positions,
+        "selected": str(selected),
+        "warnings": warnings,
         "java_properties": properties,
         "overflowed_counters": overflowed,
     }
@@ -171,6 +199,9 @@ def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path,
 def _read_members(
     members: list[tuple[Path, Source]], progress: Progress, *, verify_digest: bool, dry_run: bool
 ) -> tuple[Report, Loaded]:
+    if len({source.server for _, source in members}) > 1:
+        kinds = ", ".join(f"{directory} is {source.server}" for directory, source in members)
+        raise ConversionError(f"the directories are not from the same ensemble: {kinds}")
     done, total = 0, sum(source.size for _, source in members)
 
     def advance(count: int) -> None:
@@ -178,8 +209,15 @@ def _read_members(
         done += count
         progress("Reading", done, total)
 
-    selected, loaded, positions = load_most_recent(
-        members, advance, verify_digest=verify_digest, dry_run=dry_run
-    )
+    def read(directory: Path) -> tuple[Position, Loaded]:
+        source = dict(members)[directory]
+        loaded = source.load(advance, verify_digest=verify_digest, dry_run=dry_run)
+        return loaded.position, loaded
+
+    selected, loaded, positions = select_most_recent([path for path, _ in members], read)
+    if len(members) == 1 and loaded.position.order[0]:  # a standalone ZooKeeper has epoch 0
+        loaded.warnings.append(
+            "Only one member was read. If another one stopped at a higher position, convert that one instead."
+        )
     report = Report.of(members[0][1].server, loaded)
     return replace(report, members=positions, selected=str(selected)), loaded

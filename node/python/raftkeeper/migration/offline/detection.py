@@ -3,13 +3,16 @@
 import glob
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import TypeVar
 
-from raftkeeper.migration.offline.content import ConversionError, Progress
+from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.keeper_source import KeeperSource
-from raftkeeper.migration.offline.source import Loaded, Source
+from raftkeeper.migration.offline.source import Position, Source
 from raftkeeper.migration.offline.zookeeper_source import ZookeeperSource
+
+T = TypeVar("T")
 
 FDINFO_FLAGS = 3
 """Index of the `flags` value when /proc/PID/fdinfo/FD is split on whitespace, as in `pos: 0 flags: 0100001`."""
@@ -42,43 +45,38 @@ def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
     return source
 
 
-def load_most_recent(
-    members: Sequence[tuple[Path, Source]],
-    progress: Progress,
-    *,
-    verify_digest: bool,
-    dry_run: bool,
-) -> tuple[Path, Loaded, dict[str, str]]:
-    """Load every member's data, and select the member with the most recent data.
+def select_most_recent(
+    directories: Sequence[Path], read: Callable[[Path], tuple[Position, T]]
+) -> tuple[Path, T, dict[str, str]]:
+    """Read every member's directory, and select the one that would win an election.
 
-    Each member's data is read in full so that corruption is detected. Otherwise a member with a corrupt log would
-    merely appear to be behind.
+    If the members are stopped and include a majority of the voters, it has every acknowledged write. `read` must
+    verify all of the data. Otherwise a member with a corrupt log would merely appear to be behind.
 
     Returns:
-        The directory and state of the selected member, and every member's position by directory.
+        The selected directory, what `read` returned for it, and every member's position by directory.
 
     Raises:
-        ConversionError: The members are of different products, or one of them cannot be converted.
+        ConversionError: A directory is listed twice, or cannot be read.
     """
-    if len({source.server for _, source in members}) > 1:
-        kinds = ", ".join(f"{directory} is {source.server}" for directory, source in members)
-        raise ConversionError(f"the directories are not from the same ensemble: {kinds}")
     positions: dict[str, str] = {}
 
-    def load(directory: Path, source: Source) -> tuple[Path, Loaded]:
+    def load(directory: Path) -> tuple[Position, Path, T]:
+        if any(directory.samefile(other) for other in positions):
+            raise ConversionError(f"{directory} is listed twice; pass each member's directory once")
         try:
-            loaded = source.load(progress, verify_digest=verify_digest, dry_run=dry_run)
+            position, data = read(directory)
         except ConversionError as error:
-            if len(members) == 1:
+            if len(directories) == 1:
                 raise
             raise ConversionError(
                 f"{error}. You can omit {directory} if the other directories cover a majority of the voters"
             ) from error
-        positions[str(directory)] = loaded.position.text
-        return directory, loaded
+        positions[str(directory)] = position.text
+        return position, directory, data
 
-    selected = max((load(*member) for member in members), key=lambda found: found[1].position)
-    return *selected, positions
+    _, selected, data = max(map(load, directories), key=lambda found: found[0])
+    return selected, data, positions
 
 
 def check_stopped(source: Source) -> None:

@@ -67,6 +67,14 @@ def unsupported_scheme_warnings(schemes: Iterable[str]) -> list[str]:
     ]
 
 
+def describe_positions(positions: dict[str, str], selected: str) -> list[str]:
+    """Return a line for each member's directory."""
+    return [
+        f"{directory}: {position}{' (selected)' if directory == selected else ''}"
+        for directory, position in positions.items()
+    ]
+
+
 @dataclass(frozen=True, slots=True)
 class Outage:
     """A dry run's estimate of the time from the start of the conversion until the first member serves."""
@@ -90,7 +98,7 @@ class Outage:
         advice = (
             "Applications can keep running if the whole outage is shorter."
             if self.expected_outage_ms < timeout_ms
-            else "Its client may give up the session: stop that application first, or migrate live."
+            else "Its client may give up the session: stop that application first, or use `raftkeeper migrate`."
         )
         return f"{text}\nThe shortest session timeout is {duration(timeout_ms)}. {advice}"
 
@@ -163,10 +171,7 @@ class Report:
         lines = [f"{self.server}, up to {self.position}, from {', '.join(self.files)}"]
         lines += [f"{self.counts[name]:>12,} {title}" for name, title in TITLES.items()]
         if len(self.members) > 1:
-            lines += [
-                f"{directory}: {position}{' (selected)' if directory == self.selected else ''}"
-                for directory, position in self.members.items()
-            ]
+            lines += describe_positions(self.members, self.selected)
         lines += self.reconciliation.lines()
         if self.counts["sessions"]:
             lines.append(SESSIONS_KEPT if self.keeps_sessions else SESSIONS_EXPIRED)

@@ -10,12 +10,10 @@ from raftkeeper.migration.offline.zookeeper_source import SNAPSHOT, VERSION_DIRE
 from raftkeeper.private_files import create_private
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
-from raftkeeper.server.state.forced_recovery import begin_in
+from raftkeeper.server.state.forced_recovery import begin_in, fork_state
 from raftkeeper.storage import Identity, StorageError
 from raftkeeper.storage.files import RealFiles, sync_to_disk
-from raftkeeper.storage.layout import (
-    SNAPSHOTS,
-)
+from raftkeeper.storage.layout import SNAPSHOTS
 
 FIRST_TERM = 1
 
@@ -40,12 +38,13 @@ def write_first_member(state: StateImport, directory: Path, address: str) -> tup
 
 
 def write_zookeeper(engine: Engine, directory: Path) -> tuple[Path, int, list[str]]:
-    """Write a ZooKeeper snapshot atomically.
+    """Write a ZooKeeper snapshot atomically, in the next zxid epoch.
 
     Returns:
         Its path, the jute.maxbuffer in bytes that its largest znode needs (0 if the default is
         enough), and the znodes whose sequence counter is too high for ZooKeeper.
     """
+    fork_state(engine, os.urandom(16))
     snapshot = ZookeeperSnapshot(engine)
     files = RealFiles()
     path = directory / VERSION_DIRECTORY / f"{SNAPSHOT}{engine.last_zxid:x}"

@@ -148,6 +148,12 @@ class CompleteState(Protocol):
     def snapshot_next(self, bytes_max: int) -> bytes: ...
 
 
+def fork_state(state: CompleteState, cluster_id: bytes) -> None:
+    """Give the state a new cluster ID, a new secret and the next zxid epoch."""
+    secret = os.urandom(SECRET_BYTES)
+    state.fork_cluster(cluster_id=cluster_id, secret=secret, now_ms=SystemClock.wall_ms())
+
+
 def begin_successor(
     directory: DataDirectory,
     engine: CompleteState,
@@ -170,11 +176,7 @@ def begin_successor(
     Raises:
         EngineError: The engine has no state.
     """
-    engine.fork_cluster(
-        cluster_id=identity.cluster_id,
-        secret=os.urandom(SECRET_BYTES),
-        now_ms=SystemClock.wall_ms(),
-    )
+    fork_state(engine, identity.cluster_id)
     index, zxid = engine.snapshot_begin()
     meta = SnapshotMeta(
         index=index,

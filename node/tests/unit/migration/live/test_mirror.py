@@ -322,3 +322,15 @@ async def test_cancelled_push_loses_nothing(target: FakeServer) -> None:
             await asyncio.wait([push])
         await push
     assert contents(target) == (source.tree, source.sessions)
+
+
+@pytest.mark.parametrize(("epoch", "elections"), [(3, 1_000_000), (0x7000_0000, 1000)])
+async def test_revived_source_stays_behind_the_target(
+    target: FakeServer, epoch: int, elections: int
+) -> None:
+    """ZooKeeper refuses a client that has seen a later zxid. The second source is ahead of the clock."""
+    source = Source(zxid=epoch << 32)
+    source.send_snapshot()
+    async with mirror_to(target) as mirror:
+        await mirror.release(source.shadow, "")
+    assert target.engine.last_zxid >> 32 > epoch + elections

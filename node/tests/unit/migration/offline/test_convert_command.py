@@ -18,6 +18,7 @@ from tests.unit.migration.offline.zookeeper_files import Server, log, read_snaps
 from raftkeeper.cli.main import main
 from raftkeeper.migration.offline.content import CHUNK_BYTES, ConversionError
 from raftkeeper.migration.offline.detection import detect_source
+from raftkeeper.migration.offline.own_data import load_ensemble
 from raftkeeper.migration.offline.report import Outage, unsupported_scheme_warnings
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.config import Config
@@ -60,6 +61,16 @@ def test_converted_data_can_be_exported_back_to_a_zookeeper_snapshot(
     assert len(tree) == report["znodes"] == exported["znodes"]
     assert len(sessions) == report["sessions"]
     assert int(exported["zxid"], 16) > int(report["zxid"], 16), "new zxids must exceed the old ones"
+
+
+def test_conversion_leaves_epochs_to_a_source_that_is_ahead_of_the_clock(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    epoch = 0x7000_0000
+    (old / "version-2/currentEpoch").write_text(str(epoch))
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
+    assert "Only one member was read" in capsys.readouterr().out
+    assert load_ensemble([tmp_path / "new"])[0].last_zxid >> 32 > epoch + 1000
 
 
 def test_unsupported_acl_scheme_produces_warning() -> None:
@@ -169,6 +180,7 @@ def test_data_of_a_running_server_can_be_converted_only_as_a_dry_run(
         (["data", "convert", "{old}", "--to", "{old}/.."], "it contains used"),
         (["data", "convert", "{old}", "--to", "{snapshot}"], "Not a directory"),
         (["data", "convert", "{old}", "--log-dir", "{old}/..", "--to", "{new}"], "but no log"),
+        (["data", "convert", "{old}", "{old}", "--to", "{new}"], "is listed twice"),
         (["data", "export", "{used}", "--to", "{old}"], "is not empty"),
         (["data", "export", "{old}", "--to", "{new}"], "is not a data directory"),
         (["data", "export", "{used}", "--to", "{snapshot}"], "Not a directory"),
