@@ -1,4 +1,4 @@
-"""Run the commands of the offline migration guide for each kind of source.
+"""Run the commands of docs/migrating/file-conversion.md for each kind of source.
 
 Each machine in the guide is simulated by a directory. Only host names, ports and paths are
 substituted.
@@ -21,13 +21,13 @@ from tests.unit.migration.offline.zookeeper_files import Server, log
 
 from harness.cluster import Node, RaftKeeper
 from harness.cluster.ports import free_port
+from harness.guides import DOCUMENTS, shell_blocks
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.cli.main import main
 
 pytestmark = pytest.mark.slow
 
-DOCUMENTS = Path(__file__).parents[3] / "docs"
 DEADLINE_S = 200.0
 MACHINES = (1, 2, 3)
 
@@ -152,12 +152,12 @@ SOURCES: dict[str, Callable[[Machines, int], str]] = {
 
 def steps(source: str) -> Iterator[str]:
     """Yield the shell commands of the migration guide, substituting the data directory that it lists for `source`."""
-    guide = (DOCUMENTS / "migrating/README.md").read_text()
+    page = "migrating/file-conversion.md"
+    guide = (DOCUMENTS / page).read_text()
     row = next(line for line in guide.splitlines() if f"| [{source}](" in line)
     new_data = re.findall("`(.*?)`", row)[-1]
-    text = guide.partition("## Offline migration")[2].partition("\n## ")[0]
-    for block in re.findall(r"^   ```sh\n(.*?)^   ```", text, re.DOTALL | re.MULTILINE):
-        yield re.sub("^   ", "", block, flags=re.MULTILINE).replace("/var/lib/raftkeeper", new_data)
+    for block in shell_blocks(page, "Steps"):
+        yield block.replace("/var/lib/raftkeeper", new_data)
 
 
 @pytest.mark.parametrize("source", SOURCES)

@@ -24,7 +24,7 @@ log = get_logger(__name__)
 PATIENCE_S = 10.0
 """How long a problem must last before it is logged. The strictest charts' liveness probes allow 30 s."""
 
-GUIDE = "docs/migrating/container-images.md"
+GUIDE = "docs/operating/image-variants.md"
 
 INTERRUPTED = {
     "reason": "this member was stopped before it had joined the ensemble; it continues where it stopped",
@@ -92,7 +92,7 @@ def explain_waiting(
         hint = (
             "give all members the same RAFTKEEPER_PEER_SECRET and TLS settings. If that server is a single node, "
             "or checks certificates against an older list, restart it with the new ZOO_SERVERS, but only if it has a "
-            f"persistent volume. If it is ZooKeeper, migrate as in {GUIDE} instead of with a rolling update"
+            "persistent volume. If it is ZooKeeper, migrate as in docs/migrating instead of with a rolling update"
         )
     elif Finding.MEMBER in found:
         hint = (
