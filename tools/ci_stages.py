@@ -35,7 +35,9 @@ DEBIAN = {
     "mkfs.ext4": "e2fsprogs",
     "mkfs.xfs": "xfsprogs",
     "mvn": "maven",
+    "nft": "nftables",
     "qemu-aarch64-static": "qemu-user-static binfmt-support",
+    "systemctl": "systemd",
 }
 
 
@@ -133,7 +135,7 @@ LONG = (
         "compat",
         "Real clients and applications",
         (f"{WHEEL} compat",),
-        f"{BASIC} javac mvn krb5kdc /usr/include/krb5.h",
+        f"{BASIC} javac mvn krb5kdc /usr/include/krb5.h curl ip iptables nft systemctl",
         rewrites="docs/reference/compatibility.md",
     ),
     Stage(

@@ -31,7 +31,7 @@ runs:
       run: |
         read -ra stages <<<"$STAGES"
         case $STAGES in
-          *faults* | *soak*) # these create network namespaces and cgroups
+          *faults* | *soak* | *compat*) # these create network namespaces and cgroups
             trap 'sudo chown -R "$USER" . ~/.cache ~/.cargo ~/.rustup' EXIT
             sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run "${stages[@]}" ;;
           *) .ci/run "${stages[@]}" ;;

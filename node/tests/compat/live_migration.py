@@ -1,4 +1,4 @@
-"""Measure a live migration from ZooKeeper under write load, following docs/migrating/live.md.
+"""Measure a live migration from ZooKeeper under write load, following docs/migrating/znode-copy.md.
 
     python -m tests.compat.live_migration --znodes 1000000
 

@@ -1,4 +1,4 @@
-"""A common interface for offline and live migration from a real ZooKeeper, following docs/migrating/README.md."""
+"""A common interface for a file conversion and a znode copy from a real ZooKeeper, following docs/migrating."""
 
 from __future__ import annotations
 

@@ -1,0 +1,1 @@
+"""Runs docs/migrating/takeover.md on three simulated servers."""
