@@ -1,4 +1,4 @@
-"""The phases of a migration as a learner: preflight, following the leader, and the cutover."""
+"""The phases of a takeover: preflight, following the leader, and the cutover."""
 
 import asyncio
 from collections.abc import Callable
@@ -19,7 +19,7 @@ from raftkeeper.migration.learner.source_ensemble import (
     within,
     zookeeper_modes,
 )
-from raftkeeper.migration.live.client_settings import Finding
+from raftkeeper.migration.live.client_settings import Objection
 from raftkeeper.migration.live.mirror import Mirror, check_target, mirroring
 from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, read_record
 from raftkeeper.migration.live.preflight import CONFIRMATION, Preflight
@@ -46,7 +46,7 @@ class ClientsMissing(ClientError):
 async def why_no_learner(source: Server, root: str) -> str:
     """Return why a learner cannot migrate `root` from `source`, or '' if it can, or raise CannotReach."""
     if root != "/":
-        return "a learner cannot migrate a subtree"
+        return "a takeover cannot migrate a subtree"
     modes = set((await zookeeper_modes(source)).values())
     if not modes:
         raise CannotReach(
@@ -60,7 +60,7 @@ async def why_no_learner(source: Server, root: str) -> str:
 
 @dataclass(slots=True)
 class Handover:
-    """One run of a migration as a learner."""
+    """One run of a takeover."""
 
     source: ZooKeeperEnsemble
     preflight: Preflight
@@ -74,6 +74,7 @@ class Handover:
     pause_s: float | None = None
     """After the release, the time for which neither side accepted writes."""
     arrivals: Arrivals | None = None
+    _connections: float = 0
     _is_requested: bool = False
 
     def cut_over(self) -> None:
@@ -167,6 +168,7 @@ class Handover:
             is_requested = self._is_requested
             inspect = partial(self._inspect, link, tries_commands=is_requested)
             if await self.preflight.permits(inspect, is_requested=is_requested):
+                self._connections = await self.source.count_connections()
                 await mirror.report("cutting over", self.shadow.znodes, self.state())
                 await mirror.push(self.shadow)
                 if link.error is None:
@@ -184,14 +186,14 @@ class Handover:
 
     async def _inspect(
         self, link: LeaderLink[QuorumObserver], *, tries_commands: bool
-    ) -> list[Finding]:
+    ) -> list[Objection]:
         assert self.shadow is not None
         state, membership = self.shadow.state, link.learner.membership
-        findings = await self.preflight.inspect(state.schemes(), membership)
+        objections = await self.preflight.inspect(state.schemes(), membership)
         try:
             await self.source.check_observers(membership)
         except ClientError as error:
-            findings.append(Finding(str(error), "observers"))
+            objections.append(Objection(str(error), "observers"))
         try:
             await self.source.check_serving()
             async with within(STEP_S, "verifying the source's digest"):
@@ -202,9 +204,9 @@ class Handover:
                 await self.source.restore()
             warnings = await self._check_control()
         except ClientError as error:
-            return [Finding(str(error)), *findings]
+            return [Objection(str(error)), *objections]
         warnings += [INCONCLUSIVE_DIGEST] * state.is_digest_inconclusive
-        return findings + [Finding(text, is_warning=True) for text in warnings]
+        return objections + [Objection(text, is_warning=True) for text in warnings]
 
     def _limits_s(self) -> dict[str, float]:
         assert self.shadow is not None
@@ -224,7 +226,9 @@ class Handover:
         )
         now = asyncio.get_running_loop().time
         released_at = now()
-        arrivals = self.arrivals = Arrivals(self.shadow.session_timeouts_ms(), self.pause_s)
+        arrivals = self.arrivals = Arrivals(
+            self.shadow.session_timeouts_ms(), self.pause_s, self._connections
+        )
         while not arrivals.is_decided:
             await asyncio.sleep(COUNT_S)
             status = await mirror.count_sessions()

@@ -17,7 +17,7 @@ from raftkeeper.client.session import CONNECT_S, RETRY_S, CannotReach, Server, d
 from raftkeeper.migration.config.java_properties import parse_properties
 from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
-from raftkeeper.migration.config.zookeeper_members import parse_members, read_members
+from raftkeeper.migration.config.zookeeper_members import parse_server_lines, read_members
 from raftkeeper.migration.learner.control import SourceControl
 from raftkeeper.migration.learner.link import LeaderLink
 from raftkeeper.migration.learner.quorum_protocol import QuorumObserver
@@ -62,7 +62,7 @@ def read_source_config(file: Path) -> list[Member]:
 
 def _parse_majority(origin: str, settings: dict[str, str]) -> list[Member]:
     lines = read_members(SettingReader(origin, settings), Translation(origin), Path())
-    advice = "Convert it offline, or use --client-protocol"
+    advice = "Use a file conversion, or a znode copy (--client-protocol)"
     for name in settings:
         if name.startswith(("group.", "weight.", "oraclePath")):
             raise ClientError(
@@ -132,11 +132,18 @@ class ZooKeeperEnsemble:
         responses = zip(endpoints, await asyncio.gather(*asked), strict=True)
         return {format_address(*endpoint) for endpoint, response in responses if response}
 
+    async def count_connections(self) -> float:
+        """Return the number of connected clients, or infinity unless every server reports it."""
+        asked = (ask_server(self.clients, one, "srvr") for one in self.clients.endpoints())
+        found = re.findall(r"(?m)^Connections: (\d+)", "\n".join(await asyncio.gather(*asked)))
+        # Each server also counts the connection that asks.
+        return sum(int(one) - 1 for one in found) if len(found) >= len(self.members) else math.inf
+
     async def check_observers(self, membership: str) -> None:
         """Raise ClientError unless every observer serves. One whose stop fails would abort the fence's last step."""
         observers = {one.number: one for one in self.members if not one.votes}
         lines = {
-            one.member.number: one for one in parse_members(membership) if not one.member.votes
+            one.member.number: one for one in parse_server_lines(membership) if not one.member.votes
         }
         if unknown := sorted(lines.keys() - observers.keys()):
             raise ClientError(f"--source-config lacks the source's observers {unknown}")

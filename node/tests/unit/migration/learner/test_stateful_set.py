@@ -125,7 +125,7 @@ async def kube(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
 def stops_of_the_fence(members: list[Member], leader: Member) -> list[list[Member]]:
     source = SimpleNamespace(voters=members, members=members)
     link = SimpleNamespace(leader=leader, learner=SimpleNamespace(shadow=object()), close=None)
-    fence = cast("Any", Fence)(source, link, None, print)
+    fence = cast("Any", Fence)(source, link, None, print, {})
     return [fence._spare, fence._needed, fence._rest]
 
 
@@ -241,7 +241,7 @@ async def test_import_into_another_target_never_undoes_a_cutover(
 
 
 async def test_preflight_names_the_ports_that_will_stop_working(kube: Kubernetes) -> None:
-    assert "ports [7000] will stop working" in (await kube.prepared()).describe_switch()
+    assert "ports [7000] of Service" in str(await (await kube.prepared()).check())
 
 
 @pytest.mark.parametrize("servers", ["zk:2181", "zk-0.zk,zk-1.zk", "zk-0.zk,zk-1.zk,other-2.zk"])

@@ -135,7 +135,10 @@ async def test_target_equals_the_source_despite_lost_connections_snapshots_and_r
             if run:
                 await mirror.release(source.shadow, "done")
     assert contents(target) == (source.tree, source.sessions)
-    assert (target.engine.held, phase(target)) == (False, "complete")
+    assert (target.engine.held, phase(target)) == (
+        False,
+        "released" if source.sessions else "complete",
+    )
     assert source.shadow.digests_compared > 0
     assert target.engine.last_zxid > source.zxid
 
@@ -267,7 +270,7 @@ async def test_release_survives_a_lost_response_and_is_final(target: FakeServer)
     for resume in (False, True):
         with pytest.raises(AlreadyComplete):
             await check_target(target.server, resume=resume)
-    assert (target.engine.held, phase(target)) == (False, "complete")
+    assert (target.engine.held, phase(target)) == (False, "released")
     assert contents(target) == (source.tree, source.sessions)
 
 
@@ -334,3 +337,16 @@ async def test_revived_source_stays_behind_the_target(
     async with mirror_to(target) as mirror:
         await mirror.release(source.shadow, "")
     assert target.engine.last_zxid >> 32 > epoch + elections
+
+
+async def test_released_target_reports_the_sessions_that_await_their_clients(
+    target: FakeServer,
+) -> None:
+    source = with_a_lock()
+    async with mirror_to(target) as mirror:
+        await mirror.release(source.shadow, "done")
+        assert (await mirror.count_sessions()).awaited == {source.sessions[SESSION]: 1}
+        await mirror.conclude("clients missing", "0 of 1")
+    assert phase(target) == "clients missing"
+    with pytest.raises(AlreadyComplete):
+        await check_target(target.server, resume=True)
