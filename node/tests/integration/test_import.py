@@ -190,7 +190,7 @@ def test_target_may_require_sasl_and_have_a_certificate_for_another_name(
     assert ("cannot verify the certificate" if code else "verified") in result.output
 
 
-@pytest.mark.parametrize("source_epoch", [0, 1000], ids=["same epoch", "later epoch"])
+@pytest.mark.parametrize("source_epoch", [0, 0x7000_0000], ids=["same epoch", "later epoch"])
 def test_superseded_importer_cannot_write(target: Target, source_epoch: int) -> None:
     target.client.create("/kept")
     server = Server(f"127.0.0.1:{target.node.port}")

@@ -64,7 +64,7 @@ async def test_migration_preserves_all_znode_fields(
 ) -> None:
     populate(source.client)
     source.is_raftkeeper, source.watches = is_raftkeeper, lambda: is_raftkeeper
-    source.zxids_ahead = 5 << 32
+    source.zxids_ahead = 0x7000_0000 << 32  # beyond the clock's epoch
     if is_raftkeeper:
         create_typed(source.client, "/container")
         create_typed(source.client, "/ttl", ttl_ms=7)
