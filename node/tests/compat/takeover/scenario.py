@@ -1,7 +1,7 @@
 """Follows docs/migrating/takeover.md while Curator and kazoo write, from the workstation and from a server.
 
-Arguments: an empty directory, and a suffix for the `server.N` lines. This is a program, because it moves into new
-namespaces, in which it plays the workstation.
+Arguments: an empty directory, and a suffix for the `server.N` lines that may contain `{host}`. This is a program,
+because it moves into new namespaces, in which it plays the workstation.
 """
 
 from __future__ import annotations
@@ -102,7 +102,7 @@ def check(writers: Sequence[Writer], *, is_raftkeeper: bool) -> None:
     print(f"all servers have the {len(expected)} acknowledged writes", flush=True)
 
 
-def create_writers(testbed: Testbed) -> list[Writer]:
+def create_writers(testbed: Testbed, own_host: str) -> list[Writer]:
     directory, jars = testbed.directory, curator_client.jars()
     compile_into(directory / "classes", HERE, jars)
     curator = [java(), *JAVA_OPTIONS.split(), "-cp", f"{directory}/classes:{jars}/*"]
@@ -112,7 +112,7 @@ def create_writers(testbed: Testbed) -> list[Writer]:
         Writer(directory / "remote-curator", curator, ENSEMBLE),
         Writer(directory / "remote-kazoo", kazoo, ENSEMBLE),
         Writer(directory / "local-curator", [*testbed.inside(2), *curator], ENSEMBLE),
-        Writer(directory / "local-kazoo", [*testbed.inside(3), *kazoo], "localhost:2181"),
+        Writer(directory / "local-kazoo", [*testbed.inside(3), *kazoo], own_host),
     ]
 
 
@@ -120,14 +120,20 @@ def main(directory: Path, suffix: str) -> None:
     logging.getLogger("kazoo").setLevel(logging.ERROR)
     testbed = Testbed(directory, list(NAMES))
     testbed.build()
-    members = "".join(f"server.{slot}={name}:2888:3888{suffix}\n" for slot, name in NAMES.items())
-    writers = create_writers(testbed)
+    members = "".join(
+        f"server.{slot}={name}:2888:3888{suffix.format(host=name)}\n"
+        for slot, name in NAMES.items()
+    )
+    # A server whose line has a client address does not listen on loopback.
+    writers = create_writers(testbed, NAMES[3] if suffix else "localhost")
     with servers(testbed, ZOO_CFG + members), ExitStack() as stack:
         with kazoo_client(ENSEMBLE, connection_retry=FOREVER) as client:
             client.create("/writes")
         for writer in writers:
             stack.enter_context(writer)
-        workstation = stack.enter_context(Workstation(directory / "workstation"))
+        workstation = Workstation(directory / "workstation")
+        workstation.environment["TMPDIR"] = str(workstation.directory)
+        stack.enter_context(workstation)
         *preparations, cutover, rolling_restart = shell_blocks(PAGE, "Migrate")
         check(writers, is_raftkeeper=False)
         for blocks, is_raftkeeper in (

@@ -15,7 +15,7 @@ DEADLINE_S = 900.0
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(2 * DEADLINE_S)]
 
 
-@pytest.mark.parametrize("suffix", ["", ";2181"], ids=["plain", "published"])
+@pytest.mark.parametrize("suffix", ["", ";{host}:2181"], ids=["plain", "published"])
 def test_guide_loses_no_write_session_or_lock(tmp_path: Path, suffix: str) -> None:
     # The scenario's network cannot download these.
     zookeeper.jars()
