@@ -7,15 +7,16 @@ from typing import Annotated, Any
 
 import typer
 
-from raftkeeper.backup.inspection import InspectionError
+from raftkeeper._engine import Engine
+from raftkeeper.backup.inspection import Inspection, InspectionError, Inspector
 from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import BackupError, Progress
+from raftkeeper.backup.stopped_ensemble import explain_missing_quorum, load_member
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.detection import check_stopped, detect_source, select_most_recent
-from raftkeeper.migration.offline.own_data import load_ensemble
 from raftkeeper.migration.offline.report import Outage, Report, describe_positions
 from raftkeeper.migration.offline.source import Loaded, Position, Source
 from raftkeeper.migration.offline.targets import write_first_member, write_zookeeper
@@ -139,7 +140,7 @@ def export(
     with progress_bar() as progress:
         progress("Reading", 0, 0)
         if len(sources) > 1 or not sources[0].is_file():
-            engine, selected, positions, risk = load_ensemble(sources)
+            engine, selected, positions, risk = _read_own_members(sources)
             if risk and not acknowledge_data_loss:
                 raise ConversionError(
                     f"{risk}. Stop all members, and pass the directories of a majority of the voters. If those are"
@@ -184,6 +185,23 @@ def export(
         "overflowed_counters": overflowed,
     }
     print_result(result, "\n".join(lines), as_json=as_json)
+
+
+def _read_own_members(directories: list[Path]) -> tuple[Engine, Path, dict[str, str], str]:
+    """Return the most recent state, its directory, all positions, and why writes may be missing, or ''."""
+    members: list[Inspection] = []
+
+    def read(directory: Path) -> tuple[Position, Inspection]:
+        members.append(found := Inspector(directory).run())
+        if found.errors or found.diverged or found.membership is None:
+            problem = "; ".join(found.errors) or found.diverged or "it contains no data"
+            raise ConversionError(f"cannot export {directory}: {problem}")
+        term, index = found.last_term, found.last_index
+        return Position((term, index), f"term {term}, index {index}"), found
+
+    selected, newest, positions = select_most_recent(directories, read)
+    risk = explain_missing_quorum(newest, members)
+    return load_member(newest, members), selected, positions, risk
 
 
 def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path, Path | None]]:

@@ -16,7 +16,6 @@ microseconds per znode.
 | `clickhouse_*.py`, `raftkeeper_cpp_*.py` | Parse those files into the types of `records.py` |
 | `keeper_replay.py` | Applies those records to the state |
 | `detection.py` | Detects the source server, checks completeness, and picks the most recent member |
-| `own_data.py` | Loads the most recent data of a stopped RaftKeeper ensemble, for an export |
 | `targets.py` | Writes a RaftKeeper data directory or a ZooKeeper snapshot |
 
 To add a source format:

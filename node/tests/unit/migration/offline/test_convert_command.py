@@ -15,10 +15,10 @@ from tests.unit.migration.offline.test_keeper_source import write_clickhouse, wr
 from tests.unit.migration.offline.test_zookeeper_source import load, run_workload, write_sample_data
 from tests.unit.migration.offline.zookeeper_files import Server, log, read_snapshot
 
+from raftkeeper.backup.inspection import Inspector
 from raftkeeper.cli.main import main
 from raftkeeper.migration.offline.content import CHUNK_BYTES, ConversionError
 from raftkeeper.migration.offline.detection import detect_source
-from raftkeeper.migration.offline.own_data import load_ensemble
 from raftkeeper.migration.offline.report import Outage, unsupported_scheme_warnings
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.config import Config
@@ -70,7 +70,7 @@ def test_conversion_leaves_epochs_to_a_source_that_is_ahead_of_the_clock(
     (old / "version-2/currentEpoch").write_text(str(epoch))
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
     assert "Only one member was read" in capsys.readouterr().out
-    assert load_ensemble([tmp_path / "new"])[0].last_zxid >> 32 > epoch + 1000
+    assert Inspector(tmp_path / "new").run().newest.meta.zxid >> 32 > epoch + 1000
 
 
 def test_unsupported_acl_scheme_produces_warning() -> None:
