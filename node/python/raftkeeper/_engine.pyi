@@ -792,8 +792,6 @@ class Usage(TypedDict):
 class UsageScan:
     """An incremental scan that measures a subtree. Znodes that change during the scan may be miscounted."""
 
-    scanned: Final[int]
-    """The number of znodes visited so far."""
     def step(self) -> Usage | None:
         """Scan for a few milliseconds.
 
@@ -1291,6 +1289,9 @@ def certificate_dates(certificate: bytes) -> tuple[int, int]:
 
 # Writing and reading the write-ahead log
 
+SECTOR_BYTES_MAX: int
+"""The largest supported sector, which is also the unit in which the page cache writes."""
+
 _Mark: TypeAlias = tuple[tuple[int, int], tuple[int, int], tuple[int, int], bool]
 """The durable position of the log, as the fields of `storage.hard_state.LogMark`."""
 _DiskWrite: TypeAlias = tuple[int, int, bytes]
@@ -1342,10 +1343,8 @@ class LogWriter:
     """The size of the log segment to allocate next, or 0 if an empty one with room for the next block exists."""
     durable_segment: Final[int]
     """The sequence number of the first log segment that may contain blocks that are not durable yet."""
-    blocks: Final[int]
     bytes_written: Final[int]
     """Total size of the blocks written since startup."""
-    waiting_bytes: Final[int]
 
     def __new__(
         cls,

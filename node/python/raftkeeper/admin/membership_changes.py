@@ -9,21 +9,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from raftkeeper.admin.api_messages import bad_request
 from raftkeeper.admin.disruptions import describe_grant, judge_disruption, standing_of
-from raftkeeper.admin.errors import (
-    AdminApiError,
-    Code,
-    from_change_rejected,
-    from_not_leader,
-    not_leader,
-)
-from raftkeeper.admin.node_access import (
-    Discovery,
-    MemberView,
-    Operations,
-    Status,
-    Views,
-)
+from raftkeeper.admin.errors import AdminApiError, Code, from_change_rejected, not_leader
+from raftkeeper.admin.node_access import Views
 from raftkeeper.protocol.addresses import is_address
 from raftkeeper.protocol.disruption import explain_grant, tally_voters, why_grant_is_unproven
 from raftkeeper.raft import (
@@ -43,10 +32,13 @@ from raftkeeper.raft import (
     TransferRejected,
     Update,
 )
-from raftkeeper.server.ensemble.bootstrap import DiscoveredNode
+from raftkeeper.server.ensemble.bootstrap import Discovery
 from raftkeeper.server.ensemble.feature_level import why_not_raise, why_too_low
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
+from raftkeeper.server.ensemble.operations import Operations
+from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
 from raftkeeper.server.memory.alarm import why_too_small
+from raftkeeper.server.peers.handshake import Hello
 
 DISCOVERY_TIMEOUT_S = 3.0
 """Timeout for querying a new node's identity. A node responds in milliseconds, but DNS can take a second."""
@@ -305,7 +297,7 @@ class MembershipChanges:
         try:
             leader_id = await self._operations.transfer(to, timeout_s=timeout_s)
         except NotLeader as error:
-            raise from_not_leader(error, self._address(error.leader_id)) from error
+            raise not_leader(error.leader_id, self._address(error.leader_id)) from error
         except TransferRejected as error:
             raise AdminApiError(
                 Code.TRANSFER_REJECTED,
@@ -321,7 +313,7 @@ class MembershipChanges:
             ) from error
         return {"operation": "transfer", "leader_id": leader_id, "changed": True}
 
-    def _require_leader(self, *, settled: bool = True) -> Status:
+    def _require_leader(self, *, settled: bool = True) -> EnsembleStatus:
         """Return this member's status, or raise AdminApiError if it is not the leader.
 
         With `settled`, also raise if a membership change is in progress.
@@ -355,7 +347,7 @@ class MembershipChanges:
             voters=sorted(voters),
         )
 
-    def _check_level(self, node: DiscoveredNode | None, address: str) -> None:
+    def _check_level(self, node: Hello | None, address: str) -> None:
         """Raise AdminApiError if the node to be added does not support the ensemble's feature level.
 
         An unreachable node is checked later, in the peer handshake. If the feature level is raised after this
@@ -372,7 +364,7 @@ class MembershipChanges:
                 "upgrade the new node to the release that this member runs",
             )
 
-    def check_capacity(self, node: DiscoveredNode | None, address: str) -> None:
+    def check_capacity(self, node: Hello | None, address: str) -> None:
         """Raise AdminApiError if the node to be added cannot hold the state.
 
         An unreachable node stops by itself if it is too small, and cannot be promoted.
@@ -387,13 +379,13 @@ class MembershipChanges:
         for member in sorted(voters - self._voters()):
             _check_memory(self._views.why_not_promote(member))
 
-    async def _discover(self, address: str) -> DiscoveredNode | None:
+    async def _discover(self, address: str) -> Hello | None:
         """Return the identity of the node at `address`, or None if it is unreachable."""
         if self._discovery is None:
             return None
         return await self._discovery.discover(address, DISCOVERY_TIMEOUT_S)
 
-    async def identify_node(self, address: str, cluster_id: bytes) -> DiscoveredNode:
+    async def identify_node(self, address: str, cluster_id: bytes) -> Hello:
         """Return the identity of the node at `address`.
 
         Raises:
@@ -438,7 +430,7 @@ class MembershipChanges:
         try:
             await self._operations.change(change, config_index, timeout_s=timeout_s)
         except NotLeader as error:
-            raise from_not_leader(error, self._address(error.leader_id)) from error
+            raise not_leader(error.leader_id, self._address(error.leader_id)) from error
         except TimeoutError as error:
             raise AdminApiError(
                 Code.OUTCOME_UNKNOWN,
@@ -475,10 +467,10 @@ class MembershipChanges:
             )
         return result
 
-    def _member(self, member: MemberId) -> MemberView | None:
+    def _member(self, member: MemberId) -> MemberStatus | None:
         return next((m for m in self._views.members() if m.id == member), None)
 
-    def _known_member(self, member: MemberId) -> MemberView:
+    def _known_member(self, member: MemberId) -> MemberStatus:
         if (found := self._member(member)) is None:
             unknown = ChangeRejected(ChangeRejection.UNKNOWN_MEMBER, member)
             raise from_change_rejected(unknown, self._views.status().config_index)
@@ -514,7 +506,7 @@ def _check_memory(problem: str) -> None:
         )
 
 
-def _details(member: MemberView) -> dict[str, Any]:
+def _details(member: MemberStatus) -> dict[str, Any]:
     return {name: getattr(member, name) for name in CHECKS}
 
 
@@ -525,7 +517,7 @@ def _format_ids(members: Sequence[MemberId] | set[MemberId]) -> str:
 def check_address(address: str) -> None:
     """Raise AdminApiError unless `address` has the form host:port."""
     if not is_address(address):
-        raise _bad_request(
+        raise bad_request(
             f"{_abbreviate(address)} is not a valid address",
             "use host:port, with the member's peer port",
         )
@@ -534,7 +526,7 @@ def check_address(address: str) -> None:
 def check_client_address(address: str) -> None:
     """Raise AdminApiError unless `address` is empty or has the form host:port."""
     if address and not is_address(address):
-        raise _bad_request(
+        raise bad_request(
             f"{_abbreviate(address)} is not a valid client address",
             "use host:port, or an empty string to advertise no address",
         )
@@ -543,7 +535,7 @@ def check_client_address(address: str) -> None:
 def check_zone(zone: str) -> None:
     """Raise AdminApiError unless `zone` is empty or a valid zone name."""
     if len(zone) > ZONE_CHARACTERS_MAX or not zone.isprintable():
-        raise _bad_request(
+        raise bad_request(
             f"{_abbreviate(zone)} is not a valid zone",
             f"use at most {ZONE_CHARACTERS_MAX} printable characters",
         )
@@ -552,7 +544,7 @@ def check_zone(zone: str) -> None:
 def check_priority(priority: int) -> None:
     """Raise AdminApiError if `priority` is out of range."""
     if not 0 <= priority <= PRIORITY_MAX:
-        raise _bad_request(
+        raise bad_request(
             f"{_abbreviate(str(priority))} is not a valid priority",
             f"use a value from 0 to {PRIORITY_MAX}",
         )
@@ -568,10 +560,6 @@ CHECKS: dict[str, Callable[[Any], None]] = {
 
 Only changed fields are validated, because a standalone member may have no address.
 """
-
-
-def _bad_request(message: str, hint: str) -> AdminApiError:
-    return AdminApiError(Code.BAD_REQUEST, message, hint)
 
 
 def _abbreviate(text: str) -> str:
