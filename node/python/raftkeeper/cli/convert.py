@@ -7,20 +7,19 @@ from typing import Annotated, Any
 
 import typer
 
-from raftkeeper.backup.inspection import InspectionError
-from raftkeeper.backup.operations import load_engine
+from raftkeeper._engine import Engine
+from raftkeeper.backup.inspection import Inspection, InspectionError, Inspector
+from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import BackupError, Progress
+from raftkeeper.backup.stopped_ensemble import explain_missing_quorum, load_member
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.detection import check_stopped, detect_source, load_most_recent
-from raftkeeper.migration.offline.report import Outage, Report
-from raftkeeper.migration.offline.source import Loaded, Source
-from raftkeeper.migration.offline.targets import (
-    write_first_member,
-    write_zookeeper,
-)
+from raftkeeper.migration.offline.detection import check_stopped, detect_source, select_most_recent
+from raftkeeper.migration.offline.report import Outage, Report, describe_positions
+from raftkeeper.migration.offline.source import Loaded, Position, Source
+from raftkeeper.migration.offline.targets import write_first_member, write_zookeeper
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage import StorageError
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
@@ -113,16 +112,27 @@ def convert(
     print_result(result, f"{report.as_text()}\n{next_step}", as_json=as_json)
 
 
-@commands.add("data export", "/var/lib/raftkeeper --to /var/lib/zookeeper")
+@commands.add("data export", "rk-1/ rk-2/ rk-3/ --to /var/lib/zookeeper")
 def export(
-    source: Annotated[
-        Path, typer.Argument(help="Data directory of a stopped node, or a backup's .snap file.")
+    sources: Annotated[
+        list[Path],
+        typer.Argument(help="Data directories of the stopped members, or one backup's .snap file."),
     ],
     *,
     to: Annotated[Path, typer.Option(help="Empty directory to use as ZooKeeper's dataDir.")],
+    acknowledge_data_loss: Annotated[
+        bool,
+        typer.Option(
+            "--acknowledge-data-loss",
+            help="Accept the loss of writes that were committed without these members.",
+        ),
+    ] = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Export a node's data as a ZooKeeper 3.9 snapshot.
+    """Export an ensemble's data as a ZooKeeper 3.9 snapshot.
+
+    Stop all members, then copy their directories to one machine. A majority of the voters is
+    required. The most recent one is selected by term and log index.
 
     To start a ZooKeeper ensemble, give every member a copy. Sessions that came from ZooKeeper can be
     resumed there. The others expire normally.
@@ -130,12 +140,28 @@ def export(
     check_empty(to)
     with progress_bar() as progress:
         progress("Reading", 0, 0)
-        engine = load_engine(source)
+        if len(sources) > 1 or not sources[0].is_file():
+            engine, selected, positions, risk = _read_own_members(sources)
+            if risk and not acknowledge_data_loss:
+                raise ConversionError(
+                    f"{risk}. Stop all members, and pass the directories of a majority of the voters. If those are"
+                    " lost, add --acknowledge-data-loss"
+                )
+        else:
+            engine, selected, positions = read_snapshot(sources[0]).engine, sources[0], {}
+            risk = "a backup lacks every write that was committed after it"
+        if engine.held:
+            raise ConversionError(
+                f"{selected} holds an unfinished migration; use its source's data"
+            )
         progress("Writing", 0, 0)
-        metrics, (path, maxbuffer, overflowed) = engine.metrics(), write_zookeeper(engine, to)
-    znodes, zxid = int(metrics["znode_count"]), f"0x{engine.last_zxid:x}"
+        znodes, zxid = int(engine.metrics()["znode_count"]), f"0x{engine.last_zxid:x}"
+        path, maxbuffer, overflowed = write_zookeeper(engine, to)
+    warnings = [f"WARNING: {risk}"] if risk else []
     lines = [
+        *describe_positions(positions, str(selected)),
         f"{path}: {znodes:,} znodes, up to zxid {zxid}",
+        *warnings,
         "TTL znodes require extendedTypesEnabled=true in zoo.cfg.",
     ]
     if maxbuffer:
@@ -153,10 +179,30 @@ def export(
         "file": str(path),
         "znodes": znodes,
         "zxid": zxid,
+        "members": positions,
+        "selected": str(selected),
+        "warnings": warnings,
         "java_properties": properties,
         "overflowed_counters": overflowed,
     }
     print_result(result, "\n".join(lines), as_json=as_json)
+
+
+def _read_own_members(directories: list[Path]) -> tuple[Engine, Path, dict[str, str], str]:
+    """Return the most recent state, its directory, all positions, and why writes may be missing, or ''."""
+    members: list[Inspection] = []
+
+    def read(directory: Path) -> tuple[Position, Inspection]:
+        members.append(found := Inspector(directory).run())
+        if found.errors or found.diverged or found.membership is None:
+            problem = "; ".join(found.errors) or found.diverged or "it contains no data"
+            raise ConversionError(f"cannot export {directory}: {problem}")
+        term, index = found.last_term, found.last_index
+        return Position((term, index), f"term {term}, index {index}"), found
+
+    selected, newest, positions = select_most_recent(directories, read)
+    risk = explain_missing_quorum(newest, members)
+    return load_member(newest, members), selected, positions, risk
 
 
 def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path, Path | None]]:
@@ -172,6 +218,9 @@ def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path,
 def _read_members(
     members: list[tuple[Path, Source]], progress: Progress, *, verify_digest: bool, dry_run: bool
 ) -> tuple[Report, Loaded]:
+    if len({source.server for _, source in members}) > 1:
+        kinds = ", ".join(f"{directory} is {source.server}" for directory, source in members)
+        raise ConversionError(f"the directories are not from the same ensemble: {kinds}")
     done, total = 0, sum(source.size for _, source in members)
 
     def advance(count: int) -> None:
@@ -179,8 +228,15 @@ def _read_members(
         done += count
         progress("Reading", done, total)
 
-    selected, loaded, positions = load_most_recent(
-        members, advance, verify_digest=verify_digest, dry_run=dry_run
-    )
+    def read(directory: Path) -> tuple[Position, Loaded]:
+        source = dict(members)[directory]
+        loaded = source.load(advance, verify_digest=verify_digest, dry_run=dry_run)
+        return loaded.position, loaded
+
+    selected, loaded, positions = select_most_recent([path for path, _ in members], read)
+    if len(members) == 1 and loaded.position.order[0]:  # a standalone ZooKeeper has epoch 0
+        loaded.warnings.append(
+            "Only one member was read. If another one stopped at a higher position, convert that one instead."
+        )
     report = Report.of(members[0][1].server, loaded)
     return replace(report, members=positions, selected=str(selected)), loaded

@@ -1,4 +1,4 @@
-"""Offline migration: `data convert` from other servers, and `data export` to ZooKeeper.
+"""File conversion: `data convert` from other servers, and `data export` to ZooKeeper.
 
 ZooKeeper's files are parsed in Rust, because they may hold ten million znodes. Python locates and
 decompresses them, selects the snapshot and logs, and builds the report. ClickHouse Keeper and
