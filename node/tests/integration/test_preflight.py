@@ -41,7 +41,7 @@ async def test_every_member_of_the_target_is_checked(tmp_path: Path) -> None:
 
 async def test_every_sasl_user_of_the_source_must_be_able_to_log_in(tmp_path: Path) -> None:
     config, jaas, users = (tmp_path / name for name in ("zoo.cfg", "jaas.conf", "users"))
-    config.write_text("clientPort=2181\n")
+    config.write_text("clientPort=2181\ntickTime=2000\n")
     (tmp_path / "java.env").write_text(f'JVMFLAGS="-Djava.security.auth.login.config={jaas}"\n')
     users.write_text("a:1\nb:2\n")
     with Node(auth_sasl_users_file=str(users), client_connections_per_address_max=60) as target:
