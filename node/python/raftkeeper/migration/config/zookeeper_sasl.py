@@ -43,7 +43,7 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
         return
     _put_mechanism(translation, jaas, server)
     if _uses_passwords(server):
-        translation.sasl_users = read_sasl_users(reader)
+        translation.sasl_users = _parse_users(server, reader.peek(SUPER_PROPERTY))
     for name, setting in (
         ("kerberos.removeHostFromPrincipal", "auth.kerberos_remove_host"),
         ("kerberos.removeRealmFromPrincipal", "auth.kerberos_remove_realm"),
@@ -59,13 +59,17 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
 def read_sasl_users(reader: SettingReader) -> dict[str, str]:
     """Return the passwords that ZooKeeper accepted from DIGEST-MD5 clients, keyed by user name."""
     server = _read_section(_jaas_path(reader), reader.text("sasl.serverconfig", "Server")) or ""
+    return _parse_users(server, reader.text(SUPER_PROPERTY))
+
+
+def _parse_users(server: str, super_password: str) -> dict[str, str]:
     users = {
         name.removeprefix("user_"): bare or re.sub(r"\\(.)", r"\1", quoted)
         for name, quoted, bare in _OPTION.findall(server)
         if name.startswith("user_")
     }
-    if password := reader.text(SUPER_PROPERTY):
-        users["super"] = password
+    if super_password:
+        users["super"] = super_password
     return users
 
 
