@@ -948,8 +948,7 @@ spec:
               multiSite:
                 type: object
                 description: Run this cluster as one site of an ensemble that spans several Kubernetes
-                  clusters (experimental). Every site has its own RaftKeeperCluster and operator. See
-                  docs/operating/multi-site.md.
+                  clusters. Every site has its own RaftKeeperCluster and operator. See docs/operating/multi-site.md.
                 required:
                 - credentialsSecret
                 - localSite

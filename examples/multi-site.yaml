@@ -1,6 +1,6 @@
 # One of three sites of an ensemble that survives the loss of any datacenter. Apply it in each of the three
 # Kubernetes clusters, and change only localSite. docs/operating/multi-site.md explains the DNS names and
-# the two Secrets. multiSite is experimental.
+# the two Secrets.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:
