@@ -130,7 +130,7 @@ status:
   plan:
     reason: Reconciled
     message: the cluster matches its spec
-    since: '2026-12-28T15:53:32Z'
+    since: '2026-12-28T19:56:03Z'
   endpoints:
     members:
     - zoo-0.zoo-members.ns.svc.cluster.local:2181
@@ -147,91 +147,91 @@ status:
     status: 'True'
     reason: QuorumAvailable
     message: zoo-1 is the leader; 3 of 3 voters are healthy
-    lastTransitionTime: '2026-12-28T15:43:32Z'
+    lastTransitionTime: '2026-12-28T19:46:03Z'
     observedGeneration: 2
   - type: Reconciling
     status: 'False'
     reason: Reconciled
     message: the cluster matches its spec
-    lastTransitionTime: '2026-12-28T15:53:32Z'
+    lastTransitionTime: '2026-12-28T19:56:03Z'
     observedGeneration: 2
   - type: FullyReplicated
     status: 'True'
     reason: AllVotersCaughtUp
     message: all 3 voters have all committed entries
-    lastTransitionTime: '2026-12-28T15:43:32Z'
+    lastTransitionTime: '2026-12-28T19:46:03Z'
     observedGeneration: 2
   - type: SizeAligned
     status: 'True'
     reason: SizeReached
     message: 3 voters, matching the spec
-    lastTransitionTime: '2026-12-28T15:51:12Z'
+    lastTransitionTime: '2026-12-28T19:53:43Z'
     observedGeneration: 2
   - type: ObserversReady
     status: 'True'
     reason: AllObserversHealthy
     message: the spec has no observers
-    lastTransitionTime: '2026-12-28T15:38:52Z'
+    lastTransitionTime: '2026-12-28T19:41:23Z'
     observedGeneration: 2
   - type: Upgraded
     status: 'True'
     reason: UpToDate
     message: all pods run revision adc2b1de0e
-    lastTransitionTime: '2026-12-28T15:43:32Z'
+    lastTransitionTime: '2026-12-28T19:46:03Z'
     observedGeneration: 2
   - type: DisruptionAllowed
     status: 'True'
     reason: AllVotersHealthy
     message: all voters are healthy, so one can be disrupted
-    lastTransitionTime: '2026-12-28T15:51:12Z'
+    lastTransitionTime: '2026-12-28T19:53:43Z'
     observedGeneration: 2
   - type: NodeFaultTolerant
     status: 'True'
     reason: VotersSpread
     message: quorum survives the loss of any one node
-    lastTransitionTime: '2026-12-28T15:51:12Z'
+    lastTransitionTime: '2026-12-28T19:53:43Z'
     observedGeneration: 2
   - type: ZoneFaultTolerant
     status: 'True'
     reason: ZonesBalanced
     message: quorum survives the loss of any one of zone-1, zone-2, zone-3
-    lastTransitionTime: '2026-12-28T15:51:12Z'
+    lastTransitionTime: '2026-12-28T19:53:43Z'
     observedGeneration: 2
   - type: StorageHealthy
     status: 'True'
     reason: VolumesHealthy
     message: every member has its volumes, with free space
-    lastTransitionTime: '2026-12-28T15:43:32Z'
+    lastTransitionTime: '2026-12-28T19:46:03Z'
     observedGeneration: 2
   - type: MemoryHealthy
     status: 'True'
     reason: MemorySufficient
     message: the data fits in the memory of every member
-    lastTransitionTime: '2026-12-28T15:43:32Z'
+    lastTransitionTime: '2026-12-28T19:46:03Z'
     observedGeneration: 2
   - type: CertificatesValid
     status: 'True'
     reason: CertificatesCurrent
     message: all certificates are valid
-    lastTransitionTime: '2026-12-28T15:39:52Z'
+    lastTransitionTime: '2026-12-28T19:42:23Z'
     observedGeneration: 2
   - type: RecoveryRequired
     status: 'False'
     reason: NoRecoveryNeeded
     message: a majority is available or can recover automatically
-    lastTransitionTime: '2026-12-28T15:38:52Z'
+    lastTransitionTime: '2026-12-28T19:41:23Z'
     observedGeneration: 2
   - type: SpecAccepted
     status: 'True'
     reason: SpecValid
     message: the spec is valid
-    lastTransitionTime: '2026-12-28T15:38:52Z'
+    lastTransitionTime: '2026-12-28T19:41:23Z'
     observedGeneration: 2
   - type: BackupHealthy
     status: Unknown
     reason: NoBackup
     message: there is no backup of this cluster
-    lastTransitionTime: '2026-12-28T15:38:52Z'
+    lastTransitionTime: '2026-12-28T19:41:23Z'
     observedGeneration: 2
   clusterId: cccccccccccccccccccccccccccccccc
   version: 1.0.0
@@ -243,7 +243,7 @@ status:
   leader:
     id: 2
     pod: zoo-1
-    since: '2026-12-28T15:53:32Z'
+    since: '2026-12-28T19:56:03Z'
     zone: zone-2
   members:
   - id: 1
@@ -292,18 +292,18 @@ status:
   zonesSummary: zone-1:1 zone-2:1 zone-3:1
   retiredVolumes:
   - claim: data-zoo-3
-    retiredAt: '2026-12-28T15:52:12Z'
+    retiredAt: '2026-12-28T19:54:43Z'
     memberId: 4
-    deleteAfter: '2027-01-04T15:52:12Z'
+    deleteAfter: '2027-01-04T19:54:43Z'
   - claim: data-zoo-4
-    retiredAt: '2026-12-28T15:52:32Z'
+    retiredAt: '2026-12-28T19:55:03Z'
     memberId: 5
-    deleteAfter: '2027-01-04T15:52:32Z'
+    deleteAfter: '2027-01-04T19:55:03Z'
   requests:
   - name: transfer-leader
     token: once
     outcome: transferring leadership to zoo-1 as requested
-    at: '2026-12-28T15:53:12Z'
+    at: '2026-12-28T19:55:43Z'
 ---
 apiVersion: v1
 kind: ConfigMap
