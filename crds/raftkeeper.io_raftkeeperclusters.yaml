@@ -1917,7 +1917,7 @@ spec:
                     - rule: has(self.ensemble) != has(self.volumes)
                       message: exactly one of ensemble and volumes must be set
                     - rule: '!has(self.ensemble) || !has(self.ensemble.learner) || self.path == ''/'''
-                      message: a learner cannot import a subtree
+                      message: a takeover cannot import a subtree
                       fieldPath: .path
                 x-kubernetes-validations:
                 - rule: '!(has(self.restore) && has(self.__import__))'

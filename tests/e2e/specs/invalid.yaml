@@ -349,7 +349,7 @@
 - case: import of a subtree as a learner
   kind: RaftKeeperCluster
   spec: {bootstrap: {import: {path: /app, ensemble: {servers: ["zk:2181"], learner: {statefulSet: zk, serviceAccountName: zk}}}}}
-  message: a learner cannot import a subtree
+  message: a takeover cannot import a subtree
 - case: import and restore
   kind: RaftKeeperCluster
   spec: {bootstrap: {restore: {backupName: nightly}, import: {ensemble: {servers: ["zookeeper:2181"]}}}}

@@ -1,4 +1,4 @@
-"""The report of a live migration, as text and as JSON, and the report of a subtree restore."""
+"""The report of a znode copy, as text and as JSON, and the report of a subtree restore."""
 
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -173,7 +173,7 @@ class ImportSpec(ApiModel):
         ),
         Rule(
             "!has(self.ensemble) || !has(self.ensemble.learner) || self.path == '/'",
-            "a learner cannot import a subtree",
+            "a takeover cannot import a subtree",
             ".path",
         ),
     )

@@ -164,7 +164,9 @@ class Handover:
             await mirror.push(self.shadow)
             if not self.is_following:
                 self.is_following = True
-                self.notify(f"{self.state()}. To cut over, type {CONFIRMATION} or send SIGUSR1")
+                self.notify(
+                    f"{self.state()}. To cut over, type {CONFIRMATION} on a terminal, or send SIGUSR1"
+                )
             is_requested = self._is_requested
             inspect = partial(self._inspect, link, tries_commands=is_requested)
             if await self.preflight.permits(inspect, is_requested=is_requested):

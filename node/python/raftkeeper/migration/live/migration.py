@@ -1,4 +1,4 @@
-"""The phases of a live migration, and recovery from lost connections.
+"""The phases of a znode copy, and recovery from lost connections.
 
 copy everything ──► follow changes ──► (writers stop) ──► drain changes, compare digests ──► rescan
       ▲                    │
@@ -48,7 +48,9 @@ PATHS_MAX: Final = 1_000_000
 SCAN_INTERVAL_S: Final = 5.0
 """Interval between scans of a source that has no recursive watches."""
 
-PROMPT: Final = f". Stop the writers, then type {CONFIRMATION} or run: kill -USR1 {{pid}}"
+PROMPT: Final = (
+    f". Stop the writers, then type {CONFIRMATION} on a terminal, or run: kill -USR1 {{pid}}"
+)
 NOT_WRITTEN: Final = "the znode or an ancestor could not be written to the target"
 
 Permits = Callable[..., Awaitable[bool]]

@@ -81,7 +81,7 @@ class Ownership:
             elif record.path != self.root:
                 raise ClientError(
                     f"the target has an unfinished migration of {record.path}, not of {self.root}. Finish it"
-                    f" first, or abandon it by deleting {IMPORT_RECORD} as a superuser"
+                    f" first, or abandon it by deleting {IMPORT_RECORD} as a superuser. That does not lift a hold"
                 )
             elif not resume:
                 await check_empty(session, USE_EMPTY_TARGET if record.is_released else RESUME)
