@@ -489,7 +489,7 @@ async def test_forced_recovery_completes_despite_operator_crashes(world: World) 
 async def test_two_concurrent_operators_add_each_new_member_only_once(world: World) -> None:
     await world.settle("")
     world.want(replicas=5)
-    one, two = world.start(""), world._start("")
+    one, two = world.start(""), world.start("")
     for _ in range(60):
         await asyncio.gather(one(KEY), two(KEY))
         await world.controllers.tick()
