@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+from functools import partial
 from itertools import groupby
 from pathlib import Path
 
@@ -53,7 +54,8 @@ def main() -> None:
                 results = measure.measure(part, running, log)
                 run = _describe_run(part, quick=arguments.quick)
                 log(f"updated {page.publish(part, results, f'{run} {environment}', output)}")
-    for name, run_scenario in (("behind", catch_up.measure), ("idle", idle.measure)):
+    measure_idle = partial(idle.measure, baseline=baseline)
+    for name, run_scenario in (("behind", catch_up.measure), ("idle", measure_idle)):
         if not arguments.only or name in arguments.only:
             log(SCENARIOS[name])
             text = run_scenario(directory, quick=arguments.quick)

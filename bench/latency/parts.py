@@ -178,5 +178,5 @@ PARTS = (
 )
 """All parts, in the order in which they run and appear on the page."""
 
-SCENARIOS = {"behind": "Catching up", "idle": "Idle sessions"}
+SCENARIOS = {"behind": "Catching up", "idle": "Idle ensembles and sessions"}
 """The titles of the measurements that start their own servers, by name. They follow the parts."""
