@@ -226,7 +226,8 @@ snapshots with the default settings. A tree of less than twice that size is repl
 created in multis, and ZooKeeper's one by one.
 SIGTERM takes no snapshot unless `snapshot.on_exit` is
 set, so both restarts do the same work. The node also verifies its older log while it loads the snapshot. Both servers
-have their default settings. Files are read from the page cache as far as they fit.
+have their default settings. Files are read from the page cache if they are in it.
+RaftKeeper writes its log with direct I/O, so its first restart reads the log from the disk.
 
 ### Environment
 
