@@ -22,7 +22,10 @@ PYTHONS = {f"python{version}": f"python={version}.* python-gil" for version in (
 
 # The packages that provide a program or a file, if they have another name. The default source is Debian.
 CONDA = PYTHONS | {"helm": "kubernetes-helm"}
-CONDA |= {name: name for name in ("actionlint", "cargo-deny", "cargo-llvm-cov", "rclone", "syft")}
+CONDA |= {
+    name: name
+    for name in ("actionlint", "cargo-deny", "cargo-llvm-cov", "docker-compose", "rclone", "syft")
+}
 DEBIAN = {
     "/usr/include/fuse3": "libfuse3-dev",
     "/usr/include/krb5.h": "libkrb5-dev",
@@ -159,7 +162,7 @@ ARTIFACTS = (
         "release-images",
         "The tests of the images that `release` built",
         (f"{SOURCES} test T=tests/images ARCHIVES=dist",),
-        f"{FOR_IMAGES} skopeo",
+        f"{FOR_IMAGES} docker-compose skopeo",
         after="release",
     ),
 )
@@ -172,7 +175,7 @@ OTHERS = (
             "sh -c 'docker info >/dev/null || exit 3'",
             "make images",
         ),
-        FOR_IMAGES,
+        f"{FOR_IMAGES} docker-compose",
     ),
     Stage(
         "coverage",
