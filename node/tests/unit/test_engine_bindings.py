@@ -17,6 +17,7 @@ from raftkeeper.protocol.wire import (
     PERSISTENT,
     PING,
     SET_DATA,
+    auth_frame,
     connect_frame,
     create_body,
     parse_responses,
@@ -164,6 +165,17 @@ def test_invalid_frame_length_closes_only_its_connection(node: Node) -> None:
     assert (closed, action) == (conn, CLOSE)
     assert "2147483647" in reason
     assert node.engine.feed(other, request_frame(-2, PING), 1000)
+
+
+def test_oversized_write_of_a_superuser_closes_its_connection() -> None:
+    node = Node(frame_bytes_max=5000)
+    node.engine.set_superuser_token(b"s" * 16, "")
+    conn, _, _ = node.client()
+    node.engine.feed(conn, auth_frame("token", "s" * 16), 1000)
+    assert node.engine.feed(conn, create(1, "/a", bytes(20_000)), 1000) == b""
+    [(closed, action, reason)] = node.engine.take_actions()
+    assert (closed, action) == (conn, CLOSE)
+    assert "exceeds the limit of 5000" in reason
 
 
 def test_connection_is_not_read_while_at_its_outstanding_request_limit() -> None:

@@ -277,6 +277,12 @@ impl Front {
             && (!may_be_large || frame.length > self.config.large_request_bytes_max(op))
         {
             self.metrics.large_requests_rejected += 1;
+            if !may_be_large {
+                // A superuser's frame was read in case it is an import. ZooKeeper disconnects superusers too.
+                let (length, max) = (frame.length, self.config.frame_bytes_max);
+                let reason = format!("a request of {length} bytes exceeds the limit of {max}");
+                return self.close(id, Action::Close, reason);
+            }
             let response = StatusResponse::error(ErrorCode::BAD_ARGUMENTS);
             return self.queue_status(id, xid, op, response, now_us);
         }
