@@ -195,4 +195,5 @@ class RaftKeeper(Node):
         if profile.super_digest:
             self.settings["auth_super_digest"] = profile.super_digest
         if membership:
-            self.settings["peer_listen"] = HOST
+            # `ZooKeeper` also publishes its client addresses in /zookeeper/config.
+            self.settings |= {"peer_listen": HOST, "client_address": self.address}

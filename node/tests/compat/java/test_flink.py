@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.compat.java.compiler import compile_into
 
-from harness.cluster import make
+from harness.cluster import Ensemble, Node, RaftKeeper, Server, ZooKeeper
 from harness.cluster.zookeeper import fetch_jars, java
 
 HERE = Path(__file__).resolve().parent / "flink"
@@ -17,11 +17,14 @@ RUN_DEADLINE_S = 180.0
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(400)]
 
 
-@pytest.mark.parametrize("kind", ["zookeeper", "raftkeeper"])
-def test_flink_leadership_passes_to_the_next_candidate(kind: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("server", [ZooKeeper, RaftKeeper, Node])
+def test_flink_leadership_passes_to_the_next_candidate(
+    server: type[Server], tmp_path: Path
+) -> None:
+    """Unlike the other two, a `Node` publishes no client address, which is the default."""
     jars = fetch_jars(HERE / "pom.xml", "flink")
     compile_into(tmp_path, HERE, jars)
-    with make(kind, nodes=3) as ensemble:
+    with Ensemble(server=server) as ensemble:
         done = subprocess.run(
             [
                 *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"),

@@ -42,6 +42,7 @@ public final class TestingZooKeeperServer implements Closeable {
         }
         Map<String, Object> options = new LinkedHashMap<>();
         options.put("client-port", member.getPort());
+        options.put("client-address", HOST + ":" + member.getPort());
         options.put("peer-port", member.getElectionPort());
         options.put("peer-secret-file", System.getProperty("raftkeeper.secret"));
         options.put("storage-data-dir", new File(member.getDataDirectory(), "data"));
