@@ -16,7 +16,7 @@ REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 def packages() -> Path:
     """Return the directory that holds the SASL packages, installing them atomically on first use."""
     version = hashlib.sha256(REQUIREMENTS.read_bytes()).hexdigest()[:12]
-    directory = cache_directory() / f"sasl-{version}"
+    directory = cache_directory() / f"sasl-{sys.implementation.cache_tag}-{version}"
     if not directory.exists():
         directory.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=directory.parent) as staging:
