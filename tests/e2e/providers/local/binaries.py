@@ -19,6 +19,18 @@ CONDA_PACKAGES = (
 INSTALL_TIMEOUT_S = 900
 
 
+class ClientPrograms:
+    """The `kubectl` and `helm` of a provider on this machine, which are installed on first use."""
+
+    @property
+    def kubectl(self) -> list[str]:
+        return [str(binary("kubectl"))]
+
+    @property
+    def helm(self) -> list[str]:
+        return [str(binary("helm"))]
+
+
 def check() -> None:
     """Raise MissingTool unless micromamba and a C compiler are installed."""
     if shutil.which("micromamba") is None:

@@ -55,7 +55,7 @@ READY_TIMEOUT_S = 180
 IMPORT_TIMEOUT_S = 300
 
 
-class LocalCluster:
+class LocalCluster(binaries.ClientPrograms):
     """A Kubernetes cluster on this machine, with three nodes in three zones."""
 
     name = "local"
@@ -68,14 +68,6 @@ class LocalCluster:
     @property
     def kubeconfig(self) -> Path:
         return kubeconfig()
-
-    @property
-    def kubectl(self) -> list[str]:
-        return [str(binaries.binary("kubectl"))]
-
-    @property
-    def helm(self) -> list[str]:
-        return [str(binaries.binary("helm"))]
 
     @property
     def zones(self) -> list[str]:

@@ -18,7 +18,7 @@ COMMAND_TIMEOUT_S = 600
 UPLINK = "uplink"
 
 
-class Site:
+class Site(binaries.ClientPrograms):
     """A provider that runs `python -m e2e` in the network namespace of one site."""
 
     name = "site"
@@ -34,14 +34,6 @@ class Site:
         self._namespace = Path("/run/netns") / self._network
         # `ip netns exec` would also hide the cgroups, and the mounts of earlier commands.
         self._inside = ("nsenter", f"--net={self._namespace}")
-
-    @property
-    def kubectl(self) -> list[str]:
-        return [str(binaries.binary("kubectl"))]
-
-    @property
-    def helm(self) -> list[str]:
-        return [str(binaries.binary("helm"))]
 
     def check(self) -> None:
         """Do nothing: a site needs only what the main cluster needs."""
