@@ -29,9 +29,11 @@ CONDA |= {
 DEBIAN = {
     "/usr/include/fuse3": "libfuse3-dev",
     "/usr/include/krb5.h": "libkrb5-dev",
+    "/usr/include/openssl": "libssl-dev",
     "/usr/lib/cni/ptp": "containernetworking-plugins",
     "cc": "gcc libc6-dev",
     "dockerd": "docker.io",
+    "dpkg-source": "dpkg-dev",
     "ip": "iproute2",
     "javac": "default-jdk-headless",
     "krb5kdc": "krb5-kdc krb5-admin-server krb5-user",
@@ -138,7 +140,8 @@ LONG = (
         "compat",
         "Real clients and applications",
         (f"{WHEEL} compat",),
-        f"{BASIC} javac mvn krb5kdc /usr/include/krb5.h curl ip iptables nft systemctl",
+        f"{BASIC} javac mvn krb5kdc /usr/include/krb5.h curl ip iptables nft systemctl"
+        " clickhouse-server dpkg-source /usr/include/openssl",
         rewrites="docs/reference/compatibility.md",
     ),
     Stage(
