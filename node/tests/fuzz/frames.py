@@ -14,6 +14,7 @@ from tests.unit.server.peers.test_handshake import DISKS, hello, member
 from tests.unit.server.sasl.test_digest_md5 import USERS, client_response
 from tests.unit.test_engine_bindings import Node
 
+from harness.frames import add_watch_frame, parse_responses, read_request_frame, set_watches_body
 from raftkeeper._engine import frame_body
 from raftkeeper.protocol import wire
 from raftkeeper.raft import Entry, EntryKind, Membership
@@ -41,7 +42,7 @@ def populated_node() -> Node:
     node.engine.set_quota_enforcement(enabled=True)
     conn, _, _ = node.client()
     private = struct.pack(">ii", 1, 31) + wire.string("digest") + wire.string("a:b")
-    node.engine.feed(conn, wire.add_watch_frame(1, "/"), NOW_US)
+    node.engine.feed(conn, add_watch_frame(1, "/"), NOW_US)
     for body in (
         wire.create_body("/a", b"data"),
         wire.create_body("/a/b", b""),
@@ -59,9 +60,7 @@ def run_client(data: bytes) -> None:
     engine = node.engine
     conn = engine.connect("::1", NOW_US) if flags & BEFORE_HANDSHAKE else node.client()[0]
     if flags & CLICKHOUSE:
-        engine.feed(
-            conn, wire.read_request_frame(1, wire.GET_DATA, "/keeper/feature_flags"), NOW_US
-        )
+        engine.feed(conn, read_request_frame(1, wire.GET_DATA, "/keeper/feature_flags"), NOW_US)
     for part in data[1:].split(SEPARATOR):
         engine.feed(conn, part if flags & RAW else wire.buffer(part), NOW_US)
         if not flags & PIPELINED:
@@ -69,7 +68,7 @@ def run_client(data: bytes) -> None:
     node.commit()
     engine.disconnect(conn)
     response = engine.feed(node.client()[0], wire.request_frame(wire.XID_PING, wire.PING), NOW_US)
-    assert [reply.error for reply in wire.parse_responses(response)] == [wire.OK]
+    assert [reply.error for reply in parse_responses(response)] == [wire.OK]
 
 
 def client_seeds() -> Iterator[bytes]:
@@ -85,7 +84,7 @@ def client_seeds() -> Iterator[bytes]:
         wire.delete_body("/a", 100),
         wire.read_body("/a", watch=True),
         wire.string("/a") + wire.OPEN_ACL + bytes(4),
-        wire.set_watches_body(0, ["/a"]),
+        set_watches_body(0, ["/a"]),
         bytes(4) + wire.string("digest") + wire.string("a:b"),
     )
     for flags, op, body in product((PIPELINED, CLICKHOUSE), OPCODES, bodies):

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Node, four_letter
+from harness.frames import add_watch_frame
 from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
@@ -78,7 +79,7 @@ def test_delete_container_cannot_bypass_an_acl(node: Node) -> None:
 def test_persistent_watch_does_not_reveal_unreadable_paths(node: Node) -> None:
     with connect(node, "owner:password") as owner, connect(node) as attacker:
         owner.create("/watched")
-        attacker.sock.sendall(wire.add_watch_frame(100, "/watched"))
+        attacker.sock.sendall(add_watch_frame(100, "/watched"))
         assert attacker.read_response().error == wire.OK
         create_private(owner, "/watched/private")
         owner.create("/watched/public")

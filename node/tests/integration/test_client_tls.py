@@ -14,6 +14,7 @@ from kazoo.security import ACL, Id, Permissions
 
 from harness.cluster import Node
 from harness.cluster.certificates import CertificateAuthority, subject
+from harness.frames import read_request_frame
 from harness.kazoo_client import kazoo_client
 from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.protocol.wire import (
@@ -23,7 +24,6 @@ from raftkeeper.protocol.wire import (
     SET_DATA,
     connect_frame,
     create_body,
-    read_request_frame,
     request_frame,
     set_body,
     string,

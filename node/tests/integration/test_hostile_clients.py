@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Node
+from harness.frames import read_request_frame
 from harness.polling import wait_until
 from harness.raw_client import RawClient
-from raftkeeper.protocol.wire import GET_DATA, buffer, read_request_frame
+from raftkeeper.protocol.wire import GET_DATA, buffer
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ import pytest
 from tests.integration.test_hostile_clients import read_monitor
 
 from harness.cluster import Node
+from harness.frames import read_request_frame
 from harness.raw_client import RawClient
 from raftkeeper.protocol.wire import (
     EPHEMERAL,
@@ -17,7 +18,6 @@ from raftkeeper.protocol.wire import (
     PING,
     SET_DATA,
     XID_PING,
-    read_request_frame,
     request_frame,
     set_body,
 )

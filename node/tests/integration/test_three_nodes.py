@@ -14,10 +14,11 @@ from kazoo.client import KazooClient
 from kazoo.retry import KazooRetry
 
 from harness.cluster import Ensemble, Node
+from harness.frames import read_request_frame
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.raw_client import RawClient
-from raftkeeper.protocol.wire import GET_DATA, read_request_frame
+from raftkeeper.protocol.wire import GET_DATA
 from raftkeeper.server import limits
 
 Connect = Callable[[str], KazooClient]

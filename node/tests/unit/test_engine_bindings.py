@@ -7,6 +7,7 @@ from importlib.resources import files
 import pytest
 
 from harness.engines import engine_with
+from harness.frames import parse_responses, read_request_frame
 from raftkeeper._engine import EngineError, Inspector
 from raftkeeper.protocol.wire import (
     CLOSE_SESSION,
@@ -20,8 +21,6 @@ from raftkeeper.protocol.wire import (
     auth_frame,
     connect_frame,
     create_body,
-    parse_responses,
-    read_request_frame,
     request_frame,
     set_body,
     string,

@@ -5,6 +5,7 @@ import struct
 import pytest
 
 from harness.engines import engine_with
+from harness.frames import parse_responses, read_request_frame
 from raftkeeper._engine import EngineError
 from raftkeeper.protocol.wire import (
     CREATE,
@@ -16,8 +17,6 @@ from raftkeeper.protocol.wire import (
     SYNC,
     connect_frame,
     create_body,
-    parse_responses,
-    read_request_frame,
     request_frame,
     string,
 )

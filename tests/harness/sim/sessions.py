@@ -7,6 +7,7 @@ and responses to the checkers.
 from collections import deque
 from typing import TYPE_CHECKING
 
+from harness.frames import parse_created, set_watches_body
 from harness.sim.failure import Kind
 from harness.sim.full_node import FullNode
 from harness.sim.history import TIMEOUT_MS, ClientEvent, EventKind, Operation
@@ -186,7 +187,7 @@ class Session:
         self.id, self._password = connected.session, connected.password
         self._connected = True
         if self._watched and self._connection is not None:
-            body = wire.set_watches_body(self._last_zxid, sorted(self._watched))
+            body = set_watches_body(self._last_zxid, sorted(self._watched))
             self._connection.send(wire.request_frame(wire.XID_SET_WATCHES, wire.SET_WATCHES, body))
 
     def _on_response(self, response: wire.Response) -> None:
@@ -319,7 +320,7 @@ def decode(operation: Operation, response: wire.Response) -> None:
         return
     match operation.kind:
         case "create":
-            operation.created_path, operation.stat = wire.parse_created(response.body)
+            operation.created_path, operation.stat = parse_created(response.body)
         case "set":
             operation.stat = wire.parse_stat(response.body)
         case "get":

@@ -211,12 +211,6 @@ def read_body(path: str, *, watch: bool = False) -> bytes:
     return string(path) + bytes([watch])
 
 
-def set_watches_body(relative_zxid: int, data_paths: Sequence[str]) -> bytes:
-    """Encode the body of a setWatches request that restores only data watches."""
-    paths = _LENGTH.pack(len(data_paths)) + b"".join(map(string, data_paths))
-    return struct.pack(">q", relative_zxid) + paths + struct.pack(">ii", 0, 0)
-
-
 def request(operation: int, body: bytes) -> bytes:
     """Prefix `body` with its opcode. The session adds the length and xid."""
     return _LENGTH.pack(operation) + body
@@ -280,16 +274,6 @@ def request_frame(xid: int, operation: int, body: bytes = b"") -> bytes:
     return buffer(_LENGTH.pack(xid) + request(operation, body))
 
 
-def read_request_frame(xid: int, operation: int, path: str, *, watch: bool = False) -> bytes:
-    """Encode an exists, getData or getChildren request, including its length and xid."""
-    return request_frame(xid, operation, read_body(path, watch=watch))
-
-
-def add_watch_frame(xid: int, path: str) -> bytes:
-    """Encode an addWatch request for a persistent recursive watch, including its length and xid."""
-    return buffer(_LENGTH.pack(xid) + watch_request(path))
-
-
 def auth_frame(scheme: str, credential: str) -> bytes:
     return buffer(
         _LENGTH.pack(XID_AUTH) + auth_request(scheme, credential.encode(errors="surrogateescape"))
@@ -324,21 +308,6 @@ def parse_response(payload: bytes) -> Response:
     """Split the payload of a frame into the response header and the body."""
     xid, zxid, error = _REPLY_HEADER.unpack_from(payload)
     return Response(xid, zxid, error, payload[_REPLY_HEADER.size :])
-
-
-def parse_responses(received: bytes) -> list[Response]:
-    """Decode a sequence of frames. Raises ValueError if the last one is incomplete."""
-    pending = bytearray(received)
-    responses = [parse_response(payload) for payload in take_frames(pending)]
-    if pending:
-        raise ValueError(f"{len(pending)} bytes remain after the last complete frame")
-    return responses
-
-
-def parse_created(body: bytes) -> tuple[str, Stat]:
-    """Return the path and the Stat of a create2 response."""
-    path, at = _take_string(body, 0)
-    return path, take_stat(body, at)[0]
 
 
 def parse_data_and_stat(body: bytes) -> tuple[bytes, Stat]:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from harness.frames import read_request_frame
 from harness.memory_nodes import TICK_US, Node, Nodes, running_nodes
 from raftkeeper.protocol import wire
 from raftkeeper.raft import AppendReply, Message
@@ -77,7 +78,7 @@ def ensemble(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ensemble]:
 def test_read_after_sync_sees_the_write_on_other_members(ensemble: Ensemble, member: int) -> None:
     node, conn = ensemble.nodes.all[member - 1], ensemble.connections[member]
     node.feed(conn, wire.request_frame(1, wire.SYNC, wire.string("/")))
-    node.feed(conn, wire.read_request_frame(2, wire.GET_DATA, "/a"))
+    node.feed(conn, read_request_frame(2, wire.GET_DATA, "/a"))
     ensemble.nodes.settle()
     assert not node.responses
     ensemble.deliver_acknowledgements()

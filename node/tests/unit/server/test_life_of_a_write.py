@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.frames import parse_responses
 from harness.memory_nodes import running_nodes
 from raftkeeper.protocol import wire
 
@@ -28,7 +29,7 @@ def trace_create(member: int) -> dict[int, list[str]]:
                 conn, wire.request_frame(xid, wire.CREATE, wire.create_body(f"/n{xid}", b"x"))
             )
             nodes.settle()
-            assert [reply.error for reply in wire.parse_responses(b"".join(node.responses))] == [0]
+            assert [reply.error for reply in parse_responses(b"".join(node.responses))] == [0]
 
         for xid in (1, 2, 3):
             create(xid)

@@ -4,6 +4,7 @@ import struct
 
 import pytest
 
+from harness.frames import parse_responses, read_request_frame
 from raftkeeper._engine import Engine
 from raftkeeper.protocol.wire import (
     GET_DATA,
@@ -12,8 +13,6 @@ from raftkeeper.protocol.wire import (
     buffer,
     connect_frame,
     create_body,
-    parse_responses,
-    read_request_frame,
     request_frame,
     set_body,
     string,

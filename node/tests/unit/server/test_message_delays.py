@@ -4,6 +4,7 @@ from collections import deque
 
 import pytest
 
+from harness.frames import parse_responses
 from harness.memory_nodes import Node, Nodes, running_nodes
 from raftkeeper.protocol import wire
 
@@ -53,5 +54,5 @@ def test_write_takes_the_documented_number_of_message_delays(
             node.responses.clear()
             node.feed(conn, wire.request_frame(xid, wire.CREATE, wire.create_body(f"/n{xid}", b"")))
             assert count_delays(nodes, node) == expected
-            assert [reply.error for reply in wire.parse_responses(b"".join(node.responses))] == [0]
+            assert [reply.error for reply in parse_responses(b"".join(node.responses))] == [0]
             nodes.settle()

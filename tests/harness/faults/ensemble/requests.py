@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from harness.faults.kill import model_wire
 from harness.faults.kill.model import Create, Delete, Multi, SetData
+from harness.frames import read_request_frame
 from harness.session import ResumableSession, now_us
 from raftkeeper.protocol import wire
 
@@ -170,7 +171,7 @@ class Requests:
             )
             self._recorder.take(record, write=False)
 
-        self._send(lambda xid: wire.read_request_frame(xid, wire.GET_DATA, path), on_response)
+        self._send(lambda xid: read_request_frame(xid, wire.GET_DATA, path), on_response)
 
     def _sync(self, path: str) -> list[int]:
         """Send a sync request, and return a one-element list that holds its send time.

@@ -14,6 +14,7 @@ from pathlib import Path
 import aiohttp
 
 from harness.cluster import ProcessError
+from harness.frames import read_request_frame
 from harness.session import ConnectionLostError, ResumableSession, SessionExpiredError, now_us
 from raftkeeper.protocol import wire
 
@@ -298,9 +299,7 @@ class Run:
                     names = wire.parse_names(response.body)
                     found[path] = frozenset(int(name.lstrip("ei-")) for name in names)
 
-            session.send(
-                lambda xid: wire.read_request_frame(xid, wire.GET_CHILDREN, path), on_response
-            )
+            session.send(lambda xid: read_request_frame(xid, wire.GET_CHILDREN, path), on_response)
 
         list_names(QUEUE)
         list_names(EPHEMERALS)

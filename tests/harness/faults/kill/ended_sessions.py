@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from functools import partial
 
+from harness.frames import read_request_frame
 from harness.session import ResumableSession, ViolationError
 from raftkeeper.protocol import wire
 
@@ -55,7 +56,7 @@ class EndedSessions:
         """Check the ephemeral znodes of all recorded sessions. `now_s` is the time before the reads are sent."""
         responses = await auditor.call_all(
             [
-                partial(wire.read_request_frame, operation=wire.GET_CHILDREN, path=ended.directory)
+                partial(read_request_frame, operation=wire.GET_CHILDREN, path=ended.directory)
                 for ended in self.all
             ]
         )

@@ -6,6 +6,7 @@ events are missed during a restart.
 
 from __future__ import annotations
 
+from harness.frames import add_watch_frame
 from harness.session import ResumableSession, ViolationError
 from raftkeeper.protocol import wire
 
@@ -25,7 +26,7 @@ class Watcher:
         self._exists.clear()
         self._zxid = 0
         session.on_event = self._on_event
-        response = await session.call(lambda xid: wire.add_watch_frame(xid, path))
+        response = await session.call(lambda xid: add_watch_frame(xid, path))
         if response.error != 0:
             raise ViolationError(f"addWatch on {path} failed with error {response.error}")
 

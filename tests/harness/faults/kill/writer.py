@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from harness.frames import read_request_frame
 from harness.session import (
     RESPONSE_TIMEOUT_S,
     ResumableSession,
@@ -99,7 +100,7 @@ class Writer:
 
     async def keep_alive(self) -> None:
         """Send a request, so that the session does not expire."""
-        await self.session.call(lambda xid: wire.read_request_frame(xid, wire.GET_CHILDREN, "/"))
+        await self.session.call(lambda xid: read_request_frame(xid, wire.GET_CHILDREN, "/"))
 
     async def observe(self) -> Observed:
         """Read all of the writer's znodes from the server."""
@@ -107,7 +108,7 @@ class Writer:
         call_all = self.session.call_all
         listed = await call_all(
             [
-                partial(wire.read_request_frame, operation=wire.GET_CHILDREN, path=path)
+                partial(read_request_frame, operation=wire.GET_CHILDREN, path=path)
                 for path in parents
             ]
         )
@@ -118,7 +119,7 @@ class Writer:
         ]
         responses = await call_all(
             [
-                partial(wire.read_request_frame, operation=wire.GET_DATA, path=path)
+                partial(read_request_frame, operation=wire.GET_DATA, path=path)
                 for path in (*paths, f"{self.home}/seq")
             ]
         )

@@ -5,6 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.frames import parse_responses
 from harness.memory_nodes import TICK_US, Nodes, running_nodes
 from raftkeeper.protocol import wire
 from raftkeeper.raft import ChangeRejected, Promote, Remove, SetMembers
@@ -41,7 +42,7 @@ def write(nodes: Nodes, op: int, bodies: list[bytes]) -> list[int]:
         conn, b"".join(wire.request_frame(xid, op, body) for xid, body in enumerate(bodies, 1))
     )
     run(nodes)
-    return [reply.error for reply in wire.parse_responses(b"".join(node.responses))]
+    return [reply.error for reply in parse_responses(b"".join(node.responses))]
 
 
 def create(nodes: Nodes, numbers: range) -> list[int]:
@@ -168,4 +169,4 @@ def test_writes_pause_while_the_snapshot_backlog_is_too_large(nodes: Nodes) -> N
     while engine.snapshot_next(100_000):
         pass
     run(nodes)
-    assert len(wire.parse_responses(b"".join(nodes.leader.responses))) == 9
+    assert len(parse_responses(b"".join(nodes.leader.responses))) == 9
