@@ -88,7 +88,8 @@ class Migration:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        source, self._shadow = ZooKeeper(), Shadow.empty()
+        source, self._shadow = ZooKeeper(), Shadow(0)
+        self._shadow.state.begin_empty()
         for session in (ABANDONED, *SESSIONS):
             source.begin()
             source.open_session(session)

@@ -5,7 +5,6 @@ It costs the memory of one tree, and keeps foreign formats out of the members. `
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Self
 
 from raftkeeper._engine import EngineError
 from raftkeeper.client.errors import ClientError
@@ -28,13 +27,6 @@ class Shadow:
         self.state.zxid = zxid
         self.state.open("zookeeper snapshot body")
 
-    @classmethod
-    def empty(cls, *, verify_digest: bool = True) -> Self:
-        """Return the state of a ZooKeeper that has no transactions."""
-        shadow = cls(0, verify_digest=verify_digest)
-        shadow.state.begin_empty()
-        return shadow
-
     @property
     def zxid(self) -> int:
         """The zxid of the last transaction."""
@@ -43,10 +35,6 @@ class Shadow:
     @property
     def znodes(self) -> int:
         return self.state.contents()[0]
-
-    @property
-    def digests_compared(self) -> int:
-        return self.state.digests_compared
 
     def feed(self, chunk: bytes) -> bytes | None:
         """Read part of the snapshot. Return the bytes that follow its end, or None if it has not ended."""

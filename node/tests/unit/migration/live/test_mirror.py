@@ -139,7 +139,7 @@ async def test_target_equals_the_source_despite_lost_connections_snapshots_and_r
         False,
         "released" if source.sessions else "complete",
     )
-    assert source.shadow.digests_compared > 0
+    assert source.shadow.state.digests_compared > 0
     assert target.engine.last_zxid > source.zxid
 
 
