@@ -4,7 +4,7 @@ import socket
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from raftkeeper.migration.config.translation import TaskKind, Translation
+from raftkeeper.migration.config.translation import Translation
 from raftkeeper.protocol.addresses import format_address, is_loopback
 
 SECRET_FILE = "/etc/raftkeeper/secret"  # noqa: S105  a file path, not a secret
@@ -93,7 +93,7 @@ def _replace_wildcard_host(translation: Translation, member: Member) -> Member:
         f"member {member.number} had the wildcard address {member.host}, which was replaced "
         f"with this machine's name, {name}: check that ensemble.members is identical on all "
         "members",
-        TaskKind.OWN_ADDRESS,
+        host_only=True,
     )
     return member._replace(host=name)
 
@@ -118,7 +118,7 @@ def _put_peer(
     for file in files:
         translation.add_task(
             f"create {file} with `raftkeeper secret create`, and copy it to all members",
-            TaskKind.CREDENTIALS,
+            host_only=True,
         )
 
 

@@ -7,7 +7,6 @@ steps and the settings that have no equivalent.
 
 import re
 from dataclasses import dataclass, field
-from enum import Enum, auto
 from fnmatch import fnmatchcase
 
 import tomli_w
@@ -96,28 +95,13 @@ class SettingReader:
         ]
 
 
-class TaskKind(Enum):
-    """The category of a setup task. The container entry point uses it to omit the tasks that it handles itself."""
-
-    CREDENTIALS = auto()
-    """Create a certificate, secret or users file."""
-    PATHS = auto()
-    """Create or mount a directory, or make a path absolute."""
-    COMMAND_WHITELIST = auto()
-    """Enable four-letter commands."""
-    PACKAGES = auto()
-    """Install optional dependencies."""
-    OWN_ADDRESS = auto()
-    """Check the host name that replaced a wildcard address."""
-    OTHER = auto()
-
-
 @dataclass(frozen=True, slots=True)
 class Task:
     """A setup step that must be completed before the node starts."""
 
     text: str
-    kind: TaskKind = TaskKind.OTHER
+    host_only: bool = False
+    """Whether the drop-in images perform the step themselves, or do not need it."""
 
 
 @dataclass(slots=True)
@@ -138,9 +122,9 @@ class Translation:
     sync_limit_ms: int = 0
     """How long ZooKeeper's leader waits for a follower, or 0 if unknown. It limits the pause of a cutover."""
 
-    def add_task(self, text: str, kind: TaskKind = TaskKind.OTHER) -> None:
+    def add_task(self, text: str, *, host_only: bool = False) -> None:
         """Record a manual step that is required before the node starts."""
-        self.tasks.append(Task(text, kind))
+        self.tasks.append(Task(text, host_only))
 
     def reject(self, setting: str, reason: str) -> None:
         """Record a security setting that cannot be translated, which makes `finish` fail."""
@@ -159,7 +143,7 @@ class Translation:
         if key in FILE_KEYS and value and not str(value).startswith("/"):
             self.add_task(
                 f"make {setting} an absolute path: {value} was relative to the old server's working directory",
-                TaskKind.PATHS,
+                host_only=True,
             )
 
     def put_ports(self, plain: tuple[str, int], secure: tuple[str, int]) -> None:

@@ -8,7 +8,7 @@ equivalent.
 from pathlib import Path
 
 from raftkeeper.migration.config.members import ALL_ADDRESSES, put_members, wildcard_address
-from raftkeeper.migration.config.translation import DATA_DIR, SettingReader, TaskKind, Translation
+from raftkeeper.migration.config.translation import DATA_DIR, SettingReader, Translation
 from raftkeeper.migration.config.zookeeper_effective import (
     read_java_properties,
     select_effective_settings,
@@ -145,7 +145,7 @@ def _put_tls(translation: Translation, reader: SettingReader, section: str, pref
         source_hint = f"from {location}" if location else f"({name} is not set)"
         translation.add_task(
             f"create {pem} {source_hint}; see docs/migrating/from-zookeeper.md#certificates",
-            TaskKind.CREDENTIALS,
+            host_only=True,
         )
 
 
@@ -195,7 +195,7 @@ def _put_commands(translation: Translation, reader: SettingReader) -> None:
         translation.add_task(
             "add mntr to four_letter.whitelist if you want to use `raftkeeper status`. ZooKeeper before 3.5.3 allowed "
             "most commands by default: add those that your monitoring uses",
-            TaskKind.COMMAND_WHITELIST,
+            host_only=True,
         )
 
 
@@ -207,7 +207,7 @@ def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path
         translation.add_task(
             f"dataLogDir = {log_dir}: to keep the log on a separate disk, mount an empty directory from "
             f"that volume at {DATA_DIR}/log. Pass --log-dir {log_dir} to `raftkeeper data convert`",
-            TaskKind.PATHS,
+            host_only=True,
         )
     if "snapCount" in reader:
         note = "from snapCount; a log entry contains one or more writes"
@@ -241,7 +241,7 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
         translation.add_task(
             "four_letter.whitelist also restricts /commands on the HTTP port, unlike in ZooKeeper: add the commands "
             "that your probes use there, such as ruok",
-            TaskKind.COMMAND_WHITELIST,
+            host_only=True,
         )
         reject_if_set(
             translation, reader, {"admin.forceHttps": NO_HTTPS, "admin.needClientAuth": NO_HTTPS}
@@ -315,7 +315,7 @@ def _put_features(translation: Translation, reader: SettingReader) -> None:
         translation.put("log.audit_file", AUDIT_FILE, "audit.enable")
         translation.add_task(
             f"create {Path(AUDIT_FILE).parent} for the audit log, unless systemd creates it (LogsDirectory=raftkeeper)",
-            TaskKind.PATHS,
+            host_only=True,
         )
     has_ttl = reader.flag("extendedTypesEnabled", default=False)
     translation.put("features.ttl_nodes", has_ttl, "extendedTypesEnabled")

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from raftkeeper.migration.config.translation import SettingReader, TaskKind, Translation
+from raftkeeper.migration.config.translation import SettingReader, Translation
 from raftkeeper.migration.config.zookeeper_security import reject_if_set
 
 USERS_FILE = "/etc/raftkeeper/users"
@@ -90,7 +90,7 @@ def _put_super_user(translation: Translation, reader: SettingReader, server: str
     if has_password:
         translation.add_task(
             f"add the user super to {USERS_FILE}, with the password in {SUPER_PROPERTY}",
-            TaskKind.CREDENTIALS,
+            host_only=True,
         )
     # In ZooKeeper, the SASL user `super` bypasses only `sasl` ACLs, whereas auth.super_user bypasses all ACLs. If
     # that user may exist, ask the administrator to decide instead of granting the extra privileges automatically.
@@ -131,7 +131,7 @@ def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
         translation.add_task(
             f"create {USERS_FILE} with a `user:password` line for each `user_…` option in the "
             f"Server section of {jaas}",
-            TaskKind.CREDENTIALS,
+            host_only=True,
         )
         return
     if server and KERBEROS_MODULE not in server:
@@ -146,4 +146,4 @@ def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
             f"copy the keytab of zookeeper/HOST@REALM to {KEYTAB}, or set auth.sasl_users_file "
             "instead if clients authenticate with passwords"
         )
-    translation.add_task("install the gssapi package for Kerberos", TaskKind.PACKAGES)
+    translation.add_task("install the gssapi package for Kerberos", host_only=True)

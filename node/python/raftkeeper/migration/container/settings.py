@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
-from raftkeeper.migration.config.translation import SettingReader, TaskKind, Translation
+from raftkeeper.migration.config.translation import SettingReader, Translation
 from raftkeeper.migration.config.zookeeper import put_settings
 from raftkeeper.migration.config.zookeeper_effective import select_effective_settings
 from raftkeeper.migration.config.zookeeper_environment import Environment
@@ -29,18 +29,6 @@ from raftkeeper.migration.container.volume import ADMIN_TOKEN, SUBDIRECTORY
 from raftkeeper.protocol.addresses import is_loopback
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config, variable_name
-
-_AUTOMATED_TASKS = {
-    TaskKind.CREDENTIALS,
-    TaskKind.PATHS,
-    TaskKind.COMMAND_WHITELIST,
-    TaskKind.PACKAGES,
-    TaskKind.OWN_ADDRESS,
-}
-"""The kinds of setup tasks that this module automates or that do not apply in a container.
-
-Tasks of any other kind are printed as warnings.
-"""
 
 _STORES = {"keyStore": "tls_certificate", "trustStore": "tls_ca"}
 
@@ -100,7 +88,7 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
 
     config = load_config(write_file(private / "node.toml", translation.finish()), variables, {})
     for task in translation.tasks:
-        if task.kind not in _AUTOMATED_TASKS:
+        if not task.host_only:
             notify(f"WARNING: {task.text}")
     for change in translation.changes:
         notify(change)
