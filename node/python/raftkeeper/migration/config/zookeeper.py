@@ -62,8 +62,10 @@ def translate_zookeeper(file: Path, text: str) -> Translation:
     return translation
 
 
-def put_settings(translation: Translation, file: Path, settings: dict[str, str]) -> None:
-    """Translate the settings that `select_effective_settings` returned for `file`."""
+def put_settings(
+    translation: Translation, file: Path, settings: dict[str, str]
+) -> list[ServerLine]:
+    """Translate the settings that `select_effective_settings` returned for `file`, and return its members."""
     reader = SettingReader(str(file), settings)
     data_dir = Path(reader.text("dataDir"))
     servers = read_members(reader, translation, file.parent)
@@ -91,6 +93,7 @@ def put_settings(translation: Translation, file: Path, settings: dict[str, str])
         authenticates=reader.peek("quorum.auth.serverRequireSasl").lower() == "true",
     )
     translation.add_unused(reader, UNUSED, UNKNOWN)
+    return servers
 
 
 def _put_client_ports(

@@ -56,12 +56,6 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
     _put_super_user(translation, reader, server)
 
 
-def read_sasl_users(reader: SettingReader) -> dict[str, str]:
-    """Return the passwords that ZooKeeper accepted from DIGEST-MD5 clients, keyed by user name."""
-    server = _read_section(_jaas_path(reader), reader.text("sasl.serverconfig", "Server")) or ""
-    return _parse_users(server, reader.text(SUPER_PROPERTY))
-
-
 def _parse_users(server: str, super_password: str) -> dict[str, str]:
     users = {
         name.removeprefix("user_"): bare or re.sub(r"\\(.)", r"\1", quoted)

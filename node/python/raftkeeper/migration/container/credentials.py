@@ -3,8 +3,6 @@
 import subprocess
 from pathlib import Path
 
-from raftkeeper.migration.config.translation import SettingReader
-from raftkeeper.migration.config.zookeeper_sasl import read_sasl_users
 from raftkeeper.migration.container.variants import Variables, write_file
 from raftkeeper.server.peers.authentication import LENGTH_MIN, parse_secrets
 from raftkeeper.server.settings.sources import ConfigError
@@ -39,9 +37,8 @@ def find_peer_secret(variables: Variables, quorum_password: str, directory: Path
     return str(write_file(directory / "peer-secret", secret))
 
 
-def write_sasl_users(reader: SettingReader, directory: Path) -> Path:
+def write_sasl_users(users: dict[str, str], directory: Path) -> Path:
     """Write the users of the JAAS file in the format of `auth.sasl_users_file`."""
-    users = read_sasl_users(reader)
     for user, password in users.items():
         if ":" in user or len(password.splitlines()) != 1:
             problem = "a user name cannot contain a colon, and a password must be one nonempty line"

@@ -4,11 +4,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
-from raftkeeper.migration.config.translation import SettingReader, Translation
+from raftkeeper.migration.config.translation import Translation
 from raftkeeper.migration.config.zookeeper import put_settings
 from raftkeeper.migration.config.zookeeper_effective import select_effective_settings
 from raftkeeper.migration.config.zookeeper_environment import Environment
-from raftkeeper.migration.config.zookeeper_members import ServerLine, read_members, read_own_number
+from raftkeeper.migration.config.zookeeper_members import ServerLine, read_own_number
 from raftkeeper.migration.config.zookeeper_sasl import KEYTAB
 from raftkeeper.migration.container.credentials import (
     MISSING_PEER_SECRET,
@@ -68,7 +68,11 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
     if not settings.get("dataDir"):
         raise ConfigError([f"{file}: dataDir is not set"])
     data_dir = Path(settings["dataDir"]).absolute()
-    put_settings(translation, file, settings)
+    if dynamic := settings.get("dynamicConfigFile"):
+        # Fail early if the dynamic configuration file is unreadable. Otherwise this member would find no peers and
+        # start standalone.
+        (file.parent / dynamic).read_bytes()
+    lines = put_settings(translation, file, settings)
 
     translation.put("storage.data_dir", str(data_dir / SUBDIRECTORY), "dataDir")
     translation.put("log.level", variant.start_options().log_level, "ZOO_LOG_LEVEL")
@@ -77,7 +81,7 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
         translation.put("log.audit_file", str(audit_file), "audit.enable")
     _put_listeners(translation, settings)
     _put_credentials(translation, settings, variables, private)
-    lines, own_number = _read_servers(file, settings), read_own_number(data_dir)
+    own_number = read_own_number(data_dir)
     if len(lines) > 1:
         _put_ensemble(translation, [line.member for line in lines], settings, variables)
         _put_peer_secret(translation, settings, variant, private)
@@ -124,7 +128,7 @@ def _put_credentials(
             pem = convert_store(settings, f"{prefix}.{store}", private)
             translation.put(setting, str(pem), f"{prefix}.{store}.location")
     if translation.get("auth.sasl_users_file"):
-        users = write_sasl_users(SettingReader(translation.source, settings), private)
+        users = write_sasl_users(translation.sasl_users, private)
         translation.put("auth.sasl_users_file", str(users), "the JAAS file")
     if translation.get("auth.kerberos_keytab") == KEYTAB and not Path(KEYTAB).exists():
         overrides = [variable_name("auth", key) for key in ("sasl_users_file", "kerberos_keytab")]
@@ -136,14 +140,6 @@ def _put_credentials(
             )
             raise ConfigError([problem])
         del translation.values["auth"]["kerberos_keytab"]
-
-
-def _read_servers(file: Path, settings: dict[str, str]) -> list[ServerLine]:
-    if dynamic := settings.get("dynamicConfigFile"):
-        # Fail early if the dynamic configuration file is unreadable. Otherwise this member would find no peers and
-        # start standalone.
-        (file.parent / dynamic).read_bytes()
-    return read_members(SettingReader(str(file), settings), Translation(""), file.parent)
 
 
 def _put_sole_member(
