@@ -71,7 +71,7 @@ def _start(file: Path, variant: Variant) -> int:
                     "operator instead (docs/migrating/kubernetes.md)"
                 )
             may_bootstrap = Volume(config, settings.data_dir, settings.log_dir, attempt).prepare(
-                os.environ.get(CONVERT_FROM, ""), variant.start_options().root_users, _notify
+                os.environ.get(CONVERT_FROM, ""), variant.root_users, _notify
             )
             if not may_bootstrap:
                 waiting = config.ensemble.model_copy(update={"bootstrap": False})

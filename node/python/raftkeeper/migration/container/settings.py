@@ -75,7 +75,7 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
     lines = put_settings(translation, file, settings)
 
     translation.put("storage.data_dir", str(data_dir / SUBDIRECTORY), "dataDir")
-    translation.put("log.level", variant.start_options().log_level, "ZOO_LOG_LEVEL")
+    translation.put("log.level", variant.log_level, "ZOO_LOG_LEVEL")
     if translation.get("log.audit_file"):
         audit_file = Path(variables.get("ZOO_LOG_DIR") or data_dir, "zookeeper_audit.log")
         translation.put("log.audit_file", str(audit_file), "audit.enable")
@@ -149,7 +149,7 @@ def _put_sole_member(
 
     New members can then copy its data before a rolling update restarts it.
     """
-    secret = find_peer_secret(variant.variables, variant.start_options().quorum_password, private)
+    secret = find_peer_secret(variant.variables, variant.quorum_password, private)
     if not secret or own.host in ALL_ADDRESSES or settings.get("sslQuorum", "").lower() == "true":
         return False
     origin = f"server.{own.number}"
@@ -211,7 +211,7 @@ def _put_peer_secret(
 ) -> None:
     variables = variant.variables
     translation.values["peer"].pop("secret_file", None)
-    if secret := find_peer_secret(variables, variant.start_options().quorum_password, private):
+    if secret := find_peer_secret(variables, variant.quorum_password, private):
         translation.put("peer.secret_file", secret, "the peer secret")
         return
     had_sasl = settings.get("quorum.auth.serverRequireSasl", "").lower() == "true"

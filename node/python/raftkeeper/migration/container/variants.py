@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper.server.node_error import NodeError
@@ -79,24 +78,14 @@ _LOG_LEVELS = {"ALL": "debug", "TRACE": "debug", "DEBUG": "debug", "WARN": "warn
 _LOG_LEVELS |= dict.fromkeys(("ERROR", "FATAL", "OFF"), "error")
 
 
-@dataclass(frozen=True, slots=True)
-class StartOptions:
-    """Startup options that come from the image's environment variables and have no equivalent in zoo.cfg."""
-
-    log_level: str = "info"
-    root_users: tuple[str, ...] = ()
-    """SASL users that get exclusive access to the root znode when a new ensemble is created."""
-    quorum_password: str = ""
-
-
 class OfficialVariant:
     """Generates ZooKeeper's files from environment variables, as the official `zookeeper` image does."""
 
     def __init__(self, environment: Variables) -> None:
         self.variables = environment
-
-    def start_options(self) -> StartOptions:
-        return StartOptions()
+        self.log_level = "info"
+        self.quorum_password = ""
+        self.root_users: list[str] = []
 
     def reads(self, name: str) -> bool:
         """Return whether the variable has the same effect as in the original image."""
@@ -131,16 +120,12 @@ class BitnamiVariant:
 
     def __init__(self, environment: Variables) -> None:
         """Load the values of the `*_FILE` variables from their files. Raise NodeError if a file is unreadable."""
-        self.variables = {**environment, **_read_file_variables(environment)}
-
-    def start_options(self) -> StartOptions:
-        variables = self.variables
+        self.variables = variables = {**environment, **_read_file_variables(environment)}
+        self.log_level = _LOG_LEVELS.get(variables.get("ZOO_LOG_LEVEL", "").upper(), "info")
+        self.quorum_password = variables.get("ZOO_QUORUM_LEARNER_PASSWORD", "")
         has_auth = is_yes(variables.get("ZOO_ENABLE_AUTH", ""))
-        return StartOptions(
-            log_level=_LOG_LEVELS.get(variables.get("ZOO_LOG_LEVEL", "").upper(), "info"),
-            root_users=tuple(self._list("ZOO_SERVER_USERS")) if has_auth else (),
-            quorum_password=variables.get("ZOO_QUORUM_LEARNER_PASSWORD", ""),
-        )
+        self.root_users = self._list("ZOO_SERVER_USERS") if has_auth else []
+        """SASL users that get exclusive access to the root znode when a new ensemble is created."""
 
     def reads(self, name: str) -> bool:
         """Return whether the variable has the same effect as in the original image."""
