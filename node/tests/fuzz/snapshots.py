@@ -147,8 +147,7 @@ def run_cpp(data: bytes) -> None:
 
     def read(content: bytes) -> None:
         with memory_file(content) as path:
-            reader.has_object_count(path)
-            import_records(reader.read_snapshot([path], 1, 1))
+            import_records(reader.read_snapshot([path], 1, 1, []))
 
     with suppress(ConversionError):
         read(data)

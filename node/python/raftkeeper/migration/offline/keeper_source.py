@@ -118,14 +118,9 @@ class _RaftkeeperReader:
     def snapshot(
         self, files: SnapshotFiles, warnings: list[str], progress: Progress
     ) -> Iterator[Record]:
-        yield from raftkeeper_cpp_snapshot.read_snapshot(
-            files.files, files.index, files.term, progress
+        return raftkeeper_cpp_snapshot.read_snapshot(
+            files.files, files.index, files.term, warnings, progress
         )
-        if not raftkeeper_cpp_snapshot.has_object_count(files.files[0]):
-            warnings.append(
-                f"{files.files[0]} predates release 2.2 and has no object count, so missing "
-                "files cannot be detected; compare the number of znodes with the old server"
-            )
 
     def positions(self, log: Path) -> Iterator[tuple[int, int]]:
         return raftkeeper_cpp_log.read_positions(log)

@@ -58,7 +58,11 @@ _OPEN_IDS = {0, -1}
 
 
 def read_snapshot(
-    objects: Sequence[Path], index: int, term: int, progress: Progress = ignore_progress
+    objects: Sequence[Path],
+    index: int,
+    term: int,
+    warnings: list[str],
+    progress: Progress = ignore_progress,
 ) -> Iterator[Record]:
     """Yield the snapshot's records. `objects` must be in order; `index` and `term` come from their file names."""
     numbers: dict[str, int] = {}
@@ -82,19 +86,11 @@ def read_snapshot(
                 raise CorruptFile(
                     path, offset, f"cannot decode a snapshot element: {error}"
                 ) from error
-
-
-def has_object_count(first: Path) -> bool:
-    """Return whether a snapshot records its number of files. `first` is the snapshot's first file."""
-    for kind, _, elements, offset in _read_batches(first, ignore_progress):
-        try:
-            if kind == NUMBERS and "OBJECTCOUNT" in dict(map(_parse_number, elements)):
-                return True
-        except (ValueError, struct.error) as error:
-            raise CorruptFile(
-                first, offset, f"cannot decode a snapshot element: {error}"
-            ) from error
-    return False
+    if "OBJECTCOUNT" not in numbers:
+        warnings.append(
+            f"{objects[0]} predates release 2.2 and has no object count, so missing "
+            "files cannot be detected; compare the number of znodes with the old server"
+        )
 
 
 def compute_crc(data: bytes) -> int:

@@ -75,18 +75,18 @@ def expected(version: int) -> list[Record]:
 
 @pytest.mark.parametrize("version", range(4))
 def test_every_snapshot_version_is_readable(tmp_path: Path, version: int) -> None:
-    assert list(read_snapshot(write_snapshot(tmp_path, version), 77, 2)) == expected(version)
+    assert list(read_snapshot(write_snapshot(tmp_path, version), 77, 2, [])) == expected(version)
 
 
 def test_empty_acl_table_is_read(tmp_path: Path) -> None:
     objects = write_snapshot(tmp_path, 2, acls=[])
-    assert ACL not in list(read_snapshot(objects, 77, 2))
+    assert ACL not in list(read_snapshot(objects, 77, 2, []))
 
 
 def test_snapshot_with_a_missing_file_is_rejected(tmp_path: Path) -> None:
     objects = write_snapshot(tmp_path, 2)
     with pytest.raises(CorruptFile, match="expected 5 snapshot objects, found 4"):
-        list(read_snapshot(objects[:-1], 77, 2))
+        list(read_snapshot(objects[:-1], 77, 2, []))
 
 
 @pytest.mark.parametrize("length", [0, 4096])
@@ -98,7 +98,7 @@ def test_empty_or_zeroed_snapshot_file_is_rejected(tmp_path: Path, length: int) 
     objects = write_snapshot(tmp_path, 2)
     objects[-1].write_bytes(bytes(length))
     with pytest.raises(CorruptFile, match=f"{objects[-1].name} at byte 0"):
-        list(read_snapshot(objects, 77, 2))
+        list(read_snapshot(objects, 77, 2, []))
 
 
 @pytest.mark.parametrize("version", [1, 2, 3])
@@ -114,7 +114,7 @@ def test_corrupt_or_truncated_snapshot_is_rejected(tmp_path: Path, version: int)
             corrupt[pos] ^= 1 << rng.randrange(8)
         path.write_bytes(corrupt)
         with pytest.raises(CorruptFile):
-            list(read_snapshot(objects, 77, 2))
+            list(read_snapshot(objects, 77, 2, []))
         path.write_bytes(original)
 
 
