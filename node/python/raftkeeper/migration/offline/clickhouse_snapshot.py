@@ -19,12 +19,12 @@ from raftkeeper.migration.offline.content import (
     Parser,
     Progress,
     ignore_progress,
+    parse_varint,
     unpacker,
 )
 from raftkeeper.migration.offline.records import (
     OPEN,
     TTL_OWNER,
-    AclEntry,
     AclList,
     AuthIdentity,
     Record,
@@ -32,6 +32,7 @@ from raftkeeper.migration.offline.records import (
     SnapshotHeader,
     Znode,
 )
+from raftkeeper.protocol.wire import AclEntry
 
 VERSION_MAX = 9
 
@@ -157,7 +158,7 @@ def _parse_entries(data: bytes, pos: int) -> tuple[tuple[AclEntry, ...], int]:
     for _ in range(count):
         (permissions,) = _PERMISSIONS.unpack_from(data, pos)
         identity, pos = _parse_identity(data, pos + _PERMISSIONS.size)
-        entries.append(AclEntry(permissions, identity))
+        entries.append(AclEntry(permissions, *identity))
     return tuple(entries), pos
 
 
@@ -184,16 +185,8 @@ def _parse_identity(data: bytes, pos: int) -> tuple[AuthIdentity, int]:
 
 
 def _parse_string(data: bytes, pos: int) -> tuple[bytes, int]:
-    length = data[pos]
-    pos += 1
-    if length > 0x7F:
-        length &= 0x7F
-        for shift in range(7, 64, 7):
-            byte = data[pos]
-            pos += 1
-            length |= (byte & 0x7F) << shift
-            if byte < 0x80:
-                break
+    # Most lengths have one byte, and this runs twice per znode.
+    length, pos = (data[pos], pos + 1) if data[pos] < 0x80 else parse_varint(data, pos)
     if length > RECORD_BYTES_MAX:
         raise ValueError(f"invalid string length {length}")
     if pos + length > len(data):

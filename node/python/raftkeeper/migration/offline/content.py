@@ -131,3 +131,15 @@ def unpacker(layout: str) -> Parser[tuple[int, ...]]:
         return numbers.unpack_from(data, pos), pos + numbers.size
 
     return parse
+
+
+def parse_varint(data: bytes, pos: int) -> tuple[int, int]:
+    """Parse an unsigned LEB128 number, as protobuf and ClickHouse write it."""
+    value = 0
+    for shift in range(0, 64, 7):
+        byte = data[pos]
+        pos += 1
+        value |= (byte & 0x7F) << shift
+        if byte < 0x80:
+            return value, pos
+    raise ValueError("varint is too long")

@@ -106,8 +106,7 @@ class Replay:
                     self._state.put_znodes(znodes)
                     znodes = []
             elif isinstance(record, AclList):
-                acl = [wire.AclEntry(bits, *identity) for bits, identity in record.entries]
-                self._acls[record.number] = self._state.put_acl(wire.encode_acl(acl))
+                self._acls[record.number] = self._state.put_acl(wire.encode_acl(record.entries))
             elif isinstance(record, Session):
                 self._put_session(record)
             elif isinstance(record, SnapshotHeader):

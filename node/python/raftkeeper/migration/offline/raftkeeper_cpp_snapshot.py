@@ -24,12 +24,12 @@ from raftkeeper.migration.offline.content import (
     CorruptFile,
     Progress,
     ignore_progress,
+    parse_varint,
     read_chunks,
     unpacker,
 )
 from raftkeeper.migration.offline.records import (
     OPEN,
-    AclEntry,
     AclList,
     AuthIdentity,
     Record,
@@ -38,6 +38,7 @@ from raftkeeper.migration.offline.records import (
     Znode,
 )
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.wire import AclEntry
 from raftkeeper.storage.snapshot_file import decompress_frame
 
 HEAD, TAIL = b"SnapHead", b"SnapTail"
@@ -188,8 +189,8 @@ def _parse_protobuf(body: bytes) -> tuple[int, list[bytes]]:
     """Parse the protobuf message {1: kind, 2: repeated {1: element}}."""
     kind, pos, elements = 0, 0, []
     while pos < len(body):
-        tag, pos = _parse_varint(body, pos)
-        value, pos = _parse_varint(body, pos)
+        tag, pos = parse_varint(body, pos)
+        value, pos = parse_varint(body, pos)
         if tag == 1 << 3:
             kind = value
         elif tag == 2 << 3 | 2:
@@ -204,22 +205,11 @@ def _parse_protobuf(body: bytes) -> tuple[int, list[bytes]]:
 def _parse_item(item: bytes) -> bytes:
     if not item:
         return b""
-    tag, pos = _parse_varint(item, 0)
-    length, pos = _parse_varint(item, pos)
+    tag, pos = parse_varint(item, 0)
+    length, pos = parse_varint(item, pos)
     if tag != 1 << 3 | 2 or pos + length != len(item):
         raise ValueError("malformed protobuf element")
     return item[pos:]
-
-
-def _parse_varint(data: bytes, pos: int) -> tuple[int, int]:
-    value = 0
-    for shift in range(0, 64, 7):
-        byte = data[pos]
-        pos += 1
-        value |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            return value, pos
-    raise ValueError("varint is too long")
 
 
 # Decoding of snapshot elements, which use ZooKeeper's wire format
@@ -267,7 +257,7 @@ def _parse_entries(element: bytes, pos: int) -> tuple[tuple[AclEntry, ...], int]
     for _ in range(count):
         (permissions,) = _SHORT.unpack_from(element, pos)
         identity, pos = _parse_identity(element, pos + _SHORT.size)
-        entries.append(AclEntry(permissions, identity))
+        entries.append(AclEntry(permissions, *identity))
     return tuple(entries), pos
 
 

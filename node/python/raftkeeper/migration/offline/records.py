@@ -7,6 +7,8 @@ A snapshot yields a `SnapshotHeader` first, and each `AclList` before the znodes
 import struct
 from typing import NamedTuple
 
+from raftkeeper.protocol.wire import AclEntry
+
 CONTAINER_OWNER = -(1 << 63)
 TTL_OWNER = -(1 << 56)
 """The base value for the `owner` of a TTL znode. As in ZooKeeper, `owner` is 0xFF in the high byte plus the TTL."""
@@ -16,15 +18,10 @@ OPEN = 0
 
 
 class AuthIdentity(NamedTuple):
-    """An identity of a client or in an ACL, such as (`digest`, `user:hash`)."""
+    """An identity of a client, such as (`digest`, `user:hash`)."""
 
     scheme: str
     name: str
-
-
-class AclEntry(NamedTuple):
-    permissions: int
-    identity: AuthIdentity
 
 
 class SnapshotHeader(NamedTuple):

@@ -70,7 +70,8 @@ def snapshot(
 
 def entries(acl: AclList) -> bytes:
     encoded = [
-        struct.pack("<i", entry.permissions) + identity(entry.identity) for entry in acl.entries
+        struct.pack("<i", entry.permissions) + identity(AuthIdentity(*entry[1:]))
+        for entry in acl.entries
     ]
     return b"".join([u64(len(acl.entries)), *encoded])
 

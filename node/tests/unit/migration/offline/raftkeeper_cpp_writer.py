@@ -6,13 +6,13 @@ from collections.abc import Sequence
 import zstandard
 
 from raftkeeper.migration.offline.records import (
-    AclEntry,
     AclList,
     AuthIdentity,
     LogRequest,
     Session,
     Znode,
 )
+from raftkeeper.protocol.wire import AclEntry
 
 KINDS = {"znodes": 0, "sessions": 4, "numbers": 6, "acls": 7}
 
@@ -37,7 +37,9 @@ def identity(value: AuthIdentity) -> bytes:
 
 
 def entries(found: Sequence[AclEntry]) -> bytes:
-    encoded = [struct.pack(">i", entry.permissions) + identity(entry.identity) for entry in found]
+    encoded = [
+        struct.pack(">i", entry.permissions) + identity(AuthIdentity(*entry[1:])) for entry in found
+    ]
     return b"".join([struct.pack(">i", len(found)), *encoded])
 
 

@@ -14,7 +14,6 @@ from raftkeeper.migration.offline.keeper_source import find_clickhouse_files
 from raftkeeper.migration.offline.records import (
     CONTAINER_OWNER,
     TTL_OWNER,
-    AclEntry,
     AclList,
     AuthIdentity,
     LogRequest,
@@ -23,9 +22,10 @@ from raftkeeper.migration.offline.records import (
     SnapshotHeader,
     Znode,
 )
+from raftkeeper.protocol.wire import AclEntry
 
 USER = AuthIdentity("digest", "user:hash")
-ACL = AclList(1, (AclEntry(31, USER), AclEntry(1, AuthIdentity("world", "anyone"))))
+ACL = AclList(1, (AclEntry(31, *USER), AclEntry(1, "world", "anyone")))
 SESSIONS = [Session(5, 30_000, (USER,)), Session(6, 10_000, ())]
 
 
@@ -61,7 +61,7 @@ def test_every_snapshot_version_is_readable(tmp_path: Path, version: int) -> Non
 
 def test_acl_permissions_are_read_as_signed_integers(tmp_path: Path) -> None:
     """ClickHouse Keeper stores the permissions as -1 if a client sends -1 to grant all of them."""
-    acl = AclList(1, (AclEntry(-1, USER),))
+    acl = AclList(1, (AclEntry(-1, *USER),))
     file = tmp_path / "snapshot_77.bin.zstd"
     file.write_bytes(writer.zstd(writer.snapshot(6, SnapshotHeader(77, 2, 77, 7), [acl], [], [])))
     assert acl in list(read_snapshot(file))

@@ -8,7 +8,6 @@ import pytest
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.keeper_replay import PlainZnode, Replay
 from raftkeeper.migration.offline.records import (
-    AclEntry,
     AclList,
     AuthIdentity,
     LogRequest,
@@ -17,6 +16,7 @@ from raftkeeper.migration.offline.records import (
     SnapshotHeader,
     Znode,
 )
+from raftkeeper.protocol.wire import AclEntry
 
 USER = AuthIdentity("digest", "user:smGaoVKd/cQkjm7b88GyorAUz20=")
 """The digest of user:pass, as ZooKeeper computes it."""
@@ -82,7 +82,7 @@ DELETE = text(b"/a") + struct.pack(">i", -1)
 
 
 def test_server_metadata_znodes_are_skipped() -> None:
-    acl = AclList(1, (AclEntry(31, USER),))
+    acl = AclList(1, (AclEntry(31, *USER),))
     nodes = [
         Znode(
             path,

@@ -16,7 +16,6 @@ from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.detection import detect_source
 from raftkeeper.migration.offline.records import (
-    AclEntry,
     AclList,
     AuthIdentity,
     LogRequest,
@@ -25,10 +24,11 @@ from raftkeeper.migration.offline.records import (
     Znode,
 )
 from raftkeeper.migration.offline.report import Report
+from raftkeeper.protocol.wire import AclEntry
 from raftkeeper.server.state.recovered_state import load_state
 
 USER = AuthIdentity("digest", "user:hash")
-ACL = AclList(3, (AclEntry(31, USER),))
+ACL = AclList(3, (AclEntry(31, *USER),))
 SESSIONS = [Session(5, 30_000, (USER,)), Session(6, 10_000, ())]
 INDEX, TERM, ZXID = 77, 2, 1000
 

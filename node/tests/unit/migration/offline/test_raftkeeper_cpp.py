@@ -11,7 +11,6 @@ from raftkeeper.migration.offline.keeper_source import find_raftkeeper_files
 from raftkeeper.migration.offline.raftkeeper_cpp_log import read_last_committed, read_log
 from raftkeeper.migration.offline.raftkeeper_cpp_snapshot import read_snapshot
 from raftkeeper.migration.offline.records import (
-    AclEntry,
     AclList,
     AuthIdentity,
     LogRequest,
@@ -20,9 +19,10 @@ from raftkeeper.migration.offline.records import (
     SnapshotHeader,
     Znode,
 )
+from raftkeeper.protocol.wire import AclEntry
 
 USER = AuthIdentity("digest", "user:hash")
-ACL = AclList(1, (AclEntry(31, USER), AclEntry(1, AuthIdentity("world", "anyone"))))
+ACL = AclList(1, (AclEntry(31, *USER), AclEntry(1, "world", "anyone")))
 SESSIONS = [Session(5, 3_600_000, (USER,)), Session(6, 10_000, ()), Session(7, 10_000, ())]
 HEAD = SnapshotHeader(77, 2, 999, 8)
 
