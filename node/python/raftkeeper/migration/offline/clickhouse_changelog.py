@@ -78,19 +78,18 @@ def read_changelogs(
         needed: The index that the log must reach.
         progress: Receives the number of bytes read.
     """
-    live = _find_live_records(files, warnings)
-    first = live.first
+    first, ordinals = _find_live_records(files, warnings)
     slot = after + 1 - first
-    if live.ordinals and first > after + 1:
+    if ordinals and first > after + 1:
         message = f"the log starts at entry {first}, but the snapshot ends at entry {after}"
         raise CorruptFile(files[0], 0, message)
-    if max(after, first + len(live.ordinals) - 1) < needed:
+    if max(after, first + len(ordinals) - 1) < needed:
         message = f"the log does not reach entry {needed}, which a newer snapshot contains"
         raise CorruptFile(files[-1] if files else "the log", 0, message)
     for number, (content, record) in enumerate(_read_records(files, [], progress)):
-        if slot >= len(live.ordinals):
+        if slot >= len(ordinals):
             return
-        if number == live.ordinals[slot]:
+        if number == ordinals[slot]:
             slot += 1
             if record.kind == REQUEST:
                 try:
@@ -106,30 +105,23 @@ def read_positions(log: Path) -> Iterator[tuple[int, int]]:
             yield record.term, record.index
 
 
-@dataclass(slots=True)
-class _LiveRecords:
-    first: int
-    """Index of the first entry."""
-    ordinals: "array[int]"
-    """The position of the latest record for each log index, starting at index `first`."""
-
-
-def _find_live_records(files: Sequence[Path], warnings: list[str]) -> _LiveRecords:
-    found = _LiveRecords(0, array("Q"))
+def _find_live_records(files: Sequence[Path], warnings: list[str]) -> tuple[int, Sequence[int]]:
+    """Return the first log index, and the position of the latest record for each index from there on."""
+    first, ordinals = 0, array("Q")
     for number, (content, record) in enumerate(_read_records(files, warnings, ignore_progress)):
-        if not found.ordinals:
-            found.first = record.index
-        slot = record.index - found.first
-        if slot > len(found.ordinals):
-            expected = found.first + len(found.ordinals)
+        if not ordinals:
+            first = record.index
+        slot = record.index - first
+        if slot > len(ordinals):
+            expected = first + len(ordinals)
             raise content.corrupt(
                 f"gap in the log: expected entry {expected}, found {record.index}"
             )
         if slot < 0:
-            found.first, slot = record.index, 0
-        del found.ordinals[slot:]
-        found.ordinals.append(number)
-    return found
+            first, slot = record.index, 0
+        del ordinals[slot:]
+        ordinals.append(number)
+    return first, ordinals
 
 
 def _read_records(

@@ -12,7 +12,7 @@ import os
 import re
 import struct
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 from pathlib import Path
 
@@ -272,18 +272,11 @@ def _numbered(directory: Path, prefix: str) -> list[tuple[int, Path]]:
     )
 
 
-def _content(path: Path, progress: Progress) -> Iterable[bytes]:
+def _content(path: Path, progress: Progress) -> Iterator[bytes]:
     chunks = read_chunks(path, progress)
-    unpack: Callable[[Iterable[bytes]], Iterator[bytes]] | None
     unpack = {".gz": _gunzip, ".snappy": _unsnappy}.get(path.suffix)
-    if unpack is None:
-        return chunks
-    return _add_path_to_errors(path, unpack(chunks))
-
-
-def _add_path_to_errors(path: Path, chunks: Iterator[bytes]) -> Iterator[bytes]:
     try:
-        yield from chunks
+        yield from unpack(chunks) if unpack else chunks
     except ValueError as error:
         raise CorruptData(f"cannot decompress {path}: {error}") from error
 
