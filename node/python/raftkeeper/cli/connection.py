@@ -9,7 +9,7 @@ settings use `RAFTKEEPER__*`, so both kinds of variable can be set in the same e
 
 import os
 import ssl
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated
 
@@ -75,35 +75,51 @@ EndpointsOption = Annotated[
     ),
 ]
 TOKEN_VARIABLE = "RAFTKEEPER_ADMIN_TOKEN"  # noqa: S105  a variable name, not a secret
-TokenFileOption = Annotated[
-    Path | None,
-    typer.Option(
-        envvar="RAFTKEEPER_ADMIN_TOKEN_FILE",
-        help=f"File that contains the admin token. Alternatively, set {TOKEN_VARIABLE} to the token.",
-    ),
-]
-AdminCaOption = Annotated[
-    Path | None,
-    typer.Option(
-        "--admin-ca",
-        envvar="RAFTKEEPER_ADMIN_CA",
-        help="CA certificate to verify the admin port. Enables TLS.",
-    ),
-]
-AdminCertificateOption = Annotated[
-    Path | None,
-    typer.Option(
-        "--admin-certificate",
-        envvar="RAFTKEEPER_ADMIN_CERTIFICATE",
-        help="TLS client certificate for the admin port.",
-    ),
-]
-AdminKeyOption = Annotated[
-    Path | None,
-    typer.Option(
-        "--admin-key", envvar="RAFTKEEPER_ADMIN_KEY", help="Private key of --admin-certificate."
-    ),
-]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AdminFiles:
+    """The options that name the credentials for the admin port."""
+
+    token_file: Annotated[
+        Path | None,
+        typer.Option(
+            envvar="RAFTKEEPER_ADMIN_TOKEN_FILE",
+            help=f"File that contains the admin token. Alternatively, set {TOKEN_VARIABLE} to the token.",
+        ),
+    ] = None
+    ca: Annotated[
+        Path | None,
+        typer.Option(
+            "--admin-ca",
+            envvar="RAFTKEEPER_ADMIN_CA",
+            help="CA certificate to verify the admin port. Enables TLS.",
+        ),
+    ] = None
+    certificate: Annotated[
+        Path | None,
+        typer.Option(
+            "--admin-certificate",
+            envvar="RAFTKEEPER_ADMIN_CERTIFICATE",
+            help="TLS client certificate for the admin port.",
+        ),
+    ] = None
+    key: Annotated[
+        Path | None,
+        typer.Option(
+            "--admin-key", envvar="RAFTKEEPER_ADMIN_KEY", help="Private key of --admin-certificate."
+        ),
+    ] = None
+
+    def load(self) -> tuple[str, ssl.SSLContext | None]:
+        """Return the token and the TLS settings, or raise AdminError."""
+        from raftkeeper.client.admin import build_tls, read_token  # a slow import
+
+        token = read_token(self.token_file, os.environ.get(TOKEN_VARIABLE, ""))
+        return token, build_tls(self.ca, self.certificate, self.key)
+
+
+AdminFilesGroup = Annotated[AdminFiles, OptionGroup(AdminFiles)]
 
 
 def client_tls(
@@ -157,14 +173,6 @@ def with_node_defaults(server: Server) -> Server:
 
 
 Connection = Annotated[Server, OptionGroup(client_options)]
-
-
-def parse_addresses(text: str, flag: str) -> tuple[str, ...]:
-    """Split a comma-separated list of addresses, which must not be empty."""
-    addresses = tuple(part.strip() for part in text.split(",") if part.strip())
-    if not addresses:
-        raise typer.BadParameter("expected at least one address", param_hint=flag)
-    return addresses
 
 
 def parse_servers(text: str, flag: str, *, allows_chroot: bool = False) -> str:

@@ -3,35 +3,18 @@
 With --json, the API's response is validated and printed.
 """
 
-import os
 import socket
 import sys
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
-from raftkeeper.cli.connection import (
-    TOKEN_VARIABLE,
-    AdminCaOption,
-    AdminCertificateOption,
-    AdminKeyOption,
-    EndpointsOption,
-    TimeoutOption,
-    TokenFileOption,
-    parse_addresses,
-)
+from raftkeeper.cli.connection import AdminFiles, AdminFilesGroup, EndpointsOption, TimeoutOption
 from raftkeeper.cli.ensemble_tables import format_members, format_statuses
 from raftkeeper.cli.output import format_fields, paragraph, print_result, progress_bar
-from raftkeeper.client.admin import (
-    Access,
-    AdminError,
-    build_tls,
-    read_token,
-    split_endpoint,
-)
+from raftkeeper.client.admin import Access, AdminError, split_endpoint
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.diagnostics.fanout import Fanout, no_response, to_failure
 from raftkeeper.diagnostics.leader import LeaderClient
@@ -41,21 +24,14 @@ from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import NoParameters
 
 
-def open_admin_client(
-    endpoints: str,
-    token_file: Path | None,
-    ca: Path | None,
-    certificate: Path | None,
-    key: Path | None,
-    *,
-    timeout_s: float,
-) -> LeaderClient:
+def open_admin_client(endpoints: str, files: AdminFiles, timeout_s: float) -> LeaderClient:
     """Build an admin client from the values of the admin API options."""
-    addresses = parse_addresses(endpoints, "--endpoints")
+    addresses = tuple(part.strip() for part in endpoints.split(",") if part.strip())
+    if not addresses:
+        raise typer.BadParameter("expected at least one address", param_hint="--endpoints")
     for address in addresses:
         split_endpoint(address)  # or a mistyped endpoint would look like a member that is down
-    token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
-    return LeaderClient(Access(addresses, token, build_tls(ca, certificate, key), timeout_s))
+    return LeaderClient(Access(addresses, *files.load(), timeout_s))
 
 
 def admin_options(default_timeout_s: float) -> OptionGroup:
@@ -64,13 +40,10 @@ def admin_options(default_timeout_s: float) -> OptionGroup:
     def build_client(
         *,
         endpoints: EndpointsOption = DEFAULT_ENDPOINT,
-        token_file: TokenFileOption = None,
-        ca: AdminCaOption = None,
-        certificate: AdminCertificateOption = None,
-        key: AdminKeyOption = None,
+        admin_files: AdminFilesGroup,
         timeout_s: TimeoutOption = default_timeout_s,
     ) -> LeaderClient:
-        return open_admin_client(endpoints, token_file, ca, certificate, key, timeout_s=timeout_s)
+        return open_admin_client(endpoints, admin_files, timeout_s)
 
     return OptionGroup(build_client)
 

@@ -41,8 +41,7 @@ class Sources:
     def ensemble(self) -> history.EnsembleSource:
         # Credentials are read only when needed. An init container's environment names files that it does not mount.
         given = self.options
-        files = given.token_file, given.ca, given.certificate, given.key
-        client = open_admin_client(given.endpoints, *files, timeout_s=self._timeout_s)
+        client = open_admin_client(given.endpoints, given.admin_files, self._timeout_s)
         return history.EnsembleSource(client)
 
     @cached_property
@@ -153,10 +152,10 @@ def _restore_command(deletion: Deletion, options: SourceOptions) -> str:
         "--from-data-dir": options.from_data_dir,
         "--work-dir": options.work_dir,
         "--endpoints": None if options.endpoints == DEFAULT_ENDPOINT else options.endpoints,
-        "--token-file": options.token_file,
-        "--admin-ca": options.ca,
-        "--admin-certificate": options.certificate,
-        "--admin-key": options.key,
+        "--token-file": options.admin_files.token_file,
+        "--admin-ca": options.admin_files.ca,
+        "--admin-certificate": options.admin_files.certificate,
+        "--admin-key": options.admin_files.key,
     }
     arguments = [word for flag, value in given.items() if value for word in (flag, str(value))]
     return shlex.join(["raftkeeper", "restore", deletion.path, *arguments])

@@ -7,13 +7,7 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import OptionGroup
-from raftkeeper.cli.connection import (
-    AdminCaOption,
-    AdminCertificateOption,
-    AdminKeyOption,
-    EndpointsOption,
-    TokenFileOption,
-)
+from raftkeeper.cli.connection import AdminFilesGroup, EndpointsOption
 from raftkeeper.protocol.addresses import DEFAULT_ENDPOINT
 
 TIME_FORMATS = "a time such as 2026-12-01T09:30:00Z, or an age such as 15m or 2h"
@@ -36,10 +30,7 @@ class SourceOptions:
         ),
     ] = None
     endpoints: EndpointsOption = DEFAULT_ENDPOINT
-    token_file: TokenFileOption = None
-    ca: AdminCaOption = None
-    certificate: AdminCertificateOption = None
-    key: AdminKeyOption = None
+    admin_files: AdminFilesGroup
 
 
 SourceOptionsGroup = Annotated[SourceOptions, OptionGroup(SourceOptions)]

@@ -15,19 +15,10 @@ from typing import Annotated, Any, NoReturn, TypeAlias
 import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup, ResultFileOption
-from raftkeeper.cli.connection import (
-    TOKEN_VARIABLE,
-    AdminCaOption,
-    AdminCertificateOption,
-    AdminKeyOption,
-    Credentials,
-    TokenFileOption,
-    parse_credentials,
-    parse_servers,
-)
+from raftkeeper.cli.connection import AdminFilesGroup, Credentials, parse_credentials, parse_servers
 from raftkeeper.cli.durations import duration_option
 from raftkeeper.cli.output import print_result, terminal_safe, write_result_file
-from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls, read_token
+from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.learner.control import ShellControl
@@ -122,15 +113,11 @@ def _target(
             help="Become a superuser of the target through the admin API on this port of its members.",
         ),
     ] = None,
-    token_file: TokenFileOption = None,
-    ca: AdminCaOption = None,
-    certificate: AdminCertificateOption = None,
-    key: AdminKeyOption = None,
+    admin_files: AdminFilesGroup,
 ) -> Server:
     def fetch_token(host: str) -> bytes:
         # Read the files on every call, because they may be rotated during a migration that takes days.
-        token = read_token(token_file, os.environ.get(TOKEN_VARIABLE, ""))
-        client = AdminClient(Access((), token, build_tls(ca, certificate, key)))
+        client = AdminClient(Access((), *admin_files.load()))
         return client.superuser_token(format_address(host, admin_port or 0))
 
     tls = build_tls(target_ca, target_certificate, target_key)
