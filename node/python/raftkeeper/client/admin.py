@@ -6,7 +6,8 @@ import http.client
 import json
 import os
 import ssl
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass, replace
 from functools import cache
 from pathlib import Path
@@ -177,7 +178,8 @@ class AdminClient:
         headers: dict[str, str] | None = None,
     ) -> dict[str, Any]:
         """Send a raw request to one endpoint and return the JSON response. Commands use typed routes instead."""
-        return self._parse(endpoint, self._exchange(endpoint, method, path, body, headers or {}))
+        with self._request(endpoint, method, path, body, headers or {}) as response:
+            return self._parse(endpoint, _read_body(response))
 
     def call(
         self,
@@ -206,37 +208,19 @@ class AdminClient:
     def fetch(self, endpoint: str, route: Route[RequestT, bytes], request: RequestT) -> bytes:
         """Send a typed request to one endpoint, and return its binary response."""
         target, body = encode_request(route, request)
-        return self._exchange(endpoint, route.method, target, body, {}, bytes_max=FETCH_BYTES_MAX)
+        with self._request(endpoint, route.method, target, body, {}) as response:
+            return _read_body(response, FETCH_BYTES_MAX)
 
-    def _exchange(
+    @contextmanager
+    def _request(
         self,
         endpoint: str,
         method: str,
         path: str,
         body: dict[str, Any] | None,
         headers: dict[str, str],
-        *,
-        bytes_max: int = RESPONSE_BYTES_MAX,
-    ) -> bytes:
-        connection, response = self._send(endpoint, method, path, body, headers)
-        try:
-            data = _read_body(response, min(response.length or RESPONSE_BYTES_MAX, bytes_max))
-        except (OSError, http.client.HTTPException) as error:
-            raise _unreachable(endpoint, error) from error
-        finally:
-            connection.close()
-        if response.status != 200:
-            raise _rejection(endpoint, response.status, self._parse(endpoint, data))
-        return data
-
-    def _send(
-        self,
-        endpoint: str,
-        method: str,
-        path: str,
-        body: dict[str, Any] | None,
-        headers: dict[str, str],
-    ) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
+    ) -> Iterator[http.client.HTTPResponse]:
+        """Send a request, and yield its successful response with the body unread."""
         access = self.access
         tls = access.tls
         scheme, host, port = split_endpoint(endpoint)
@@ -251,10 +235,15 @@ class AdminClient:
         try:
             connection.sock = dial((host, port), timeout_s, None if scheme == "http" else tls)
             connection.request(method, path, body=text, headers=headers)
-            return connection, connection.getresponse()
+            with connection.getresponse() as response:
+                if response.status != 200:
+                    payload = self._parse(endpoint, _read_body(response))
+                    raise _rejection(endpoint, response.status, payload)
+                yield response
         except (OSError, http.client.HTTPException) as error:
-            connection.close()
             raise _unreachable(endpoint, error) from error
+        finally:
+            connection.close()
 
     @staticmethod
     def _parse(endpoint: str, data: bytes) -> dict[str, Any]:
@@ -294,16 +283,11 @@ class AdminClient:
         """
         route = routes.DOWNLOAD_SNAPSHOT
         path, body = encode_request(route, models.SnapshotQuery(id=snapshot))
-        connection, response = self._send(endpoint, route.method, path, body, {})
-        try:
-            if response.status != 200:
-                payload = self._parse(endpoint, _read_body(response))
-                raise _rejection(endpoint, response.status, payload)
-            return _save(endpoint, response, target, progress)
-        except (OSError, http.client.HTTPException) as error:
-            raise AdminError(f"the download from {endpoint} failed: {error}") from error
-        finally:
-            connection.close()
+        with self._request(endpoint, route.method, path, body, {}) as response:
+            try:
+                return _save(endpoint, response, target, progress)
+            except (OSError, http.client.HTTPException) as error:
+                raise AdminError(f"the download from {endpoint} failed: {error}") from error
 
     def with_timeout(self, request: OperationT) -> OperationT:
         """Return `request` with this client's timeout as the time that the member may take."""
@@ -311,7 +295,7 @@ class AdminClient:
 
 
 def _read_body(response: http.client.HTTPResponse, bytes_max: int = RESPONSE_BYTES_MAX) -> bytes:
-    data = response.read(bytes_max)
+    data = response.read(min(response.length or RESPONSE_BYTES_MAX, bytes_max))
     # When given a size limit, read() does not raise an exception if the body is truncated. `response.length` is the
     # number of bytes that are still missing.
     if response.length:
