@@ -10,7 +10,7 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.model import ApiModel
+from raftkeeper_operator.api.model import ApiModel, map_list
 
 
 class ConditionType(StrEnum):
@@ -261,13 +261,4 @@ class Condition(ApiModel):
     observed_generation: Annotated[int, Field(ge=0)] | None = None
 
 
-Conditions = Annotated[
-    tuple[Condition, ...],
-    Field(
-        max_length=32,
-        json_schema_extra={
-            "x-kubernetes-list-type": "map",
-            "x-kubernetes-list-map-keys": ["type"],
-        },
-    ),
-]
+Conditions = Annotated[tuple[Condition, ...], map_list("type", max_length=32)]

@@ -5,7 +5,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field
 
 from raftkeeper_operator.api.backup import RelativePath
-from raftkeeper_operator.api.model import ApiModel, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule, atomic_list, set_list
 from raftkeeper_operator.api.scalars import ObjectName
 from raftkeeper_operator.api.security import SecretReference
 
@@ -83,14 +83,7 @@ class SourceEnsemble(ApiModel):
         ),
     )
 
-    servers: Annotated[
-        tuple[Address, ...],
-        Field(
-            min_length=1,
-            max_length=SOURCES_MAX,
-            json_schema_extra={"x-kubernetes-list-type": "atomic"},
-        ),
-    ]
+    servers: Annotated[tuple[Address, ...], atomic_list(min_length=1, max_length=SOURCES_MAX)]
     """Client addresses, as host:port."""
     config_map_name: ObjectName | None = None
     """Name of a ConfigMap with the source's zoo.cfg, and optionally its java.env.
@@ -134,20 +127,10 @@ class SourceMember(ApiModel):
 class SourceVolumes(ApiModel):
     """The volumes of a stopped ensemble. The data of the most up-to-date member is imported."""
 
-    members: Annotated[
-        tuple[SourceMember, ...],
-        Field(
-            min_length=1,
-            max_length=SOURCES_MAX,
-            json_schema_extra={"x-kubernetes-list-type": "atomic"},
-        ),
-    ]
+    members: Annotated[tuple[SourceMember, ...], atomic_list(min_length=1, max_length=SOURCES_MAX)]
     """All voters of the ensemble. With fewer than a majority, committed writes may be missing."""
     supplemental_groups: (
-        Annotated[
-            tuple[Annotated[int, Field(ge=0, le=2**31 - 1)], ...],
-            Field(max_length=16, json_schema_extra={"x-kubernetes-list-type": "set"}),
-        ]
+        Annotated[tuple[Annotated[int, Field(ge=0, le=2**31 - 1)], ...], set_list(max_length=16)]
         | None
     ) = None
     """Group IDs with which the import reads the volumes, normally the fsGroup of the source's pods.
@@ -184,7 +167,7 @@ class ImportSpec(ApiModel):
     """Import only the subtree at this znode. It cannot be changed once the copy has started."""
     accept: Annotated[
         tuple[Annotated[str, Field(max_length=64, pattern=r"^[a-z0-9_.]+$")], ...],
-        Field(max_length=64, json_schema_extra={"x-kubernetes-list-type": "set"}),
+        set_list(max_length=64),
     ] = ()
     """Names of failed checks to accept, as status.import.message reports them."""
     cut_over: bool = False

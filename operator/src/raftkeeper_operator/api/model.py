@@ -6,9 +6,9 @@ CRD.
 """
 
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import Any, ClassVar
 
-from pydantic import BaseModel, ConfigDict
+from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
 
@@ -39,3 +39,19 @@ class ApiModel(BaseModel):
 
     rules: ClassVar[tuple[Rule, ...]] = ()
     """Validation rules that the API server enforces in addition to types and bounds."""
+
+
+def atomic_list(**bounds: Any) -> Any:
+    """Annotate a list that server-side apply replaces as a whole. `bounds` are arguments of `Field`."""
+    return Field(json_schema_extra={"x-kubernetes-list-type": "atomic"}, **bounds)
+
+
+def set_list(*, max_length: int) -> Any:
+    """Annotate a list of unique values."""
+    return Field(max_length=max_length, json_schema_extra={"x-kubernetes-list-type": "set"})
+
+
+def map_list(key: str, *, max_length: int) -> Any:
+    """Annotate a list of objects that are identified by their field `key`."""
+    extra: dict[str, Any] = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": [key]}
+    return Field(max_length=max_length, json_schema_extra=extra)

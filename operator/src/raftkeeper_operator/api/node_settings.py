@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.model import ApiModel, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule, set_list
 from raftkeeper_operator.api.scalars import DurationMs, Quantity, cel_ms
 
 OWNED_SECTIONS = ("admin", "ensemble", "http", "peer")
@@ -153,10 +153,7 @@ class KeeperSpec(ApiModel):
     """While there is no leader, keep serving reads to clients that have opted in to read-only mode."""
     ttl_nodes: bool = True
     """Whether clients can create znodes with a time to live (TTL)."""
-    four_letter_words: Annotated[
-        tuple[FourLetterWord, ...],
-        Field(max_length=40, json_schema_extra={"x-kubernetes-list-type": "set"}),
-    ] = ()
+    four_letter_words: Annotated[tuple[FourLetterWord, ...], set_list(max_length=40)] = ()
     """Four-letter commands enabled on the client port.
 
     `*` enables all. If empty, the default set is used, which excludes expensive commands.

@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.model import ApiModel
+from raftkeeper_operator.api.model import ApiModel, atomic_list
 from raftkeeper_operator.api.placement import Zones
 from raftkeeper_operator.api.scalars import RawObject, StringMap
 
@@ -32,10 +32,7 @@ class ObserverPlacement(ApiModel):
 
     If set, it replaces the node selector and node affinity from `podTemplate`.
     """
-    tolerations: Annotated[
-        tuple[RawObject, ...],
-        Field(max_length=16, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
-    ] = ()
+    tolerations: Annotated[tuple[RawObject, ...], atomic_list(max_length=16)] = ()
     """Tolerations of the observers. If set, they replace those from `podTemplate`."""
 
 

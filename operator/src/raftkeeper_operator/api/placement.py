@@ -2,19 +2,14 @@
 
 from typing import Annotated, ClassVar, Literal
 
-from pydantic import Field
-
-from raftkeeper_operator.api.model import ApiModel, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule, set_list
 from raftkeeper_operator.api.scalars import LabelKey, Zone
 
 DEFAULT_TOPOLOGY_KEY = "topology.kubernetes.io/zone"
 ZONES_MAX = 9
 """Maximum number of zones, equal to the maximum number of voters."""
 
-Zones = Annotated[
-    tuple[Zone, ...],
-    Field(max_length=ZONES_MAX, json_schema_extra={"x-kubernetes-list-type": "set"}),
-]
+Zones = Annotated[tuple[Zone, ...], set_list(max_length=ZONES_MAX)]
 
 
 def members_per_zone(replicas: int, zones: tuple[str, ...]) -> dict[str, int]:

@@ -4,7 +4,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from raftkeeper_operator.api.model import ApiModel, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule, atomic_list, set_list
 from raftkeeper_operator.api.scalars import ObjectName, RawObject, SecretKey
 
 
@@ -78,7 +78,7 @@ class ClientTls(ApiModel):
     """cert-manager issuer that signs the certificate. The operator creates the Certificate object."""
     extra_names: Annotated[
         tuple[Annotated[str, Field(max_length=253, pattern=CERTIFICATE_NAME)], ...],
-        Field(max_length=64, json_schema_extra={"x-kubernetes-list-type": "set"}),
+        set_list(max_length=64),
     ] = ()
     """More DNS names and IP addresses for the certificate, such as zk.example.com, *.example.com or 192.0.2.7.
 
@@ -201,23 +201,14 @@ class NetworkPolicySpec(ApiModel):
     enabled: bool = False
     """Accept connections only from members, the operator, backup Jobs, consoles, and the listed sources.
     """
-    clients: Annotated[
-        tuple[RawObject, ...],
-        Field(max_length=32, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
-    ] = ()
+    clients: Annotated[tuple[RawObject, ...], atomic_list(max_length=32)] = ()
     """Sources allowed to connect to the client ports, as NetworkPolicyPeers (podSelector, namespaceSelector, ipBlock).
 
     If empty, all sources are allowed.
     """
-    monitoring: Annotated[
-        tuple[RawObject, ...],
-        Field(max_length=32, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
-    ] = ()
+    monitoring: Annotated[tuple[RawObject, ...], atomic_list(max_length=32)] = ()
     """Sources allowed to connect to the metrics port, as NetworkPolicyPeers. If empty, all sources are allowed."""
-    sites: Annotated[
-        tuple[RawObject, ...],
-        Field(max_length=32, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
-    ] = ()
+    sites: Annotated[tuple[RawObject, ...], atomic_list(max_length=32)] = ()
     """With `multiSite`, the members and operators of the other sites, as NetworkPolicyPeers.
 
     They may connect to the peer and admin ports. If empty, all sources may.

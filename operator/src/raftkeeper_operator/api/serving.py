@@ -4,7 +4,7 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import Field, WithJsonSchema
 
-from raftkeeper_operator.api.model import ApiModel, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule, set_list
 from raftkeeper_operator.api.scalars import Amount, DurationMs, ObjectName, StringMap
 
 
@@ -29,10 +29,7 @@ class ImageSpec(ApiModel):
     digest: Annotated[str, Field(max_length=71, pattern=r"^sha256:[0-9a-f]{64}$")] | None = None
     """Image digest, as an alternative to a tag."""
     pull_policy: Literal["IfNotPresent", "Always", "Never"] = "IfNotPresent"
-    pull_secrets: Annotated[
-        tuple[ObjectName, ...],
-        Field(max_length=8, json_schema_extra={"x-kubernetes-list-type": "set"}),
-    ] = ()
+    pull_secrets: Annotated[tuple[ObjectName, ...], set_list(max_length=8)] = ()
     """Names of the Secrets that hold registry credentials."""
 
 
@@ -76,8 +73,7 @@ class ServiceSpec(ApiModel):
     labels: StringMap = {}
     external_traffic_policy: Literal["Cluster", "Local"] | None = None
     load_balancer_source_ranges: Annotated[
-        tuple[Annotated[str, Field(max_length=43)], ...],
-        Field(max_length=64, json_schema_extra={"x-kubernetes-list-type": "set"}),
+        tuple[Annotated[str, Field(max_length=43)], ...], set_list(max_length=64)
     ] = ()
     """Networks (CIDR) from which the load balancer accepts connections."""
 

@@ -2,9 +2,7 @@
 
 from typing import Annotated, ClassVar
 
-from pydantic import Field
-
-from raftkeeper_operator.api.model import ApiModel, Rule
+from raftkeeper_operator.api.model import ApiModel, Rule, atomic_list
 from raftkeeper_operator.api.placement import ZONES_MAX
 from raftkeeper_operator.api.scalars import ObjectName, Zone
 
@@ -42,14 +40,7 @@ class MultiSiteSpec(ApiModel):
 
     local_site: Zone
     """Name of the site that this RaftKeeperCluster runs."""
-    sites: Annotated[
-        tuple[Site, ...],
-        Field(
-            min_length=1,
-            max_length=ZONES_MAX,
-            json_schema_extra={"x-kubernetes-list-type": "atomic"},
-        ),
-    ]
+    sites: Annotated[tuple[Site, ...], atomic_list(min_length=1, max_length=ZONES_MAX)]
     """All sites, in the same order at every site.
 
     The first one creates the ensemble once the others are running, and the others join it. Members

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from raftkeeper_operator.api.conditions import Conditions
 from raftkeeper_operator.api.imports import ImportStatus
-from raftkeeper_operator.api.model import ApiModel
+from raftkeeper_operator.api.model import ApiModel, atomic_list, map_list
 
 Phase = Literal[
     "Pending",
@@ -80,9 +80,7 @@ class PlanStatus(ApiModel):
     target: str | None = None
     reason: str
     message: str
-    blocked_by: Annotated[
-        tuple[str, ...], Field(json_schema_extra={"x-kubernetes-list-type": "atomic"})
-    ] = ()
+    blocked_by: Annotated[tuple[str, ...], atomic_list()] = ()
     since: str | None = None
     """Time at which this plan was first chosen."""
 
@@ -128,10 +126,7 @@ class RecoveryStatus(ApiModel):
     The operator uses it to avoid reusing data from before that recovery.
     """
     proposed_survivor: str | None = None
-    evidence: Annotated[
-        tuple[SurvivorEvidence, ...],
-        Field(max_length=MEMBERS_MAX, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
-    ] = ()
+    evidence: Annotated[tuple[SurvivorEvidence, ...], atomic_list(max_length=MEMBERS_MAX)] = ()
 
 
 class Endpoints(ApiModel):
@@ -141,15 +136,9 @@ class Endpoints(ApiModel):
     """Connection string for the plaintext port."""
     client_tls: str | None = None
     """Connection string for the TLS port."""
-    members: Annotated[
-        tuple[str, ...],
-        Field(max_length=MEMBERS_MAX, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
-    ] = ()
+    members: Annotated[tuple[str, ...], atomic_list(max_length=MEMBERS_MAX)] = ()
     """Address of each member, for clients that need a server list."""
-    advertised: Annotated[
-        tuple[str, ...],
-        Field(max_length=MEMBERS_MAX, json_schema_extra={"x-kubernetes-list-type": "atomic"}),
-    ] = ()
+    advertised: Annotated[tuple[str, ...], atomic_list(max_length=MEMBERS_MAX)] = ()
     """Addresses that the members advertise to clients. See spec.services.advertise."""
 
 
@@ -208,49 +197,15 @@ class ClusterStatus(ApiModel):
     zones_summary: str | None = None
     """Number of voters per zone, for example `a:1 b:1 c:1`."""
     leader: LeaderStatus | None = None
-    members: Annotated[
-        tuple[MemberStatus, ...],
-        Field(
-            max_length=MEMBERS_MAX,
-            json_schema_extra={
-                "x-kubernetes-list-type": "map",
-                "x-kubernetes-list-map-keys": ["id"],
-            },
-        ),
-    ] = ()
-    zones: Annotated[
-        tuple[ZoneStatus, ...],
-        Field(
-            max_length=MEMBERS_MAX,
-            json_schema_extra={
-                "x-kubernetes-list-type": "map",
-                "x-kubernetes-list-map-keys": ["name"],
-            },
-        ),
-    ] = ()
+    members: Annotated[tuple[MemberStatus, ...], map_list("id", max_length=MEMBERS_MAX)] = ()
+    zones: Annotated[tuple[ZoneStatus, ...], map_list("name", max_length=MEMBERS_MAX)] = ()
     plan: PlanStatus | None = None
     retired_volumes: Annotated[
-        tuple[RetiredVolume, ...],
-        Field(
-            max_length=VOLUMES_MAX,
-            json_schema_extra={
-                "x-kubernetes-list-type": "map",
-                "x-kubernetes-list-map-keys": ["claim"],
-            },
-        ),
+        tuple[RetiredVolume, ...], map_list("claim", max_length=VOLUMES_MAX)
     ] = ()
     last_backup: BackupReference | None = None
     import_: Annotated[ImportStatus | None, Field(alias="import")] = None
     recovery: RecoveryStatus | None = None
     endpoints: Endpoints | None = None
-    requests: Annotated[
-        tuple[RequestStatus, ...],
-        Field(
-            max_length=16,
-            json_schema_extra={
-                "x-kubernetes-list-type": "map",
-                "x-kubernetes-list-map-keys": ["name"],
-            },
-        ),
-    ] = ()
+    requests: Annotated[tuple[RequestStatus, ...], map_list("name", max_length=16)] = ()
     conditions: Conditions = ()
