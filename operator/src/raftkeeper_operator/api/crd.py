@@ -24,15 +24,9 @@ HEADER: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Column:
-    """A printer column for `kubectl get`."""
-
-    name: str
-    path: str
-    type: str = "string"
-    priority: int = 0
-    """Column priority. 0 is always shown; 1 is shown only with `-o wide`."""
+def _column(name: str, path: str, kind: str = "string", *, wide: bool = False) -> dict[str, Any]:
+    """Return a printer column for `kubectl get`. A `wide` one is shown only with `-o wide`."""
+    return {"name": name, "type": kind, "jsonPath": path, **({"priority": 1} if wide else {})}
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +37,7 @@ class CustomResource:
     status: type[ApiModel]
     plural: str
     short_names: tuple[str, ...]
-    columns: tuple[Column, ...]
+    columns: tuple[dict[str, Any], ...]
     scalable: bool = False
 
     @property
@@ -51,7 +45,7 @@ class CustomResource:
         return self.model.__name__
 
 
-AGE: Final = Column("Age", ".metadata.creationTimestamp", "date")
+AGE: Final = _column("Age", ".metadata.creationTimestamp", "date")
 
 CLUSTERS: Final = CustomResource(
     RaftKeeperCluster,
@@ -59,13 +53,13 @@ CLUSTERS: Final = CustomResource(
     "raftkeeperclusters",
     ("rk",),
     (
-        Column("Ready", ".status.ready"),
-        Column("Voters", ".status.voters", "integer"),
-        Column("Leader", ".status.leader.pod"),
-        Column("Version", ".status.version"),
-        Column("Zones", ".status.zonesSummary"),
-        Column("Phase", ".status.phase"),
-        Column("Plan", ".status.plan.message", priority=1),
+        _column("Ready", ".status.ready"),
+        _column("Voters", ".status.voters", "integer"),
+        _column("Leader", ".status.leader.pod"),
+        _column("Version", ".status.version"),
+        _column("Zones", ".status.zonesSummary"),
+        _column("Phase", ".status.phase"),
+        _column("Plan", ".status.plan.message", wide=True),
         AGE,
     ),
     scalable=True,
@@ -76,11 +70,11 @@ BACKUPS: Final = CustomResource(
     "raftkeeperbackups",
     ("rkb",),
     (
-        Column("Cluster", ".spec.cluster"),
-        Column("Phase", ".status.phase"),
-        Column("Znodes", ".status.znodes", "integer"),
-        Column("Bytes", ".status.bytes", "integer"),
-        Column("Location", ".status.location", priority=1),
+        _column("Cluster", ".spec.cluster"),
+        _column("Phase", ".status.phase"),
+        _column("Znodes", ".status.znodes", "integer"),
+        _column("Bytes", ".status.bytes", "integer"),
+        _column("Location", ".status.location", wide=True),
         AGE,
     ),
 )
@@ -90,11 +84,11 @@ SCHEDULES: Final = CustomResource(
     "raftkeeperbackupschedules",
     ("rkbs",),
     (
-        Column("Cluster", ".spec.cluster"),
-        Column("Schedule", ".spec.schedule"),
-        Column("Suspended", ".spec.suspend", "boolean"),
-        Column("Last", ".status.lastSuccessfulAt", "date"),
-        Column("Next", ".status.nextScheduledAt", priority=1),
+        _column("Cluster", ".spec.cluster"),
+        _column("Schedule", ".spec.schedule"),
+        _column("Suspended", ".spec.suspend", "boolean"),
+        _column("Last", ".status.lastSuccessfulAt", "date"),
+        _column("Next", ".status.nextScheduledAt", wide=True),
         AGE,
     ),
 )
@@ -147,20 +141,11 @@ def build_crd(resource: CustomResource) -> dict[str, Any]:
                     "storage": True,
                     "schema": {"openAPIV3Schema": schema},
                     "subresources": subresources,
-                    "additionalPrinterColumns": [
-                        _printer_column(column) for column in resource.columns
-                    ],
+                    "additionalPrinterColumns": list(resource.columns),
                 }
             ],
         },
     }
-
-
-def _printer_column(column: Column) -> dict[str, Any]:
-    entry: dict[str, Any] = {"name": column.name, "type": column.type, "jsonPath": column.path}
-    if column.priority:
-        entry["priority"] = column.priority
-    return entry
 
 
 class _Dumper(yaml.SafeDumper):
