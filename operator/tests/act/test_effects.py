@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any
 
 import pytest
 from tests.fake_api.objects import ApiError
@@ -114,8 +114,8 @@ async def env(empty: Harness) -> Harness:
 
 
 def test_every_action_has_an_implementation() -> None:
-    kinds = {kind for union in get_args(plans.Action) for kind in (get_args(union) or (union,))}
-    assert kinds == set(EFFECTS)
+    classes = [value for value in vars(plans).values() if isinstance(value, type)]
+    assert {kind for kind in classes if issubclass(kind, Action)} == {Action, *EFFECTS}
 
 
 async def assert_stale(

@@ -11,11 +11,17 @@ from typing import TypeAlias
 OPERATION_DIGEST_LENGTH = 24
 """Number of hex digits of the hash in an operation ID. Hashing keeps the ID within the nodes' length limit."""
 
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """One step that the executor can take. Each subclass has a handler in `act.executor.EFFECTS`."""
+
+
 # Actions on Kubernetes objects
 
 
 @dataclass(frozen=True, slots=True)
-class ApplyObject:
+class ApplyObject(Action):
     """Apply a supporting object with server-side apply, or delete it if the spec no longer requires it."""
 
     kind: str
@@ -24,7 +30,7 @@ class ApplyObject:
 
 
 @dataclass(frozen=True, slots=True)
-class AdoptObject:
+class AdoptObject(Action):
     """Add the cluster's owner reference to an object that has its labels but no controller."""
 
     kind: str
@@ -32,14 +38,14 @@ class AdoptObject:
 
 
 @dataclass(frozen=True, slots=True)
-class RenewCertificate:
+class RenewCertificate(Action):
     """Renew the certificate in a Secret. Nodes reload it automatically."""
 
     secret: str
 
 
 @dataclass(frozen=True, slots=True)
-class SetDisruptionBudget:
+class SetDisruptionBudget(Action):
     """Create or update the PodDisruptionBudget."""
 
     min_available: int
@@ -48,14 +54,14 @@ class SetDisruptionBudget:
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteDisruptionBudget:
+class DeleteDisruptionBudget(Action):
     """Delete the PodDisruptionBudget."""
 
     resource_version: str
 
 
 @dataclass(frozen=True, slots=True)
-class CreateBootstrapConfig:
+class CreateBootstrapConfig(Action):
     """Create the bootstrap ConfigMap, which allows or forbids bootstrapping. An existing one is never overwritten."""
 
     members: tuple[tuple[int, str], ...]
@@ -65,7 +71,7 @@ class CreateBootstrapConfig:
 
 
 @dataclass(frozen=True, slots=True)
-class OpenBootstrap:
+class OpenBootstrap(Action):
     """Allow bootstrapping, after all existing disks were inspected and found to be empty."""
 
     members: tuple[tuple[int, str], ...]
@@ -73,7 +79,7 @@ class OpenBootstrap:
 
 
 @dataclass(frozen=True, slots=True)
-class CloseBootstrap:
+class CloseBootstrap(Action):
     """Update the bootstrap ConfigMap to forbid bootstrapping, permanently if `cluster_id` is set."""
 
     cluster_id: str
@@ -84,7 +90,7 @@ class CloseBootstrap:
 
 
 @dataclass(frozen=True, slots=True)
-class StartRecovery:
+class StartRecovery(Action):
     """Start a forced recovery by writing its epoch and survivor to the bootstrap ConfigMap.
 
     Containers read the ConfigMap at startup. Before writing it, the executor checks again that there is no leader
@@ -105,7 +111,7 @@ class StartRecovery:
 
 
 @dataclass(frozen=True, slots=True)
-class CreateStatefulSet:
+class CreateStatefulSet(Action):
     """Create a StatefulSet. An existing one is never overwritten."""
 
     stateful_set: str
@@ -117,7 +123,7 @@ class CreateStatefulSet:
 
 
 @dataclass(frozen=True, slots=True)
-class UpdateStatefulSet:
+class UpdateStatefulSet(Action):
     """Update a StatefulSet's mutable fields, except its replica count and pod template."""
 
     stateful_set: str
@@ -125,7 +131,7 @@ class UpdateStatefulSet:
 
 
 @dataclass(frozen=True, slots=True)
-class ScaleStatefulSet:
+class ScaleStatefulSet(Action):
     """Set the replica count of a StatefulSet."""
 
     stateful_set: str
@@ -134,7 +140,7 @@ class ScaleStatefulSet:
 
 
 @dataclass(frozen=True, slots=True)
-class RetainVolumes:
+class RetainVolumes(Action):
     """Set a StatefulSet's claim retention policy to Retain."""
 
     stateful_set: str
@@ -142,7 +148,7 @@ class RetainVolumes:
 
 
 @dataclass(frozen=True, slots=True)
-class SetPodTemplate:
+class SetPodTemplate(Action):
     """Set a StatefulSet's pod template to a revision. No pod restarts, because the update strategy is OnDelete."""
 
     stateful_set: str
@@ -151,7 +157,7 @@ class SetPodTemplate:
 
 
 @dataclass(frozen=True, slots=True)
-class OrphanStatefulSet:
+class OrphanStatefulSet(Action):
     """Delete a StatefulSet but keep its pods, so that it can be recreated with new claim templates."""
 
     stateful_set: str
@@ -159,7 +165,7 @@ class OrphanStatefulSet:
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteStatefulSet:
+class DeleteStatefulSet(Action):
     """Delete a StatefulSet that has no pods, keeping its volumes."""
 
     stateful_set: str
@@ -168,7 +174,7 @@ class DeleteStatefulSet:
 
 
 @dataclass(frozen=True, slots=True)
-class RecordGoodRevision:
+class RecordGoodRevision(Action):
     """Record the pod template revision on which all voters are healthy, and prune obsolete revisions."""
 
     revision: str
@@ -181,7 +187,7 @@ class RecordGoodRevision:
 
 
 @dataclass(frozen=True, slots=True)
-class RejectRevision:
+class RejectRevision(Action):
     """Record that the rollout of a pod template revision failed and must be rolled back."""
 
     revision: str
@@ -192,7 +198,7 @@ class RejectRevision:
 
 
 @dataclass(frozen=True, slots=True)
-class EvictPod:
+class EvictPod(Action):
     """Evict a pod through the Eviction API, which enforces the PodDisruptionBudget."""
 
     pod: str
@@ -200,7 +206,7 @@ class EvictPod:
 
 
 @dataclass(frozen=True, slots=True)
-class DeletePod:
+class DeletePod(Action):
     """Delete a pod, bypassing the PodDisruptionBudget.
 
     Used when the pod serves no clients, or when the budget could never allow an eviction.
@@ -211,7 +217,7 @@ class DeletePod:
 
 
 @dataclass(frozen=True, slots=True)
-class RetireVolume:
+class RetireVolume(Action):
     """Label a volume claim as retired (no longer used by a member) and record the time, without deleting the claim."""
 
     volume: str
@@ -219,7 +225,7 @@ class RetireVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteVolume:
+class DeleteVolume(Action):
     """Delete a volume whose member is no longer in the membership."""
 
     volume: str
@@ -227,7 +233,7 @@ class DeleteVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteEmptyVolume:
+class DeleteEmptyVolume(Action):
     """Delete a volume that is known to be empty.
 
     Either the claim was never bound, or its node currently reports an empty disk while
@@ -239,7 +245,7 @@ class DeleteEmptyVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class AdoptVolume:
+class AdoptVolume(Action):
     """Give a volume the cluster's label."""
 
     volume: str
@@ -249,7 +255,7 @@ class AdoptVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveVolumeOwner:
+class RemoveVolumeOwner(Action):
     """Remove a volume's owner reference to its StatefulSet, so that it is not garbage-collected."""
 
     volume: str
@@ -257,7 +263,7 @@ class RemoveVolumeOwner:
 
 
 @dataclass(frozen=True, slots=True)
-class ExpandVolume:
+class ExpandVolume(Action):
     """Request a larger size for a volume."""
 
     volume: str
@@ -266,7 +272,7 @@ class ExpandVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class InspectSource:
+class InspectSource(Action):
     """Create a Job that inspects one source member's volumes and reports how recent their data is."""
 
     member: int
@@ -275,7 +281,7 @@ class InspectSource:
 
 
 @dataclass(frozen=True, slots=True)
-class StartImport:
+class StartImport(Action):
     """Create the Job that copies the source ensemble's data into the cluster. An existing Job is never overwritten."""
 
     pods: tuple[str, ...] = field(compare=False)
@@ -287,7 +293,7 @@ class StartImport:
 
 
 @dataclass(frozen=True, slots=True)
-class RequestCutOver:
+class RequestCutOver(Action):
     """Tell the importer pod to cut over (verify and finish the import)."""
 
     pod: str
@@ -295,7 +301,7 @@ class RequestCutOver:
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteImportJob:
+class DeleteImportJob(Action):
     """Delete an import Job and its pod."""
 
     job: str
@@ -306,7 +312,7 @@ class DeleteImportJob:
 
 
 @dataclass(frozen=True, slots=True)
-class AddLearner:
+class AddLearner(Action):
     """Add a waiting node to the ensemble as a learner."""
 
     pod: str
@@ -317,7 +323,7 @@ class AddLearner:
 
 
 @dataclass(frozen=True, slots=True)
-class PromoteLearner:
+class PromoteLearner(Action):
     """Promote a caught-up learner to voter."""
 
     member_id: int
@@ -325,7 +331,7 @@ class PromoteLearner:
 
 
 @dataclass(frozen=True, slots=True)
-class ReplaceMember:
+class ReplaceMember(Action):
     """Atomically replace a lost voter with a caught-up learner."""
 
     old: int
@@ -334,7 +340,7 @@ class ReplaceMember:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveMember:
+class RemoveMember(Action):
     """Remove a member permanently."""
 
     member_id: int
@@ -342,7 +348,7 @@ class RemoveMember:
 
 
 @dataclass(frozen=True, slots=True)
-class UpdateMember:
+class UpdateMember(Action):
     """Update a member's zone, and optionally its address."""
 
     member_id: int
@@ -352,7 +358,7 @@ class UpdateMember:
 
 
 @dataclass(frozen=True, slots=True)
-class FinalizeUpgrade:
+class FinalizeUpgrade(Action):
     """Raise the ensemble's feature level permanently."""
 
     level: int
@@ -360,7 +366,7 @@ class FinalizeUpgrade:
 
 
 @dataclass(frozen=True, slots=True)
-class SetClientAddress:
+class SetClientAddress(Action):
     """Set the address that a member advertises to clients, or clear it if `address` is ''."""
 
     member_id: int
@@ -369,7 +375,7 @@ class SetClientAddress:
 
 
 @dataclass(frozen=True, slots=True)
-class RequestGrant:
+class RequestGrant(Action):
     """Request the ensemble's one permission to stop or remove a voter."""
 
     member_id: int
@@ -378,7 +384,7 @@ class RequestGrant:
 
 
 @dataclass(frozen=True, slots=True)
-class RevokeGrant:
+class RevokeGrant(Action):
     """End a member's disruption grant."""
 
     member_id: int
@@ -386,7 +392,7 @@ class RevokeGrant:
 
 
 @dataclass(frozen=True, slots=True)
-class TransferLeadership:
+class TransferLeadership(Action):
     """Transfer leadership from member `leaving` to member `to`.
 
     The Raft term is included to tell apart repeated transfers between the same two members.
@@ -400,7 +406,7 @@ class TransferLeadership:
 
 
 @dataclass(frozen=True, slots=True)
-class DrainMember:
+class DrainMember(Action):
     """Move a pod's clients to other members before its member is removed."""
 
     pod: str
@@ -409,7 +415,7 @@ class DrainMember:
 
 
 @dataclass(frozen=True, slots=True)
-class UndrainMember:
+class UndrainMember(Action):
     """Let a drained pod accept clients again."""
 
     pod: str
@@ -418,7 +424,7 @@ class UndrainMember:
 
 
 @dataclass(frozen=True, slots=True)
-class ShedClients:
+class ShedClients(Action):
     """Disconnect some of a pod's clients, so that they resume their sessions on other members."""
 
     pod: str
@@ -431,43 +437,10 @@ class ShedClients:
 
 
 @dataclass(frozen=True, slots=True)
-class FinishDeletion:
+class FinishDeletion(Action):
     """Remove the finalizer from a deleted cluster once cleanup is complete."""
 
 
-KubernetesAction: TypeAlias = (
-    ApplyObject
-    | AdoptObject
-    | RenewCertificate
-    | SetDisruptionBudget
-    | DeleteDisruptionBudget
-    | CreateBootstrapConfig
-    | OpenBootstrap
-    | CloseBootstrap
-    | StartRecovery
-    | CreateStatefulSet
-    | UpdateStatefulSet
-    | ScaleStatefulSet
-    | RetainVolumes
-    | SetPodTemplate
-    | OrphanStatefulSet
-    | DeleteStatefulSet
-    | RecordGoodRevision
-    | RejectRevision
-    | EvictPod
-    | DeletePod
-    | RetireVolume
-    | DeleteVolume
-    | DeleteEmptyVolume
-    | AdoptVolume
-    | RemoveVolumeOwner
-    | ExpandVolume
-    | InspectSource
-    | StartImport
-    | RequestCutOver
-    | DeleteImportJob
-    | FinishDeletion
-)
 MembershipAction: TypeAlias = (
     AddLearner
     | PromoteLearner
@@ -480,8 +453,6 @@ MembershipAction: TypeAlias = (
     | RevokeGrant
 )
 """Membership actions, which the Raft leader executes with compare-and-swap on the config index."""
-NodeAction: TypeAlias = TransferLeadership | DrainMember | UndrainMember | ShedClients
-Action: TypeAlias = KubernetesAction | MembershipAction | NodeAction
 
 
 @dataclass(frozen=True, slots=True)
