@@ -5,6 +5,7 @@ import socket
 import ssl
 import time
 from collections.abc import AsyncIterator, Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,15 +15,17 @@ from tests.flow.keepers import Disk, Keepers, KeeperServers, Node
 from harness import cluster
 from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
+from raftkeeper_operator.act.member_actions import operation_of
 from raftkeeper_operator.clients import keeper as keeper_module
 from raftkeeper_operator.clients.keeper import (
-    Change,
+    JsonObject,
     KeeperAccess,
     KeeperClient,
     KeeperError,
     open_session,
     trust,
 )
+from raftkeeper_operator.decide import plan as plans
 from raftkeeper_operator.observe.members import query_members
 from raftkeeper_operator.tls.rotation import renew_authority, renew_leaf
 
@@ -61,6 +64,11 @@ async def error_code(request: object) -> str:
 ACCESS = KeeperAccess(TOKEN)
 
 
+async def change(client: KeeperClient, node: str, action: plans.MembershipAction) -> JsonObject:
+    key = plans.operation_id("uid", 1, action)
+    return await client.operate(ACCESS, node, operation_of(action), key, action.config_index)
+
+
 async def test_client_parses_responses_from_a_real_node(client: KeeperClient, node: str) -> None:
     async with asyncio.timeout(START_S):
         while True:
@@ -90,33 +98,25 @@ async def test_admin_requests_against_a_real_node(client: KeeperClient, node: st
                 break
             await asyncio.sleep(0.05)
     index = (await client.members(ACCESS, node))["config_index"]
-
-    def fresh(name: str) -> Change:
-        return Change(index, f"uid/1/Test/{name}")
-
-    added = await client.add_learner(
-        ACCESS, node, fresh("a"), address="127.0.0.1:9", incarnation="0" * 32, zone="z"
-    )
-    again = await client.add_learner(
-        ACCESS, node, fresh("a"), address="127.0.0.1:9", incarnation="0" * 32, zone="z"
-    )
-    assert added == again
+    send = partial(change, client, node)
+    add = plans.AddLearner("zoo-1", "127.0.0.1:9", "0" * 32, "z", index)
+    added = await send(add)
+    assert await send(add) == added
     index = added["config_index"]
     learner = added["member_id"]
-    assert await error_code(client.promote(ACCESS, node, fresh("p"), learner)) == "NOT_CAUGHT_UP"
-    assert await error_code(client.replace(ACCESS, node, fresh("x"), 1, learner)) == "NOT_CAUGHT_UP"
-    index = (await client.remove(ACCESS, node, fresh("r"), learner))["config_index"]
-    assert await error_code(client.remove(ACCESS, node, fresh("s"), 1)) == "LAST_VOTER"
-    assert await error_code(client.remove(ACCESS, node, fresh("u"), 99)) == "UNKNOWN_MEMBER"
-    stale = Change(index - 1, "uid/1/Test/stale")
-    update = client.update(ACCESS, node, stale, 1, {"zone": "z"})
-    assert await error_code(update) == "CONFIG_INDEX_STALE"
-    done = await client.update(ACCESS, node, fresh("zone"), 1, {"zone": "zone-1"})
-    assert done["changed"]
-    transfer = client.transfer(ACCESS, node, leaving=1, to=99, operation_id="uid/1/Test/t")
+    assert await error_code(send(plans.PromoteLearner(learner, index))) == "NOT_CAUGHT_UP"
+    assert await error_code(send(plans.ReplaceMember(1, learner, index))) == "NOT_CAUGHT_UP"
+    index = (await send(plans.RemoveMember(learner, index)))["config_index"]
+    assert await error_code(send(plans.RemoveMember(1, index))) == "LAST_VOTER"
+    assert await error_code(send(plans.RemoveMember(99, index))) == "UNKNOWN_MEMBER"
+    assert await error_code(send(plans.UpdateMember(1, "z", index - 1))) == "CONFIG_INDEX_STALE"
+    assert (await send(plans.UpdateMember(1, "zone-1", index)))["changed"]
+    operate = partial(client.operate, ACCESS, node)
+    transfer = operate(operation_of(plans.TransferLeadership(1, 99, 1)), "uid/1/Test/t")
     assert await error_code(transfer) in {"TRANSFER_REJECTED", "UNKNOWN_MEMBER"}
-    assert (await client.drain(ACCESS, node))["operation"] == "drain"
-    assert (await client.undrain(ACCESS, node))["operation"] == "undrain"
+    drained = await operate(operation_of(plans.DrainMember("zoo-0", "uid", 1)))
+    undrained = await operate(operation_of(plans.UndrainMember("zoo-0", "uid", 1)))
+    assert (drained["operation"], undrained["operation"]) == ("drain", "undrain")
 
 
 async def test_finalization_raises_the_level_of_a_real_node(
@@ -135,9 +135,9 @@ async def test_finalization_raises_the_level_of_a_real_node(
         assert before.ensemble is not None
         index, level = before.ensemble.config_index, before.ensemble.members[0].feature_level
         assert before.nodes["zoo-0"].ensemble_feature_level == level - 1
-        too_high = client.finalize_upgrade(ACCESS, node, Change(index, "uid/1/Test/a"), level + 1)
+        too_high = change(client, node, plans.FinalizeUpgrade(level + 1, index))
         assert await error_code(too_high) == "FEATURE_LEVEL_TOO_LOW"
-        await client.finalize_upgrade(ACCESS, node, Change(index, "uid/1/Test/b"), level)
+        await change(client, node, plans.FinalizeUpgrade(level, index))
         assert (await client.status(ACCESS, node))["ensemble_feature_level"] == level
 
 

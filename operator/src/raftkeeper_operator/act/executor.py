@@ -94,9 +94,7 @@ EFFECTS: dict[type, Effect] = {
     plans.DeleteImportJob: import_actions.delete_import_job,
     **dict.fromkeys(get_args(plans.MembershipAction), member_actions.change_membership),
     plans.TransferLeadership: member_actions.transfer,
-    plans.DrainMember: member_actions.drain,
-    plans.UndrainMember: member_actions.undrain,
-    plans.ShedClients: member_actions.shed,
+    **dict.fromkeys(get_args(plans.ClientsAction), member_actions.move_clients),
     plans.FinishDeletion: object_actions.finish_deletion,
 }
 

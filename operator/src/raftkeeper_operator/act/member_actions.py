@@ -5,10 +5,10 @@ or a second operator from applying the change twice.
 """
 
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed
-from raftkeeper_operator.clients.keeper import Change, KeeperAccess
+from raftkeeper_operator.clients.keeper import JsonObject, Operation
 from raftkeeper_operator.decide.plan import (
-    Action,
     AddLearner,
+    ClientsAction,
     DrainMember,
     FinalizeUpgrade,
     MembershipAction,
@@ -25,88 +25,72 @@ from raftkeeper_operator.decide.plan import (
     operation_id,
 )
 from raftkeeper_operator.observe.ensemble import OPERATOR_HOLDER
-from raftkeeper_operator.observe.fields import get_field, uid_of
+
+
+def operation_of(action: MembershipAction | TransferLeadership | ClientsAction) -> Operation:
+    """Return the admin API request that carries out an action."""
+    body: JsonObject
+    match action:
+        case AddLearner(address=address, incarnation=incarnation, zone=zone):
+            # With the incarnation, the node is not added if its data directory was replaced since it was observed.
+            body = {"address": address, "incarnation": incarnation, "zone": zone, "priority": 1}
+            return Operation("POST", "/v1/members", body)
+        case PromoteLearner():
+            return Operation("POST", f"/v1/members/{action.member_id}/promote", {})
+        case ReplaceMember():
+            return Operation("POST", "/v1/members/replace", {"old": action.old, "new": action.new})
+        case RemoveMember():
+            return Operation("DELETE", f"/v1/members/{action.member_id}", {})
+        case UpdateMember(zone=zone, address=address):
+            body = {"zone": zone} | ({"address": address} if address else {})
+            return Operation("PATCH", f"/v1/members/{action.member_id}", body)
+        case SetClientAddress():
+            body = {"client_address": action.address}
+            return Operation("PATCH", f"/v1/members/{action.member_id}", body)
+        case FinalizeUpgrade():
+            return Operation("POST", "/v1/upgrade/finalize", {"level": action.level})
+        case RequestGrant():
+            body = {"holder": OPERATOR_HOLDER, "removal": action.removal}
+            return Operation("PUT", f"/v1/members/{action.member_id}/grant", body)
+        case RevokeGrant():
+            return Operation("DELETE", f"/v1/members/{action.member_id}/grant", {})
+        case TransferLeadership():
+            body = {"from": action.leaving, "to": action.to}
+            return Operation("POST", "/v1/leader/transfer", body)
+        case DrainMember():
+            return Operation("POST", "/v1/drain", {})
+        case UndrainMember():
+            return Operation("DELETE", "/v1/drain", None)
+        case ShedClients():
+            body = {"count": action.count, "round": action.round, "imbalance": action.imbalance}
+            return Operation("POST", "/v1/shed", body)
 
 
 async def change_membership(context: ActionContext, action: MembershipAction) -> None:
     """Send a membership change to the leader."""
-    keeper = context.clients.keeper
-    access, leader = _leader(context)
-    change = Change(action.config_index, _operation_id(context, action))
-    match action:
-        case AddLearner(address=address, incarnation=incarnation, zone=zone):
-            # With the incarnation, the node is not added if its data directory was replaced since it was observed.
-            await keeper.add_learner(
-                access, leader, change, address=address, incarnation=incarnation, zone=zone
-            )
-        case PromoteLearner():
-            await keeper.promote(access, leader, change, action.member_id)
-        case ReplaceMember():
-            await keeper.replace(access, leader, change, action.old, action.new)
-        case RemoveMember():
-            await keeper.remove(access, leader, change, action.member_id)
-        case UpdateMember(zone=zone, address=address):
-            details = {"zone": zone} | ({"address": address} if address else {})
-            await keeper.update(access, leader, change, action.member_id, details)
-        case SetClientAddress():
-            details = {"client_address": action.address}
-            await keeper.update(access, leader, change, action.member_id, details)
-        case FinalizeUpgrade():
-            await keeper.finalize_upgrade(access, leader, change, action.level)
-        case RequestGrant():
-            request = {"holder": OPERATOR_HOLDER, "removal": action.removal}
-            await keeper.set_grant(access, leader, change, action.member_id, request)
-        case RevokeGrant():
-            await keeper.set_grant(access, leader, change, action.member_id, None)
+    await _send_to_leader(context, action, action.config_index)
 
 
 async def transfer(context: ActionContext, action: TransferLeadership) -> None:
     """Transfer leadership, unless the member `action.leaving` is no longer the leader."""
-    if action.leaving == action.to:
-        return
-    access, leader = _leader(context)
-    await context.clients.keeper.transfer(
-        access,
-        leader,
-        leaving=action.leaving,
-        to=action.to,
-        operation_id=_operation_id(context, action),
-    )
+    if action.leaving != action.to:
+        await _send_to_leader(context, action)
 
 
-async def drain(context: ActionContext, action: DrainMember) -> None:
-    """Ask a member to give up leadership and move its clients to other members."""
-    access, endpoint = _pod(context, action.pod, action.uid)
-    await context.clients.keeper.drain(access, endpoint)
+async def move_clients(context: ActionContext, action: ClientsAction) -> None:
+    """Ask the member in the observed pod to disconnect clients, or to accept them again."""
+    access, endpoint = context.observation.access, context.observation.endpoints.get(action.pod, "")
+    observed = context.observation.state.pod(action.pod)
+    if access is None or not endpoint or observed is None or observed.uid != action.uid:
+        raise PreconditionFailed(f"the admin API of {action.pod} is unavailable")
+    await context.clients.keeper.operate(access, endpoint, operation_of(action))
 
 
-async def undrain(context: ActionContext, action: UndrainMember) -> None:
-    access, endpoint = _pod(context, action.pod, action.uid)
-    await context.clients.keeper.undrain(access, endpoint)
-
-
-async def shed(context: ActionContext, action: ShedClients) -> None:
-    access, endpoint = _pod(context, action.pod, action.uid)
-    await context.clients.keeper.shed(
-        access, endpoint, action.count, action.round, action.imbalance
-    )
-
-
-def _leader(context: ActionContext) -> tuple[KeeperAccess, str]:
-    if (leader := context.observation.responses.leader) is None:
+async def _send_to_leader(
+    context: ActionContext, action: MembershipAction | TransferLeadership, config_index: int = 0
+) -> None:
+    state, leader = context.observation.state, context.observation.responses.leader
+    if leader is None:
         raise PreconditionFailed("the ensemble has no leader that the operator can reach")
-    return leader
-
-
-def _pod(context: ActionContext, pod: str, uid: str) -> tuple[KeeperAccess, str]:
-    access, endpoint = context.observation.access, context.observation.endpoints.get(pod, "")
-    observed = context.observation.state.pod(pod)
-    if access is None or not endpoint or observed is None or observed.uid != uid:
-        raise PreconditionFailed(f"the admin API of {pod} is unavailable")
-    return access, endpoint
-
-
-def _operation_id(context: ActionContext, action: Action) -> str:
-    body = context.observation.body
-    generation = int(get_field(body, "metadata", "generation") or 0)
-    return operation_id(uid_of(body), generation, action)
+    key = operation_id(state.uid, state.generation, action)
+    await context.clients.keeper.operate(*leader, operation_of(action), key, config_index)

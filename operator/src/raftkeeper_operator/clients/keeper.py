@@ -54,11 +54,12 @@ class KeeperAccess:
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
-    """The precondition and idempotency key of a membership change."""
+class Operation:
+    """A request that changes the ensemble or one of its members."""
 
-    config_index: int
-    operation_id: str
+    method: str
+    path: str
+    body: JsonObject | None
 
 
 def trust(ca_pem: str) -> ssl.SSLContext:
@@ -109,135 +110,27 @@ class KeeperClient:
         path = "/v1/members?linearizable=1"
         return await self._request(access, endpoint, "GET", path, deadline_s=STATUS_DEADLINE_S)
 
-    async def add_learner(
+    async def operate(
         self,
         access: KeeperAccess,
         endpoint: str,
-        change: Change,
-        *,
-        address: str,
-        incarnation: str,
-        zone: str,
+        operation: Operation,
+        operation_id: str = "",
+        config_index: int = 0,
     ) -> JsonObject:
-        """Add a waiting node to the ensemble as a learner. `incarnation` identifies its data directory."""
-        body = {
-            "address": address,
-            "incarnation": incarnation,
-            "zone": zone,
-            "priority": 1,
-        }
-        return await self._operate(
-            access, endpoint, "POST", "/v1/members", body=body, change=change
-        )
-
-    async def promote(
-        self, access: KeeperAccess, endpoint: str, change: Change, member: int
-    ) -> JsonObject:
-        """Promote a caught-up learner to voter."""
-        path = f"/v1/members/{member}/promote"
-        return await self._operate(access, endpoint, "POST", path, body={}, change=change)
-
-    async def remove(
-        self, access: KeeperAccess, endpoint: str, change: Change, member: int
-    ) -> JsonObject:
-        """Remove a member permanently. Its ID is never reused."""
-        path = f"/v1/members/{member}"
-        return await self._operate(access, endpoint, "DELETE", path, body={}, change=change)
-
-    async def replace(
-        self, access: KeeperAccess, endpoint: str, change: Change, old: int, new: int
-    ) -> JsonObject:
-        """Replace a voter with a caught-up learner in one joint membership change."""
-        body = {"old": old, "new": new}
-        return await self._operate(
-            access, endpoint, "POST", "/v1/members/replace", body=body, change=change
-        )
-
-    async def update(
-        self,
-        access: KeeperAccess,
-        endpoint: str,
-        change: Change,
-        member: int,
-        details: Mapping[str, Any],
-    ) -> JsonObject:
-        """Update a member's addresses, zone or priority."""
-        path = f"/v1/members/{member}"
-        return await self._operate(
-            access, endpoint, "PATCH", path, body=dict(details), change=change
-        )
-
-    async def finalize_upgrade(
-        self, access: KeeperAccess, endpoint: str, change: Change, level: int
-    ) -> JsonObject:
-        """Raise the feature level to `level`."""
-        path, body = "/v1/upgrade/finalize", {"level": level}
-        return await self._operate(access, endpoint, "POST", path, body=body, change=change)
-
-    async def set_grant(
-        self,
-        access: KeeperAccess,
-        endpoint: str,
-        change: Change,
-        member: int,
-        request: JsonObject | None,
-    ) -> JsonObject:
-        """Request the disruption grant for a member, or revoke it if `request` is None."""
-        method, path = "PUT" if request else "DELETE", f"/v1/members/{member}/grant"
-        return await self._operate(
-            access, endpoint, method, path, body=request or {}, change=change
-        )
-
-    async def transfer(
-        self, access: KeeperAccess, endpoint: str, *, leaving: int, to: int = 0, operation_id: str
-    ) -> JsonObject:
-        """Transfer leadership to member `to`, provided that member `leaving` is still the leader.
-
-        If `to` is 0, the leader picks the target.
-        """
-        body = {"from": leaving, "to": to}
-        change = Change(0, operation_id)
-        return await self._operate(
-            access, endpoint, "POST", "/v1/leader/transfer", body=body, change=change
-        )
-
-    async def drain(self, access: KeeperAccess, endpoint: str) -> JsonObject:
-        """Make the member transfer leadership and move its clients to other members."""
-        return await self._operate(access, endpoint, "POST", "/v1/drain", body={})
-
-    async def undrain(self, access: KeeperAccess, endpoint: str) -> JsonObject:
-        """Make a drained member accept clients again."""
-        return await self._operate(access, endpoint, "DELETE", "/v1/drain")
-
-    async def shed(
-        self, access: KeeperAccess, endpoint: str, count: int, round_number: int, imbalance: int
-    ) -> JsonObject:
-        """Make the member disconnect up to `count` clients. Repeating a `round_number` has no effect."""
-        body = {"count": count, "round": round_number, "imbalance": imbalance}
-        return await self._operate(access, endpoint, "POST", "/v1/shed", body=body)
-
-    async def _operate(
-        self,
-        access: KeeperAccess,
-        endpoint: str,
-        method: str,
-        path: str,
-        *,
-        body: JsonObject | None = None,
-        change: Change | None = None,
-    ) -> JsonObject:
-        headers = {}
-        if change is not None:
-            headers["Op-Id"] = change.operation_id
-            if change.config_index:
-                headers["If-Config-Index"] = str(change.config_index)
+        """Run an operation. If given, `operation_id` is its idempotency key, and `config_index` its precondition."""
+        body, headers = operation.body, {}
+        if operation_id:
+            headers["Op-Id"] = operation_id
+        if config_index:
+            headers["If-Config-Index"] = str(config_index)
         if body is not None:
             body = {**body, "timeout_ms": round(OPERATION_DEADLINE_S * 1000)}
         return await self._request(
             access,
             endpoint,
-            method,
-            path,
+            operation.method,
+            operation.path,
             deadline_s=OPERATION_DEADLINE_S + GRACE_S,
             body=body,
             headers=headers,

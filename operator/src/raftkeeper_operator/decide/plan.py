@@ -453,6 +453,8 @@ MembershipAction: TypeAlias = (
     | RevokeGrant
 )
 """Membership actions, which the Raft leader executes with compare-and-swap on the config index."""
+ClientsAction: TypeAlias = DrainMember | UndrainMember | ShedClients
+"""Actions on the client connections of one member."""
 
 
 @dataclass(frozen=True, slots=True)
