@@ -1,7 +1,10 @@
 """Definitions of the operator's Prometheus metrics."""
 
+from functools import partial
+
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
+PREFIX = "raftkeeper_operator"
 RECONCILE_BUCKETS_S = (0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
 
 
@@ -9,93 +12,50 @@ class Metrics:
     """The operator's metrics and their registry."""
 
     def __init__(self, version: str) -> None:
-        registry = CollectorRegistry()
-        self.registry = registry
+        self.registry = CollectorRegistry()
+        gauge = partial(Gauge, namespace=PREFIX, registry=self.registry)
+        counter = partial(Counter, namespace=PREFIX, registry=self.registry)
+        histogram = partial(Histogram, namespace=PREFIX, registry=self.registry)
         cluster = ["namespace", "cluster"]
-        prefix = "raftkeeper_operator_"
-        info = Gauge(
-            f"{prefix}info", "Operator version information.", ["version"], registry=registry
-        )
+        info = gauge("info", "Operator version information.", ["version"])
         info.labels(version).set(1)
-        self.leader = Gauge(
-            f"{prefix}leader",
-            "Whether this replica holds the leader election Lease.",
-            registry=registry,
+        self.leader = gauge("leader", "Whether this replica holds the leader election Lease.")
+        self.clusters = gauge("clusters", "Number of clusters that this operator manages.")
+        self.reconciles = counter("reconcile_total", "Number of reconciles, by result.", ["result"])
+        self.reconcile_seconds = histogram(
+            "reconcile_duration_seconds", "Duration of reconciles.", buckets=RECONCILE_BUCKETS_S
         )
-        self.clusters = Gauge(
-            f"{prefix}clusters", "Number of clusters that this operator manages.", registry=registry
-        )
-        self.reconciles = Counter(
-            f"{prefix}reconcile_total",
-            "Number of reconciles, by result.",
-            ["result"],
-            registry=registry,
-        )
-        self.reconcile_seconds = Histogram(
-            f"{prefix}reconcile_duration_seconds",
-            "Duration of reconciles.",
-            buckets=RECONCILE_BUCKETS_S,
-            registry=registry,
-        )
-        self.actions = Counter(
-            f"{prefix}actions_total",
+        self.actions = counter(
+            "actions_total",
             "Number of executed actions, by action and result.",
             ["action", "result"],
-            registry=registry,
         )
-        self.blocked_seconds = Gauge(
-            f"{prefix}plan_blocked_seconds",
+        self.blocked_seconds = gauge(
+            "plan_blocked_seconds",
             "Time for which a cluster's plan has been blocked. Absent if it is not blocked.",
             [*cluster, "reason"],
-            registry=registry,
         )
-        self.ready = Gauge(
-            f"{prefix}cluster_ready", "Whether the cluster has quorum.", cluster, registry=registry
+        self.ready = gauge("cluster_ready", "Whether the cluster has quorum.", cluster)
+        self.hibernated = gauge("cluster_hibernated", "Whether spec.hibernate is set.", cluster)
+        self.voters = gauge("cluster_voters", "Number of voters in the membership.", cluster)
+        self.desired_voters = gauge(
+            "cluster_voters_desired", "Desired number of voters (spec.replicas).", cluster
         )
-        self.hibernated = Gauge(
-            f"{prefix}cluster_hibernated",
-            "Whether spec.hibernate is set.",
-            cluster,
-            registry=registry,
+        self.wakeups = counter(
+            "wakeups_total", "Number of reconcile triggers, by source.", ["source"]
         )
-        self.voters = Gauge(
-            f"{prefix}cluster_voters",
-            "Number of voters in the membership.",
-            cluster,
-            registry=registry,
-        )
-        self.desired_voters = Gauge(
-            f"{prefix}cluster_voters_desired",
-            "Desired number of voters (spec.replicas).",
-            cluster,
-            registry=registry,
-        )
-        self._register_request_metrics(registry, prefix)
-
-    def _register_request_metrics(self, registry: CollectorRegistry, prefix: str) -> None:
-        self.wakeups = Counter(
-            f"{prefix}wakeups_total",
-            "Number of reconcile triggers, by source.",
-            ["source"],
-            registry=registry,
-        )
-        self.watch_restarts = Counter(
-            f"{prefix}watch_restarts_total",
+        self.watch_restarts = counter(
+            "watch_restarts_total",
             "Number of Kubernetes watches restarted after an error.",
             ["resource"],
-            registry=registry,
         )
-        self.requests = Counter(
-            f"{prefix}api_requests_total",
+        self.requests = counter(
+            "api_requests_total",
             "Number of requests to the API server, by method and result.",
             ["method", "result"],
-            registry=registry,
         )
-        self.request_seconds = Histogram(
-            f"{prefix}api_request_duration_seconds",
-            "Duration of requests to the API server.",
-            ["method"],
-            registry=registry,
+        self.request_seconds = histogram(
+            "api_request_duration_seconds", "Duration of requests to the API server.", ["method"]
         )
 
     def request_done(self, method: str, result: str, seconds: float) -> None:
