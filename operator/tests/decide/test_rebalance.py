@@ -23,7 +23,6 @@ from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import ShedClients
 from raftkeeper_operator.decide.rebalance import SETTLE_MS, WINDOW_MS, rebalance_clients
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.ensemble import ShedRound
 from raftkeeper_operator.observe.observed_state import Backoff, DriftedObject, ObservedState
 
@@ -143,7 +142,7 @@ def test_rebalancing_is_skipped_if_disabled_unstable_or_outside_its_time_window(
 
 
 def test_paused_rollout_does_not_prevent_rebalancing() -> None:
-    assert decide(want(UNEVEN, revision="v2", strategy=Strategy.PAUSED)).target == "x-2"
+    assert decide(want(UNEVEN, revision="v2", strategy="Paused")).target == "x-2"
 
 
 @pytest.mark.parametrize(("ready", "target"), [(True, "x-observer-0"), (False, "x-2")])

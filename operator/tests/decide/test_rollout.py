@@ -28,10 +28,10 @@ from tests.decide.states import (
 )
 from tests.decide.states import decide_after_budget as decide
 
+from raftkeeper_operator.api.operations import Strategy
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, TransferLeadership
 from raftkeeper_operator.decide.rollout import roll_out, transfer_leadership
-from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
     DisruptionBudget,
@@ -269,7 +269,7 @@ def test_leaderless_rollout_restarts_pods_only_after_a_prolonged_outage() -> Non
 # Manual upgrade strategies
 
 
-@pytest.mark.parametrize("strategy", [Strategy.ON_DELETE, Strategy.PAUSED])
+@pytest.mark.parametrize("strategy", ["OnDelete", "Paused"])
 def test_manual_upgrade_strategies_do_not_restart_pods(strategy: Strategy) -> None:
     plan = decide(want(rolling(), strategy=strategy))
     assert (plan.action, plan.reason) == (None, "UpgradePaused")

@@ -48,7 +48,6 @@ from raftkeeper_operator.decide.plan import (
     UndrainMember,
 )
 from raftkeeper_operator.decide.scale import remove_voter
-from raftkeeper_operator.observe.desired_state import WhenScaled
 from raftkeeper_operator.observe.observed_state import (
     ObservedState,
     PreviousStatus,
@@ -98,7 +97,7 @@ def test_old_volume_is_deleted_before_its_pod_ordinal_is_reused() -> None:
 
 def test_retained_volume_blocks_scale_up_only_in_its_zone() -> None:
     volume = make_volume("x-3", 4, retired_ms=LONG_AGO)
-    state = want(add_volume(GROWING, volume), when_scaled=WhenScaled.RETAIN)
+    state = want(add_volume(GROWING, volume), when_scaled="Retain")
     plan = decide(state)
     assert (plan.action, plan.reason, plan.target) == (None, "VolumeRetained", "data-x-3")
     assert "delete the claim" in plan.message
@@ -106,14 +105,14 @@ def test_retained_volume_blocks_scale_up_only_in_its_zone() -> None:
     assert decide(drop_volume(state, "data-x-3")).action == ScaleStatefulSet("x", 4, "rv-x")
     both = add_volume(state, make_volume("x-4", 5, retired_ms=LONG_AGO))
     assert decide(both).target == "data-x-3"
-    zones = want(healthy_cluster(zones=("a", "b", "c")), replicas=5, when_scaled=WhenScaled.RETAIN)
+    zones = want(healthy_cluster(zones=("a", "b", "c")), replicas=5, when_scaled="Retain")
     zones = add_volume(zones, make_volume("x-a-1", 4, retired_ms=LONG_AGO))
     assert decide(zones).action == ScaleStatefulSet("x-b", 2, "rv-x-b")
 
 
 def test_retained_volume_without_a_member_is_adopted() -> None:
     state = add_volume(GROWING, make_volume("x-3", 0, retired_ms=LONG_AGO))
-    state = want(state, when_scaled=WhenScaled.RETAIN)
+    state = want(state, when_scaled="Retain")
     assert decide(state).action == AdoptVolume("data-x-3", "uid-data-x-3", reuse=True), (
         "no longer retired"
     )

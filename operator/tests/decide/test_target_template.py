@@ -31,7 +31,6 @@ from raftkeeper_operator.decide.plan import (
     SetPodTemplate,
 )
 from raftkeeper_operator.decide.target_template import stalled_pod
-from raftkeeper_operator.observe.desired_state import OnFailure, Strategy
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 
@@ -56,7 +55,7 @@ def test_pod_templates_are_updated_before_any_restart() -> None:
 
 def test_paused_upgrade_does_not_change_pod_templates() -> None:
     """The template must not change while paused, or a pod that is recreated would start on the new revision."""
-    plan = decide(want(healthy_cluster(), revision="v2", strategy=Strategy.PAUSED))
+    plan = decide(want(healthy_cluster(), revision="v2", strategy="Paused"))
     assert (plan.action, plan.reason) == (None, "UpgradePaused")
 
 
@@ -132,7 +131,7 @@ def test_rollback_is_skipped_if_the_previous_template_is_missing() -> None:
 @pytest.mark.parametrize(
     "state",
     [
-        stalled(on_failure=OnFailure.PAUSE),
+        stalled(on_failure="Pause"),
         replace(stalled(), revisions=Revisions("", "", ("v2",))),
     ],
 )

@@ -7,7 +7,6 @@ from tests.decide.states import change_stateful_set, decide_when_granted, health
 
 from raftkeeper_operator.decide.plan import EvictPod, SetPodTemplate
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.observed_state import ObservedState, PendingUpgrade, UpgradeQueue
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 
@@ -25,7 +24,7 @@ def queued(*clusters: PendingUpgrade, concurrency: int = 1) -> ObservedState:
         pytest.param(queued(LATER, OWN), id="first by name"),
         pytest.param(queued(EARLIER, OWN, concurrency=2), id="second of two"),
         pytest.param(queued(replace(EARLIER, healthy=False), OWN), id="ahead of unhealthy"),
-        pytest.param(want(queued(EARLIER), strategy=Strategy.ON_DELETE), id="restarts no pod"),
+        pytest.param(want(queued(EARLIER), strategy="OnDelete"), id="restarts no pod"),
     ],
 )
 def test_upgrade_starts_if_no_other_cluster_is_ahead_in_the_queue(state: ObservedState) -> None:

@@ -27,7 +27,6 @@ from raftkeeper_operator.decide.plan import (
     SetPodTemplate,
 )
 from raftkeeper_operator.decide.version_skew import level_in_use
-from raftkeeper_operator.observe.desired_state import OnFailure
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 
@@ -104,7 +103,7 @@ def test_incompatible_feature_level_rolls_back_immediately(
 
 
 def test_on_failure_pause_prevents_a_feature_level_rollback() -> None:
-    plan = decide(first_pod_updated(1, 2, on_failure=OnFailure.PAUSE))
+    plan = decide(first_pod_updated(1, 2, on_failure="Pause"))
     assert (plan.action, plan.reason) == (None, "VersionSkew")
 
 

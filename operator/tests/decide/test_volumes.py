@@ -25,7 +25,6 @@ from raftkeeper_operator.decide.plan import (
     RetireVolume,
 )
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.desired_state import WhenScaled
 from raftkeeper_operator.observe.observed_state import ObservedState
 
 
@@ -50,13 +49,9 @@ def test_volume_is_deleted_when_its_quarantine_expires() -> None:
 
 def test_unused_volume_follows_the_when_scaled_policy() -> None:
     old = with_leftover_volume(retired_ms=LONG_AGO)
-    assert decide(want(old, when_scaled=WhenScaled.RETAIN)).reason == "Reconciled"
-    assert (
-        decide(want(with_leftover_volume(), when_scaled=WhenScaled.RETAIN)).name == "RetireVolume"
-    )
-    assert (
-        decide(want(with_leftover_volume(), when_scaled=WhenScaled.DELETE)).name == "DeleteVolume"
-    )
+    assert decide(want(old, when_scaled="Retain")).reason == "Reconciled"
+    assert decide(want(with_leftover_volume(), when_scaled="Retain")).name == "RetireVolume"
+    assert decide(want(with_leftover_volume(), when_scaled="Delete")).name == "DeleteVolume"
 
 
 @pytest.mark.parametrize(
@@ -71,7 +66,7 @@ def test_unused_volume_follows_the_when_scaled_policy() -> None:
     ids=["no leader", "not committed", "terminating", "member label", "member slot"],
 )
 def test_volume_that_may_be_in_use_is_kept(state: ObservedState) -> None:
-    state = want(state, when_scaled=WhenScaled.DELETE)
+    state = want(state, when_scaled="Delete")
     assert decide(state).name not in {"RetireVolume", "DeleteVolume"}
 
 
@@ -90,7 +85,7 @@ def test_volume_of_a_removed_member_is_deleted_before_its_pod() -> None:
 
 
 def test_retain_policy_keeps_a_removed_members_volume() -> None:
-    removed = want(without_budget(drop_member(healthy_cluster(), 2)), when_scaled=WhenScaled.RETAIN)
+    removed = want(without_budget(drop_member(healthy_cluster(), 2)), when_scaled="Retain")
     plan = decide(removed)
     assert (plan.action, plan.reason, plan.target) == (None, "VolumeRetained", "data-x-1")
     terminating = change_volume(removed, "data-x-1", terminating=True)
@@ -98,11 +93,11 @@ def test_retain_policy_keeps_a_removed_members_volume() -> None:
 
 
 def test_unusable_volume_is_deleted_despite_the_retain_policy() -> None:
-    state = want(without_budget(drop_member(unreachable(), 2)), when_scaled=WhenScaled.RETAIN)
+    state = want(without_budget(drop_member(unreachable(), 2)), when_scaled="Retain")
     wiped = DeleteVolume("data-x-1", "uid-data-x-1")
     assert decide(state).action == wiped
     corrupt = change_node(drop_member(healthy_cluster(), 2), "x-1", corruption="bad CRC")
-    corrupt = want(without_budget(corrupt), when_scaled=WhenScaled.RETAIN)
+    corrupt = want(without_budget(corrupt), when_scaled="Retain")
     assert decide(corrupt).action == wiped
     retired = change_volume(corrupt, "data-x-1", retired_ms=LONG_AGO)
     assert decide(retired).reason == "VolumeRetained"

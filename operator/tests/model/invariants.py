@@ -6,7 +6,6 @@ from tests.model.ensemble import InvariantViolation, Rejected
 from tests.model.kubernetes import OBSERVER_SET, ModelClaim, ModelPod, corruption_reason
 
 from raftkeeper_operator.decide.facts import Facts, Slot
-from raftkeeper_operator.observe.desired_state import WhenScaled
 from raftkeeper_operator.observe.ensemble import Member
 
 if TYPE_CHECKING:
@@ -102,7 +101,7 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
     # and has lost its disk, its volume must be replaced regardless of the policy.
     slot = claim.name.partition("-")[2]
     is_free = not any(member.pod == slot for member in ensemble.members)
-    is_retained = is_free and world.desired.when_scaled is WhenScaled.RETAIN and not late
+    is_retained = is_free and world.desired.when_scaled == "Retain" and not late
     if is_retained and disk.member_id and not claim.lost and not is_corrupt(world, claim):
         raise InvariantViolation(f"volume {claim.name} is deleted although it must be retained")
 

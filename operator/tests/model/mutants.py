@@ -17,8 +17,6 @@ from tests.model.ensemble import InvariantViolation
 from tests.model.run import RECOVERY_KINDS, Decide, Move, Run, play
 from tests.model.world import World, first_desired, want
 
-from raftkeeper_operator.observe.desired_state import WhenScaled
-
 PACKAGE = "raftkeeper_operator.decide"
 SHARED = f"{PACKAGE}.plan"
 """The only module in `decide` that is not reloaded when a mutation is applied.
@@ -133,7 +131,7 @@ def _lose_the_node_of_a_learner(run: Run) -> None:
 
 
 def _grow_onto_an_unused_retired_volume(run: Run) -> None:
-    want(run.world, when_scaled=WhenScaled.RETAIN)
+    want(run.world, when_scaled="Retain")
     _grow_until(run, lambda: getattr(run.world.kube.claims.get("data-x-3"), "bound", False))
     want(run.world, replicas=3)
     run.converge()

@@ -17,7 +17,7 @@ from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app.failure_tracker import FailureTracker
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import FinishDeletion, Plan
-from raftkeeper_operator.observe.desired_state import ForceQuorum, WhenScaled
+from raftkeeper_operator.observe.desired_state import ForceQuorum
 from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedState
 
 Decide: TypeAlias = Callable[[ObservedState], Plan]
@@ -78,8 +78,8 @@ SPECS: tuple[dict[str, object], ...] = (
     {"delete_volumes": False},
     {"paused": True},
     {"paused": False},
-    {"when_scaled": WhenScaled.RETAIN},
-    {"when_scaled": WhenScaled.QUARANTINE},
+    {"when_scaled": "Retain"},
+    {"when_scaled": "Quarantine"},
 )
 
 VOLUMES: tuple[dict[str, object], ...] = (
@@ -441,7 +441,7 @@ class Run:
             raise InvariantViolation(f"not adopted: {facts.state.orphans}")
         if world.kube.budget not in {None, world.desired.replicas - (not world.desired.site)}:
             raise InvariantViolation(f"the budget keeps {world.kube.budget} pods")
-        retained = world.desired.when_scaled is WhenScaled.RETAIN
+        retained = world.desired.when_scaled == "Retain"
         kept = world.kube.claims.values()
         claims = sorted(c.name for c in kept if not (retained and c.retired_ms))
         kinds = ("data", "log") if world.kube.log_volumes else ("data",)

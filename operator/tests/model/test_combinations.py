@@ -14,7 +14,6 @@ from tests.model.world import World, first_desired, want
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.desired_state import WhenScaled
 
 CHANGEABLE: dict[str, list[Any]] = {
     "replicas": [3, 1, 5],
@@ -24,7 +23,7 @@ CHANGEABLE: dict[str, list[Any]] = {
     "leader_zones": [(), ("b",)],
     "revision": ["v1", "v2"],
     "pod_disruption_budget": [True, False],
-    "when_scaled": list(WhenScaled),
+    "when_scaled": ["Retain", "Delete", "Quarantine"],
     "delete_volumes": [False, True],
     "replace_after_ms": [30_000, 4_000],
 }
@@ -106,7 +105,7 @@ def test_new_ensemble_neither_starts_nor_deletes_retired_volumes(
     run = start("empty", {"replicas": 5, "quarantine_ttl_ms": QUARANTINE_MS})
     run.converge()
     world = run.world
-    want(world, replicas=3, when_scaled=WhenScaled.RETAIN)
+    want(world, replicas=3, when_scaled="Retain")
     run.converge()
     run.delete_and_apply_again()
     retired = {name: claim for name, claim in world.kube.claims.items() if claim.retired_ms}

@@ -35,7 +35,7 @@ from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.finalization import soaking_since_ms
 from raftkeeper_operator.decide.version_skew import level_in_use
-from raftkeeper_operator.observe.desired_state import DesiredState, WhenScaled
+from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.observed_state import (
     DriftedObject,
@@ -61,7 +61,7 @@ def first_desired(
         storage_bytes=1,
         log_bytes=int(log),
         pod_disruption_budget=budget,
-        when_scaled=WhenScaled.QUARANTINE,
+        when_scaled="Quarantine",
         quarantine_ttl_ms=20_000,
         soak_period_ms=5_000,
         min_healthy_ms=4_000,

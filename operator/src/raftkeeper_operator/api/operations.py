@@ -17,6 +17,9 @@ from raftkeeper_operator.api.scalars import (
 
 MINUTE_MS = 60_000
 
+Strategy = Literal["Auto", "OnDelete", "Paused"]
+OnFailure = Literal["Rollback", "Pause"]
+
 
 class UpgradeSpec(ApiModel):
     """Rollout policy for version, image and configuration changes."""
@@ -31,7 +34,7 @@ class UpgradeSpec(ApiModel):
         ),
     )
 
-    strategy: Literal["Auto", "OnDelete", "Paused"] = "Auto"
+    strategy: Strategy = "Auto"
     """Update strategy.
 
     Auto restarts one pod at a time, followers first, and transfers leadership before restarting the
@@ -47,7 +50,7 @@ class UpgradeSpec(ApiModel):
     Until then, you can return to the previous release. With Never, the level rises only when the next
     upgrade needs it.
     """
-    on_failure: Literal["Rollback", "Pause"] = "Rollback"
+    on_failure: OnFailure = "Rollback"
     """Action to take when the rollout stalls.
 
     Rollback reverts to the last revision on which all members were healthy. Pause waits for manual

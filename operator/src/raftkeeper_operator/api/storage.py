@@ -9,6 +9,8 @@ from raftkeeper_operator.api.scalars import DurationMs, ObjectName, Quantity
 
 HOUR_MS = 3_600_000
 
+WhenScaled = Literal["Quarantine", "Retain", "Delete"]
+
 
 class DataVolume(ApiModel):
     """The data volume of each member. Holds snapshots, and also the log unless `storage.log` is set."""
@@ -56,7 +58,7 @@ class LogVolume(ApiModel):
 class VolumeRetention(ApiModel):
     """Retention policy for volumes that are no longer in use."""
 
-    when_scaled: Literal["Quarantine", "Retain", "Delete"] = "Quarantine"
+    when_scaled: WhenScaled = "Quarantine"
     """Policy for the volumes of a removed member.
 
     Quarantine keeps them for quarantineFor, or until a new member needs the same claim name. Retain

@@ -20,7 +20,6 @@ from raftkeeper_operator.decide.learners import why_disk_unusable
 from raftkeeper_operator.decide.plan import EvictPod, Plan, RemoveMember, act, wait
 from raftkeeper_operator.decide.scale import drain_and_remove, grow
 from raftkeeper_operator.decide.target_template import healthy_ms, target_revision
-from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -97,7 +96,7 @@ def restart_observers(facts: Facts) -> Plan | None:
     ]
     if not outdated:
         return None
-    if facts.desired.strategy is not Strategy.AUTO:
+    if facts.desired.strategy != "Auto":
         names = ", ".join(pod.name for pod in outdated)
         return wait(
             "UpgradePaused",

@@ -23,7 +23,6 @@ from dataclasses import dataclass
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, ShedClients, act
 from raftkeeper_operator.decide.target_template import target_revision
-from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.ensemble import ShedRound
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -126,7 +125,7 @@ def _serving_pods(facts: Facts) -> list[Pod]:
     healthy = [member for member in ensemble.members if facts.healthy(member)]
     pods = [pod for member in healthy if (pod := facts.pod_of(member)) is not None]
     outdated = any(pod.revision != target_revision(facts) for pod in pods)
-    rolling = outdated and facts.desired.strategy is Strategy.AUTO
+    rolling = outdated and facts.desired.strategy == "Auto"
     return pods if set(ensemble.voters) <= set(healthy) and not rolling else []
 
 

@@ -36,7 +36,6 @@ from raftkeeper_operator.decide.version_skew import (
     hold_until_finalizable,
     reject_incompatible_version,
 )
-from raftkeeper_operator.observe.desired_state import Strategy
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 
@@ -67,7 +66,7 @@ def roll_out(facts: Facts) -> Plan | None:
         outdated = [pod for pod in outdated if pod.revision != target + BOOTSTRAP_SUFFIX]
     if not outdated:
         return None
-    if facts.desired.strategy is not Strategy.AUTO:
+    if facts.desired.strategy != "Auto":
         names = ", ".join(pod.name for pod in outdated)
         return wait(
             "UpgradePaused",

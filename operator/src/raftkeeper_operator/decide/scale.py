@@ -26,7 +26,6 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.decide.volumes import explain_retained, retained_at
-from raftkeeper_operator.observe.desired_state import WhenScaled
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -125,7 +124,7 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
                 f"volume {volume.name} is needed for {slot.pod} but still holds member {volume.member_id}",
                 target=slot.pod,
             )
-        if facts.desired.when_scaled is WhenScaled.RETAIN:
+        if facts.desired.when_scaled == "Retain":
             # Reuse the retained volume. This is safe because `grow` has already skipped volumes that hold a
             # member's data. If the volume turns out to belong to another ensemble, the pod reports an error.
             if volume.retired_ms:

@@ -21,7 +21,6 @@ from raftkeeper_operator.decide.version_skew import (
     level_in_use,
     reject_incompatible_version,
 )
-from raftkeeper_operator.observe.desired_state import OnFailure, Strategy
 from raftkeeper_operator.observe.observed_state import Pod
 
 ROLLOUT_RESTART_IGNORED = "RolloutRestartIgnored"
@@ -139,7 +138,7 @@ def _abort_rollout(facts: Facts, pod: Pod, problem: str, reason: str, symptom: s
     revisions, used = facts.state.revisions, level_in_use(facts)
     level_too_old = 0 < revisions.good_level < used
     known = bool(revisions.good) and revisions.good in revisions.known
-    if facts.desired.on_failure is OnFailure.ROLLBACK and known and not level_too_old:
+    if facts.desired.on_failure == "Rollback" and known and not level_too_old:
         return act(
             RejectRevision(
                 facts.desired.revision, f"{pod.name}: {problem}", revisions.resource_version
@@ -202,7 +201,7 @@ def set_pod_templates(facts: Facts) -> Plan | None:
     outdated = [p for p in facts.state.stateful_sets if p.revision != target and not p.deleting]
     if not outdated:
         return None
-    if facts.desired.strategy is Strategy.PAUSED:
+    if facts.desired.strategy == "Paused":
         return wait("UpgradePaused", f"revision {target} is on hold: upgrade.strategy is Paused")
     if rejection := reject_incompatible_version(facts, target):
         return rejection

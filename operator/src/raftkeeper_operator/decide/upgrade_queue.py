@@ -12,7 +12,6 @@ never queued.
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.observe.desired_state import Strategy
 
 RECHECK_MS = 10_000
 """Reconcile interval of a queued cluster. It must poll, because it gets no event when another cluster finishes."""
@@ -23,7 +22,7 @@ def wait_in_upgrade_queue(facts: Facts, target: str) -> Plan | None:
     state, queue = facts.state, facts.state.upgrade_queue
     started = any(stateful_set.revision == target for stateful_set in state.stateful_sets)
     is_rollback = target != facts.desired.revision
-    if queue is None or started or is_rollback or facts.desired.strategy is not Strategy.AUTO:
+    if queue is None or started or is_rollback or facts.desired.strategy != "Auto":
         return None
     order = sorted(queue.clusters, key=lambda each: (not each.started, not each.healthy, each.name))
     names = [each.name for each in order]

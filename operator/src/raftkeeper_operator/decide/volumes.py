@@ -38,7 +38,6 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.observe.desired_state import WhenScaled
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import Pod, Volume
 
@@ -66,7 +65,7 @@ def _by_policy(facts: Facts, volume: Volume) -> Plan | None:
     policy = facts.desired.when_scaled
     age_ms = facts.state.now_ms - volume.retired_ms
     expired = volume.retired_ms and age_ms >= facts.desired.quarantine_ttl_ms
-    if policy is WhenScaled.DELETE or (policy is WhenScaled.QUARANTINE and expired):
+    if policy == "Delete" or (policy == "Quarantine" and expired):
         return act(
             DeleteVolume(volume.name, volume.uid),
             "DeletingVolume",
@@ -133,7 +132,7 @@ def retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
     Corrupt, lost and never-used volumes are not returned, because they hold no data worth
     retaining.
     """
-    if facts.desired.when_scaled is not WhenScaled.RETAIN:
+    if facts.desired.when_scaled != "Retain":
         return None
     volumes, pod = facts.volumes_at(slot), facts.pod_at(slot)
     if pod is not None and not _belongs_to_removed_member(facts, ensemble, volumes, pod):

@@ -1,35 +1,10 @@
 """The cluster's spec, normalized for the reconciliation rules. Durations are in milliseconds and sizes in bytes."""
 
 from dataclasses import dataclass
-from enum import StrEnum
 
+from raftkeeper_operator.api.operations import OnFailure, Strategy
+from raftkeeper_operator.api.storage import WhenScaled
 from raftkeeper_operator.observe.observed_import import ImportRequest
-
-
-class WhenScaled(StrEnum):
-    """Retention policy for the volumes of a removed member."""
-
-    RETAIN = "Retain"
-    """Keep the volume until it is deleted manually."""
-    DELETE = "Delete"
-    QUARANTINE = "Quarantine"
-    """Keep the volume for `quarantine_ttl_ms`, or until a new member needs the same claim name."""
-
-
-class Strategy(StrEnum):
-    """Strategy for rolling out a new pod template."""
-
-    AUTO = "Auto"
-    ON_DELETE = "OnDelete"
-    """Never restart pods. A pod is updated only when something else, such as a user, deletes it."""
-    PAUSED = "Paused"
-
-
-class OnFailure(StrEnum):
-    """Response to a failed rollout."""
-
-    PAUSE = "Pause"
-    ROLLBACK = "Rollback"
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,12 +47,12 @@ class DesiredState:
     data_class: str = ""
     """Storage class of data volumes, or '' for the default class."""
     log_class: str = ""
-    when_scaled: WhenScaled = WhenScaled.QUARANTINE
+    when_scaled: WhenScaled = "Quarantine"
     quarantine_ttl_ms: int = 168 * 3_600_000
     delete_volumes: bool = False
     """Whether volumes are deleted with the cluster (`whenDeleted: Delete`)."""
-    strategy: Strategy = Strategy.AUTO
-    on_failure: OnFailure = OnFailure.ROLLBACK
+    strategy: Strategy = "Auto"
+    on_failure: OnFailure = "Rollback"
     min_healthy_ms: int = 15_000
     progress_deadline_ms: int = 600_000
     soak_period_ms: int | None = 24 * 3_600_000

@@ -9,13 +9,7 @@ from raftkeeper_operator.api.imports import RELEASED_PHASES, ImportSpec
 from raftkeeper_operator.api.names import LOG_CLAIM, PEER_PORT, Names
 from raftkeeper_operator.api.scalars import parse_quantity, parse_seconds_ms
 from raftkeeper_operator.api.storage import LogVolume
-from raftkeeper_operator.observe.desired_state import (
-    DesiredState,
-    ForceQuorum,
-    OnFailure,
-    Strategy,
-    WhenScaled,
-)
+from raftkeeper_operator.observe.desired_state import DesiredState, ForceQuorum
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.fields import (
     Object,
@@ -60,11 +54,11 @@ def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str
         log_bytes=parse_quantity(storage.log.size) if storage.log is not None else 0,
         data_class=storage.data.storage_class_name or "",
         log_class=(storage.log.storage_class_name or "") if storage.log is not None else "",
-        when_scaled=WhenScaled(storage.retention.when_scaled),
+        when_scaled=storage.retention.when_scaled,
         quarantine_ttl_ms=storage.retention.quarantine_for_ms,
         delete_volumes=storage.retention.when_deleted == "Delete",
-        strategy=Strategy(upgrade.strategy),
-        on_failure=OnFailure(upgrade.on_failure),
+        strategy=upgrade.strategy,
+        on_failure=upgrade.on_failure,
         min_healthy_ms=parse_seconds_ms(upgrade.min_healthy_seconds),
         progress_deadline_ms=upgrade.progress_deadline_ms,
         soak_period_ms=upgrade.soak_period_ms,
