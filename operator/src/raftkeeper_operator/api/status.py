@@ -106,9 +106,9 @@ class SurvivorEvidence(ApiModel):
     """The log position of a member, reported while quorum is lost."""
 
     pod: str
-    member_id: int | None = None
-    term: int | None = None
-    last_index: int | None = None
+    member_id: int = 0
+    term: int = 0
+    last_index: int = 0
     reachable: bool = False
 
 

@@ -26,8 +26,7 @@ months later.
 See ADR 9, and `raftkeeper/server/state/forced_recovery.py` for the node side.
 """
 
-from dataclasses import dataclass
-
+from raftkeeper_operator.api.status import SurvivorEvidence
 from raftkeeper_operator.decide.address_change import moved_nodes, why_not_recoverable
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
@@ -51,21 +50,7 @@ RECHECK_MS = 1_000
 """Polling interval while the survivor loads its data, which produces no Kubernetes event."""
 
 
-@dataclass(frozen=True, slots=True)
-class Evidence:
-    """A voter's last log term and index, used to choose the survivor of a forced recovery.
-
-    The term and index are 0 if the voter is unreachable.
-    """
-
-    pod: str
-    member_id: int
-    reachable: bool
-    term: int = 0
-    last_index: int = 0
-
-
-def gather_evidence(facts: Facts) -> tuple[Evidence, ...]:
+def gather_evidence(facts: Facts) -> tuple[SurvivorEvidence, ...]:
     """Return the log position of each known voter, most up-to-date log first.
 
     Logs are compared as in a Raft election: by last term, then by length. Ties go to voters that
@@ -76,10 +61,17 @@ def gather_evidence(facts: Facts) -> tuple[Evidence, ...]:
     for voter in known_voters(facts):
         pod = facts.state.pod(voter.pod)
         node = pod.node if pod is not None else None
-        if node is None or node.cluster_id != facts.cluster_id or why_lost(facts, voter):
-            found.append(Evidence(voter.pod, voter.id, reachable=False))
-        else:
-            found.append(Evidence(voter.pod, voter.id, True, node.last_term, node.last_index))
+        if node and (node.cluster_id != facts.cluster_id or why_lost(facts, voter)):
+            node = None
+        found.append(
+            SurvivorEvidence(
+                pod=voter.pod,
+                member_id=voter.id,
+                term=node.last_term if node else 0,
+                last_index=node.last_index if node else 0,
+                reachable=node is not None,
+            )
+        )
     return tuple(
         sorted(
             found,

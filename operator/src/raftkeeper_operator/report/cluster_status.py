@@ -263,16 +263,7 @@ def _recovery(state: ObservedState) -> Object:
         found["order"] = facts.order.text
     if survivor:
         found["proposedSurvivor"] = survivor
-        found["evidence"] = [
-            {
-                "pod": entry.pod,
-                "memberId": entry.member_id,
-                "term": entry.term,
-                "lastIndex": entry.last_index,
-                "reachable": entry.reachable,
-            }
-            for entry in gather_evidence(facts)
-        ]
+        found["evidence"] = [entry.model_dump(by_alias=True) for entry in gather_evidence(facts)]
     return found
 
 
