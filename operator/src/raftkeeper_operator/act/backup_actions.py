@@ -24,7 +24,7 @@ from raftkeeper_operator.manifests.backup_job import (
 )
 from raftkeeper_operator.observe.backup_reader import Bodies
 from raftkeeper_operator.observe.backup_record import encode_record, status_of
-from raftkeeper_operator.observe.fields import Object, get_field, name_of, uid_of
+from raftkeeper_operator.observe.fields import Object, get_field
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.backup_status import JOB_RUNNING, ended_backup_report, with_progress
@@ -212,19 +212,5 @@ async def put_status(
     }
     if status == before:
         return
-    await kube.apply(
-        {
-            "apiVersion": resource.api_version,
-            "kind": resource.kind,
-            "metadata": {
-                "namespace": get_field(body, "metadata", "namespace"),
-                "name": name_of(body),
-                # Include the UID, so that the status is never written to a new object of the same
-                # name.
-                "uid": uid_of(body),
-            },
-            "status": status,
-        },
-        subresource="status",
-    )
+    await kube.apply_status(resource, body, status)
     body["status"] = status

@@ -109,6 +109,12 @@ class Kube:
         path = resource.path(namespace, name, subresource)
         return await self._object(Call("PATCH", path, query, desired, APPLY_PATCH))
 
+    async def apply_status(self, resource: Resource, body: Object, status: Object) -> None:
+        """Set the status of the observed object `body`, and never that of a new object with the same name."""
+        metadata = {key: body["metadata"][key] for key in ("namespace", "name", "uid")}
+        desired = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}
+        await self.apply({**desired, "status": status}, subresource="status")
+
     async def create(self, desired: Object) -> Object:
         """Create an object. Raise Conflict if it already exists."""
         resource, (namespace, _) = resource_of(desired["kind"]), _key(desired)

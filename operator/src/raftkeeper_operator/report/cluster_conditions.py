@@ -50,7 +50,7 @@ def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdic
     """Return the cluster's phase and conditions."""
     facts = Facts(state)
     verdicts = [_ready(facts, plan), _reconciling(facts, plan)]
-    return phase_of(facts), [*verdicts, *(evaluate(facts) for evaluate in EVALUATORS)]
+    return phase_of(facts), [*verdicts, *(evaluate(facts) for evaluate in EVALUATORS.values())]
 
 
 def unobserved_conditions(reason: Reason, message: str) -> list[Verdict]:
@@ -60,7 +60,7 @@ def unobserved_conditions(reason: Reason, message: str) -> list[Verdict]:
         (C.RECONCILING.value, "True", R.BLOCKED.value, message),
     ]
     not_observed = "not observed until the spec is accepted; members keep running"
-    kinds = (C.READY, *EVALUATED_TYPES)
+    kinds = (C.READY, *EVALUATORS)
     return found + [(kind.value, "Unknown", reason.value, not_observed) for kind in kinds]
 
 
@@ -433,30 +433,16 @@ def _recovery(facts: Facts) -> Verdict:
     return no(kind, R.NO_RECOVERY_NEEDED, "a majority is available or can recover automatically")
 
 
-EVALUATED_TYPES = (
-    C.FULLY_REPLICATED,
-    C.SIZE_ALIGNED,
-    C.OBSERVERS_READY,
-    C.UPGRADED,
-    C.DISRUPTION_ALLOWED,
-    C.NODE_FAULT_TOLERANT,
-    C.ZONE_FAULT_TOLERANT,
-    C.STORAGE_HEALTHY,
-    C.MEMORY_HEALTHY,
-    C.CERTIFICATES_VALID,
-    C.RECOVERY_REQUIRED,
-)
-"""Condition types computed by `EVALUATORS`."""
-EVALUATORS: tuple[Evaluator, ...] = (
-    _replicated,
-    _size,
-    _observers,
-    _upgraded,
-    _disruption,
-    _nodes,
-    _zones,
-    storage_condition,
-    _memory_healthy,
-    _certificates,
-    _recovery,
-)
+EVALUATORS: dict[ConditionType, Evaluator] = {
+    C.FULLY_REPLICATED: _replicated,
+    C.SIZE_ALIGNED: _size,
+    C.OBSERVERS_READY: _observers,
+    C.UPGRADED: _upgraded,
+    C.DISRUPTION_ALLOWED: _disruption,
+    C.NODE_FAULT_TOLERANT: _nodes,
+    C.ZONE_FAULT_TOLERANT: _zones,
+    C.STORAGE_HEALTHY: storage_condition,
+    C.MEMORY_HEALTHY: _memory_healthy,
+    C.CERTIFICATES_VALID: _certificates,
+    C.RECOVERY_REQUIRED: _recovery,
+}

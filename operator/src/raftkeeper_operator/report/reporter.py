@@ -117,9 +117,8 @@ class Reporter:
         phase, verdicts = evaluate_cluster(state, result.plan)
         verdicts = with_acceptance_conditions(verdicts, observation, report)
         if result.plan.reason not in {"StartingRecovery", "Recovering", "Recovered"}:
-            verdicts = with_stalled(
-                verdicts
-            )  # before BackupHealthy, which does not stall a cluster
+            # Do this before adding BackupHealthy, which does not stall a cluster.
+            verdicts = with_stalled(verdicts)
         verdicts.append(
             backup_condition(
                 observation.backups,
@@ -146,21 +145,9 @@ class Reporter:
         if await self._put(observation.body, status):
             self._written[uid] = now
 
-    async def _put(self, body: Object, status: Mapping[str, Any]) -> bool:
-        desired = {
-            "apiVersion": CLUSTERS.api_version,
-            "kind": CLUSTERS.kind,
-            "metadata": {
-                "namespace": get_field(body, "metadata", "namespace"),
-                "name": name_of(body),
-                # Include the UID, so that this status is never written to a new cluster with the
-                # same name.
-                "uid": uid_of(body),
-            },
-            "status": status,
-        }
+    async def _put(self, body: Object, status: Object) -> bool:
         try:
-            await self._kube.apply(desired, subresource="status")
+            await self._kube.apply_status(CLUSTERS, body, status)
         except (Conflict, NotFound):
             return False
         except KubeError as error:
