@@ -173,7 +173,6 @@ def test_lease_is_lost_when_the_renewal_thread_fails(api: FakeApi) -> None:
     access: Any = BadCredentials(api)
     lease = Lease(access, LeaseName("ns", "operator", "one"), lost=lost.set)
     assert acquire_within(lease, DEADLINE_S)
-    assert lease.held
+    assert not lost.is_set()
     access.broken.set()
     assert lost.wait(DEADLINE_S)
-    wait_until(lambda: not lease.held)

@@ -42,7 +42,7 @@ async def test_loop_exits_when_reconcile_reports_finished() -> None:
 
     harness = Harness(reconcile)
     await asyncio.wait_for(harness.start(), 20)
-    assert harness.loops.running == frozenset()
+    assert harness.metrics.registry.get_sample_value("raftkeeper_operator_clusters") == 0
 
 
 async def test_failed_reconcile_is_retried() -> None:

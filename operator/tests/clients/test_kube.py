@@ -6,7 +6,7 @@ import socket
 import pytest
 from kubernetes.config import ConfigException
 from tests.fake_api.objects import ApiError
-from tests.fake_api.server import FakeApi
+from tests.fake_api.server import FakeApi, access_to
 
 from raftkeeper_operator.clients import kube as kube_module
 from raftkeeper_operator.clients.errors import (
@@ -17,7 +17,7 @@ from raftkeeper_operator.clients.errors import (
     Unreachable,
 )
 from raftkeeper_operator.clients.kube import Kube
-from raftkeeper_operator.clients.kube_access import Call, KubeAccess
+from raftkeeper_operator.clients.kube_access import Call
 from raftkeeper_operator.clients.resources import CONFIG_MAPS, PODS, resource_of
 
 
@@ -118,7 +118,7 @@ async def test_http_status_maps_to_exception_type(
 
 
 async def test_refused_connection_raises_unreachable() -> None:
-    client = Kube(KubeAccess.to_address("http://127.0.0.1:9"))
+    client = Kube(access_to("http://127.0.0.1:9"))
     async with asyncio.timeout(2):
         with pytest.raises(Unreachable):
             await client.get(CONFIG_MAPS, "ns", "a")
@@ -129,7 +129,7 @@ async def test_unresponsive_server_times_out(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(kube_module, "DEADLINE_S", 0.2)
     with socket.create_server(("127.0.0.1", 0)) as never_accepts:
         host, port = never_accepts.getsockname()
-        client = Kube(KubeAccess.to_address(f"http://{host}:{port}"))
+        client = Kube(access_to(f"http://{host}:{port}"))
         with pytest.raises(Unreachable):
             await client.get(CONFIG_MAPS, "ns", "a")
         await client.close()
@@ -145,7 +145,7 @@ async def test_error_message_includes_a_non_json_response_body(
 
     server = await asyncio.start_server(page, "127.0.0.1", 0)
     host, port = server.sockets[0].getsockname()
-    client = Kube(KubeAccess.to_address(f"http://{host}:{port}"))
+    client = Kube(access_to(f"http://{host}:{port}"))
     with pytest.raises(Unreachable, match="Sorry, no"):
         await client.get(CONFIG_MAPS, "ns", "a")
     server.close()

@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from aiohttp import web
+from kubernetes import client
 from tests.fake_api.objects import ApiError, Key, Object, Objects
 from tests.fake_api.rbac import Right, needed
 
@@ -23,6 +24,13 @@ Fault = Callable[[str, str], ApiError | None]
 """A function from (method, path) to the error to return, or None to let the request through."""
 
 _BY_PLURAL = {resource.plural: resource for resource in resources.ALL}
+
+
+def access_to(url: str) -> KubeAccess:
+    """Connect to a URL without credentials."""
+    configuration = client.Configuration()
+    configuration.host = url
+    return KubeAccess(configuration, connections=16)
 
 
 class FakeApi:
@@ -43,7 +51,7 @@ class FakeApi:
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
 
     def access(self) -> KubeAccess:
-        return KubeAccess.to_address(self.url)
+        return access_to(self.url)
 
     def put(self, body: Object, *, status: Object | None = None) -> Object:
         """Create or replace an object directly, bypassing authorization."""

@@ -71,4 +71,3 @@ Each new token triggers one leadership transfer, whose result is reported in sta
 """
 
 FINALIZER: Final = f"{GROUP}/finalizer"
-FIELD_MANAGER: Final = MANAGER

@@ -77,11 +77,6 @@ class Lease:
         self._seen: tuple[str, float] = ("", clock())
         self._renewed_at = 0.0
 
-    @property
-    def held(self) -> bool:
-        renewing = self._thread is not None and self._thread.is_alive()
-        return renewing and not self._stop.is_set()
-
     def acquire(self, canceled: threading.Event) -> bool:
         """Block until the Lease is acquired and return True, or return False once `canceled` is set."""
         log.info("lease.waiting", lease=self._wanted.name, identity=self._wanted.identity)

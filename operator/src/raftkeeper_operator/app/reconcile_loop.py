@@ -62,10 +62,6 @@ class ReconcileLoops:
         self._empty = asyncio.Event()
         self._empty.set()
 
-    @property
-    def running(self) -> frozenset[Key]:
-        return frozenset(self._running)
-
     async def shut_down(self, timeout_s: float) -> None:
         """Stop each task after its current reconcile, waiting at most `timeout_s` for them to finish."""
         self._shutting_down.set()

@@ -13,7 +13,6 @@ from raftkeeper_operator.clients.errors import NotFound, Unreachable
 from raftkeeper_operator.clients.kube_access import (
     APPLY_PATCH,
     FIELD_MANAGER,
-    JSON_PATCH,
     MERGE_PATCH,
     ByteBudget,
     Call,
@@ -132,17 +131,12 @@ class Kube:
         return await self._object(Call("PUT", path, [("fieldManager", FIELD_MANAGER)], changed))
 
     async def patch(
-        self,
-        resource: Resource,
-        namespace: str,
-        name: str,
-        patch: Mapping[str, Any] | list[Any],
+        self, resource: Resource, namespace: str, name: str, patch: Mapping[str, Any]
     ) -> Object:
-        """Patch an object with a merge patch (a mapping) or a JSON patch (a list)."""
-        kind = JSON_PATCH if isinstance(patch, list) else MERGE_PATCH
+        """Apply a JSON merge patch to an object."""
         path = resource.path(namespace, name)
         query = [("fieldManager", FIELD_MANAGER)]
-        return await self._object(Call("PATCH", path, query, patch, kind))
+        return await self._object(Call("PATCH", path, query, patch, MERGE_PATCH))
 
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, uid: str, version: str = ""

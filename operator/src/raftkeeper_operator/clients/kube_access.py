@@ -25,7 +25,6 @@ LISTED_BYTES_MAX = 16 << 20
 
 JSON = "application/json"
 MERGE_PATCH = "application/merge-patch+json"
-JSON_PATCH = "application/json-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
 
 Count = Callable[[str, str, float], None]
@@ -91,13 +90,6 @@ class KubeAccess:
                 "or set KUBECONFIG to the path of a kubeconfig",
             ) from error
         return cls(configuration, connections=connections, count=count)
-
-    @classmethod
-    def to_address(cls, url: str) -> "KubeAccess":
-        """Connect to a URL without credentials, for tests."""
-        configuration = client.Configuration()
-        configuration.host = url
-        return cls(configuration, connections=16)
 
     def request(self, call: Call, deadline_s: float) -> Any:
         """Send a request and return the decoded JSON response.

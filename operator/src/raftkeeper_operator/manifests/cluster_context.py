@@ -190,9 +190,9 @@ class ClusterContext:
         own = self.names.tls_secret
         return self.peer_tls_secret == own or (self.serves_tls and self.client_tls_secret == own)
 
-    def owned(self, **more: str) -> dict[str, str]:
+    def owned(self) -> dict[str, str]:
         """Return the labels for an object owned by the cluster."""
-        return owned_labels(self.name) | more
+        return owned_labels(self.name)
 
     def metadata(
         self,
