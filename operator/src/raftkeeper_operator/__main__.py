@@ -10,7 +10,6 @@ import os
 import signal
 import sys
 import threading
-from dataclasses import dataclass
 
 import structlog
 
@@ -36,51 +35,44 @@ it. A much higher limit would let Python 3.11 overflow its C stack."""
 THREAD_STACK_BYTES = 16 << 20
 
 
-@dataclass(frozen=True, slots=True)
-class _Components:
-    settings: Settings
-    metrics: Metrics
-    progress: Progress
-
-
 def main() -> None:
     """Run the `raftkeeper-operator` command."""
     sys.setrecursionlimit(RECURSION_MAX)
     threading.stack_size(THREAD_STACK_BYTES)
     settings = read_settings(sys.argv[1:], os.environ)
     set_up_logging(level=settings.log_level, console=settings.log_format == "console")
-    components = _Components(settings, Metrics(__version__), Progress())
+    metrics, progress = Metrics(__version__), Progress()
     try:
         failpoints = Failpoints(settings.failpoint, honor_annotations=settings.cluster_failpoints)
         lease_access = KubeAccess.from_environment(settings.kubeconfig, connections=1)
         access = KubeAccess.from_environment(
-            settings.kubeconfig, connections=32, count=components.metrics.request_done
+            settings.kubeconfig, connections=32, count=metrics.request_done
         )
         address = (settings.listen, settings.port)
-        health = HealthServer(address, components.progress, components.metrics.page)
+        health = HealthServer(address, progress, metrics.page)
     except (ValueError, KubeError, OSError) as error:
         log.critical("operator.misconfigured", error=str(error))
         sys.exit(EXIT_CONFIGURATION)
     health.start()
     log.info("operator.started", version=__version__, identity=settings.identity, port=health.port)
-    _lead(components, access, lease_access, failpoints)
-    health.stop()
-    log.info("operator.stopped")
-
-
-def _lead(
-    components: _Components, access: KubeAccess, lease_access: KubeAccess, failpoints: Failpoints
-) -> None:
-    settings = components.settings
     name = LeaseName(settings.lease_namespace, settings.lease_name, settings.identity)
     lease = Lease(lease_access, name)
     stop_requested = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stop_requested.set())
-    if not lease.acquire(stop_requested):
-        return
-    components.metrics.leader.set(1)
-    operator = OperatorContext(
+    if lease.acquire(stop_requested):
+        metrics.leader.set(1)
+        supervisor = Supervisor(access, settings, _operator_context(settings), metrics, progress)
+        try:
+            asyncio.run(supervisor.run(failpoints, stop_requested))
+        finally:
+            lease.release()
+    health.stop()
+    log.info("operator.stopped")
+
+
+def _operator_context(settings: Settings) -> OperatorContext:
+    return OperatorContext(
         namespace=settings.lease_namespace,
         version=__version__,
         repository=settings.node_image,
@@ -90,11 +82,6 @@ def _lead(
         watched_namespaces=settings.namespaces,
         concurrent_upgrades=settings.concurrent_upgrades,
     )
-    supervisor = Supervisor(access, settings, operator, components.metrics, components.progress)
-    try:
-        asyncio.run(supervisor.run(failpoints, stop_requested))
-    finally:
-        lease.release()
 
 
 if __name__ == "__main__":

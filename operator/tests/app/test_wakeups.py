@@ -24,7 +24,6 @@ async def test_owned_object_change_triggers_a_reconcile(
     monkeypatch.setattr(wakeups_module, "PAUSE_S", 0.01)
     metrics = Metrics("1")
     wakeups = Wakeups(metrics)
-    wakeups.attach(asyncio.get_running_loop())
     event = wakeups.event(KEY)
     watches = Watches(api.access(), wakeups, metrics, ["ns"])
     watches.start()

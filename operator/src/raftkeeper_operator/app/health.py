@@ -100,8 +100,7 @@ class HealthServer:
     def __init__(
         self, address: tuple[str, int], progress: Progress, metrics_page: Callable[[], bytes]
     ) -> None:
-        self._socket = bind(*address)
-        self._socket.listen()
+        self._socket = _listen(*address)
         self.port = int(self._socket.getsockname()[1])
         self._progress = progress
         self._metrics_page = metrics_page
@@ -144,24 +143,16 @@ class HealthServer:
             self._connections.remove(writer)
 
 
-def bind(host: str, port: int) -> socket.socket:
-    """Return a bound socket. `::` is dual-stack, and falls back to 0.0.0.0 on hosts without IPv6."""
-    ipv6 = ":" in host
+def _listen(host: str, port: int) -> socket.socket:
+    """Return a listening socket. `::` is dual-stack, and falls back to 0.0.0.0 on hosts without IPv6."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    dual_stack = family == socket.AF_INET6 and socket.has_dualstack_ipv6()
     try:
-        sock = socket.socket(socket.AF_INET6 if ipv6 else socket.AF_INET)
-        try:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            if ipv6:
-                sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-            sock.bind((host, port))
-        except BaseException:
-            sock.close()
-            raise
+        return socket.create_server((host, port), family=family, dualstack_ipv6=dual_stack)
     except OSError as error:
         if host == "::" and error.errno in NO_IPV6_ERRNOS:
-            return bind("0.0.0.0", port)
+            return _listen("0.0.0.0", port)
         raise
-    return sock
 
 
 def _respond(

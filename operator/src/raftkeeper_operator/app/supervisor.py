@@ -66,7 +66,6 @@ class Supervisor:
         kube = Kube(self._access)
         session = open_session()
         wakeups = Wakeups(self._metrics)
-        wakeups.attach(asyncio.get_running_loop())
         watches = Watches(self._access, wakeups, self._metrics, self._settings.namespaces)
         background = [
             asyncio.ensure_future(self._beat(stop_requested)),

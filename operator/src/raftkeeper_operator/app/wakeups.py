@@ -1,9 +1,7 @@
 """Watches that trigger a reconcile when one of a cluster's objects changes.
 
-The watches use a label selector, so the operator receives no events for unrelated objects. Each
-reconcile reads all
-objects again, so a stalled watch can delay a reconcile but cannot make it incorrect. Watches are
-restarted
+The watches use a label selector, so the operator receives no events for unrelated objects. Each reconcile reads all
+objects again, so a stalled watch can delay a reconcile but cannot make it incorrect. Watches are restarted
 periodically and after any error.
 """
 
@@ -42,13 +40,9 @@ class Wakeups:
 
     def __init__(self, metrics: Metrics) -> None:
         self._metrics = metrics
-        self._loop: asyncio.AbstractEventLoop | None = None
+        self._loop = asyncio.get_running_loop()
         self._events: dict[Key, asyncio.Event] = {}
         self._versions: dict[Key, object] = {}
-
-    def attach(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Set the event loop on which the wakeup events are used."""
-        self._loop = loop
 
     def event(self, key: Key) -> asyncio.Event:
         """Return a cluster's wakeup event, creating it on first use."""
@@ -76,7 +70,7 @@ class Wakeups:
 
     def from_thread(self, key: Key, source: str) -> None:
         """Call `wake` from another thread. Do nothing if the loop is closed."""
-        if self._loop is not None and not self._loop.is_closed():
+        if not self._loop.is_closed():
             try:
                 self._loop.call_soon_threadsafe(self.wake, key, source)
             except RuntimeError:
