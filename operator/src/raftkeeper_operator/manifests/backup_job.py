@@ -7,7 +7,11 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.backup import BackupSpec
 from raftkeeper_operator.api.names import ADMIN_PORT
 from raftkeeper_operator.manifests.backup_storage import BackupStorage, backup_storage_of
-from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
+from raftkeeper_operator.manifests.cluster_context import (
+    ClusterContext,
+    Object,
+    controller_reference,
+)
 from raftkeeper_operator.manifests.job_pod import (
     RESULT_FILE,
     admin_mounts,
@@ -113,14 +117,6 @@ def _job(
     pod: Object,
 ) -> Object:
     backup, uid, name = identity
-    owner = {
-        "apiVersion": labels.API_VERSION,
-        "kind": "RaftKeeperBackup",
-        "name": backup,
-        "uid": uid,
-        "controller": True,
-        "blockOwnerDeletion": True,
-    }
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -128,7 +124,7 @@ def _job(
             "name": name,
             "namespace": cluster.namespace,
             "labels": _labels(cluster, backup),
-            "ownerReferences": [owner],
+            "ownerReferences": [controller_reference("RaftKeeperBackup", backup, uid)],
         },
         "spec": {
             "backoffLimit": RETRIES_MAX,

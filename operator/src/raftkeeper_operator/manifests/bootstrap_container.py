@@ -8,7 +8,6 @@ not scaled up until the init container has been removed from its template (`deci
 mounted such a volume, the pod is restarted once to release the volume (`observe/workloads.py`).
 """
 
-from collections.abc import Sequence
 from typing import Final
 
 from raftkeeper_operator.api import labels
@@ -25,28 +24,6 @@ NO_PEER_PORT: Final = {"name": "RAFTKEEPER__PEER__LISTEN", "value": "127.0.0.1"}
 
 With the image's default listen address, the container would need peer credentials.
 """
-
-
-def add_bootstrap_container(
-    template: Object, cluster: ClusterContext, container: Object, volumes: Sequence[Object]
-) -> None:
-    """Extend a StatefulSet's pod template with an init container that mounts the member's data volumes.
-
-    `container` supplies the name, args, env and volumeMounts. `volumes` are the additional volumes
-    that it mounts.
-    """
-    spec = template["spec"]
-    mounts = [*data_mounts(cluster), *container.get("volumeMounts", ())]
-    tool, user_volumes = build_tool_container(
-        cluster, node_container(template), container | {"volumeMounts": mounts}
-    )
-    # This init container may need the network. Run it last, so that any sidecar that provides the network, such as
-    # a service mesh proxy, has already started.
-    spec.setdefault("initContainers", []).append(tool)
-    taken = {volume["name"] for volume in spec["volumes"]}
-    spec["volumes"] += [*(item for item in user_volumes if item["name"] not in taken), *volumes]
-    if any("persistentVolumeClaim" in volume for volume in volumes):
-        template["metadata"]["annotations"][labels.BOOTSTRAP_CLAIMS] = "true"
 
 
 def add_restore(
@@ -68,7 +45,15 @@ def add_restore(
             *([f"--sha256={source.sha256}"] if source.sha256 else []),
         ],
         "env": [*environment, NO_PEER_PORT, *storage.environment],
-        "volumeMounts": storage.mounts,
+        "volumeMounts": [*data_mounts(cluster), *storage.mounts],
     }
-    add_bootstrap_container(template, cluster, container, storage.volumes)
+    spec, volumes = template["spec"], storage.volumes
+    tool, user_volumes = build_tool_container(cluster, node_container(template), container)
+    # This init container may need the network. Run it last, so that any sidecar that provides the network, such as
+    # a service mesh proxy, has already started.
+    spec.setdefault("initContainers", []).append(tool)
+    taken = {volume["name"] for volume in spec["volumes"]}
+    spec["volumes"] += [*(item for item in user_volumes if item["name"] not in taken), *volumes]
+    if any("persistentVolumeClaim" in volume for volume in volumes):
+        template["metadata"]["annotations"][labels.BOOTSTRAP_CLAIMS] = "true"
     template["metadata"]["labels"] |= storage.pod_labels

@@ -218,11 +218,10 @@ class ClusterContext:
 
     def owner_reference(self) -> Object:
         """Return an owner reference to the cluster."""
-        return {
-            "apiVersion": labels.API_VERSION,
-            "kind": "RaftKeeperCluster",
-            "name": self.name,
-            "uid": self.uid,
-            "controller": True,
-            "blockOwnerDeletion": True,
-        }
+        return controller_reference("RaftKeeperCluster", self.name, self.uid)
+
+
+def controller_reference(kind: str, name: str, uid: str) -> Object:
+    """Return the owner reference that makes one of the operator's custom resources an object's controller."""
+    owner = {"apiVersion": labels.API_VERSION, "kind": kind, "name": name, "uid": uid}
+    return {**owner, "controller": True, "blockOwnerDeletion": True}

@@ -134,7 +134,7 @@ def _merge(base: Any, patch: Any, name: str = "") -> Any:
     if isinstance(base, dict) and isinstance(patch, dict):
         return {
             key: _merge(base.get(key), patch[key], key) if key in patch else base[key]
-            for key in _in_order(base, patch)
+            for key in base | patch
         }
     if isinstance(base, list) and isinstance(patch, list) and name in _MERGE_KEYS:
         return _merge_items(base, patch, _MERGE_KEYS[name])
@@ -148,7 +148,3 @@ def _merge_items(base: list[Any], patch: list[Any], key: str) -> list[Any]:
     return merged + [
         item for item in patch if not isinstance(item, dict) or item.get(key) not in taken
     ]
-
-
-def _in_order(*maps: Iterable[str]) -> list[str]:
-    return list(dict.fromkeys(key for each in maps for key in each))

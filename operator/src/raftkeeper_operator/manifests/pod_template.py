@@ -204,14 +204,7 @@ def _spread(cluster: ClusterContext) -> Object:
 
 
 def _node_container(cluster: ClusterContext) -> Object:
-    resources = {
-        name: dict(amounts)
-        for name, amounts in (
-            ("requests", cluster.spec.resources.requests),
-            ("limits", cluster.spec.resources.limits),
-        )
-        if amounts
-    }
+    resources = {name: dict(amounts) for name, amounts in cluster.spec.resources if amounts}
     return {
         "name": NODE_CONTAINER,
         "image": cluster.image,
