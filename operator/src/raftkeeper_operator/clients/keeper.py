@@ -11,6 +11,7 @@ import socket
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any
 
 import aiohttp
@@ -25,6 +26,8 @@ GRACE_S = 2.0
 """Allowance for network latency on top of the operation timeout."""
 RESPONSE_BYTES_MAX = 256 * 1024
 """Maximum response size, in case the endpoint is not a RaftKeeper node. Real responses are a few kilobytes."""
+CONTEXTS_MAX = 256
+"""Maximum number of cached TLS contexts, one per CA. Creating a context takes about a millisecond."""
 
 UNREACHABLE = "UNREACHABLE"
 
@@ -62,6 +65,7 @@ class Operation:
     body: JsonObject | None
 
 
+@lru_cache(CONTEXTS_MAX)
 def trust(ca_pem: str) -> ssl.SSLContext:
     """Return a TLS context that trusts the CA certificates in `ca_pem`."""
     context = ssl.create_default_context(cadata=ca_pem)

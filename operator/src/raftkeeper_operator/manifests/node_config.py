@@ -46,10 +46,10 @@ DIGEST_CHARACTERS: Final = 10
 Section = dict[str, object]
 
 
-def digest(value: object) -> str:
+def digest(value: object, characters: int = DIGEST_CHARACTERS) -> str:
     """Return a short hash of a JSON-serializable value."""
     text = json.dumps(value, sort_keys=True, separators=(",", ":"))
-    return hashlib.sha256(text.encode()).hexdigest()[:DIGEST_CHARACTERS]
+    return hashlib.sha256(text.encode()).hexdigest()[:characters]
 
 
 def node_settings(cluster: ClusterContext) -> dict[str, Section]:

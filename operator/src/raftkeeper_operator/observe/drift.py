@@ -5,8 +5,6 @@ digest is out of date. The digest detects fields that the operator applied earli
 wants. Fields that the operator did not apply are ignored.
 """
 
-import hashlib
-import json
 from collections.abc import Mapping
 from typing import Any
 
@@ -22,7 +20,7 @@ from raftkeeper_operator.clients.resources import (
 )
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.credentials import build_authority_bundle
-from raftkeeper_operator.manifests.node_config import node_config_name
+from raftkeeper_operator.manifests.node_config import digest, node_config_name
 from raftkeeper_operator.manifests.stateful_set import build_stateful_set
 from raftkeeper_operator.manifests.supporting_objects import (
     POD_SERVICE_COMPONENT,
@@ -130,8 +128,8 @@ def is_current(cluster: ClusterContext, template: Object, stateful_set: Object) 
     """Return whether the StatefulSet is up to date, ignoring its replica count and pod template."""
     zone = zone_of_label(label(stateful_set, labels.ZONE))
     wanted = build_stateful_set(cluster, zone, replicas=0, template=template, revision="")
-    digest = annotation(wanted, labels.STATEFUL_SET_DIGEST)
-    return annotation(stateful_set, labels.STATEFUL_SET_DIGEST) == digest
+    expected = annotation(wanted, labels.STATEFUL_SET_DIGEST)
+    return annotation(stateful_set, labels.STATEFUL_SET_DIGEST) == expected
 
 
 def _unused_pod_services(cluster: ClusterContext, objects: Objects) -> list[str]:
@@ -165,17 +163,15 @@ def _unused_configs(cluster: ClusterContext, objects: Objects) -> list[str]:
 
 def with_digest(desired: Object) -> Object:
     """Return a copy of the object annotated with its own digest."""
-    text = json.dumps(desired, sort_keys=True, separators=(",", ":"))
-    digest = hashlib.sha256(text.encode()).hexdigest()[:DIGEST_CHARACTERS]
+    applied = digest(desired, DIGEST_CHARACTERS)
     metadata = desired["metadata"]
-    annotations = {**(metadata.get("annotations") or {}), APPLIED: digest}
+    annotations = {**(metadata.get("annotations") or {}), APPLIED: applied}
     return {**desired, "metadata": {**metadata, "annotations": annotations}}
 
 
 def was_applied(desired: Object, actual: Mapping[str, Any]) -> bool:
     """Return whether `desired` was the last object applied, according to the digest annotation on `actual`."""
-    wanted = with_digest(desired)["metadata"]["annotations"][APPLIED]
-    return annotation(actual, APPLIED) == str(wanted)
+    return annotation(actual, APPLIED) == digest(desired, DIGEST_CHARACTERS)
 
 
 def contains(actual: Any, desired: Any) -> bool:

@@ -197,7 +197,7 @@ class BootstrapConfig:
 
 @dataclass(frozen=True, slots=True)
 class Revisions:
-    """The ConfigMap that records pod templates, so that a rollback survives operator restarts."""
+    """The Secret that records pod templates, so that a rollback survives operator restarts."""
 
     good: str = ""
     """The last pod template revision on which all voters were healthy."""
@@ -212,7 +212,7 @@ class Revisions:
     why_rejected: str = ""
     """Human-readable reason for the rollback."""
     resource_version: str = ""
-    """Resource version of the ConfigMap, or '' if it does not exist."""
+    """Resource version of the Secret, or '' if it does not exist."""
 
     def target(self, wanted: str) -> str:
         """Return the revision to run: `wanted`, or the last healthy revision if `wanted` was rolled back."""

@@ -208,7 +208,7 @@ class Observer:
             why_no_routes=credentials.why_no_routes or secrets.why_not_covered(cluster, routes),
         )
         observation = Observation(
-            ObservedState(0, "", "", "", 0, read_desired_of(cluster, "")),
+            ObservedState(0, "", "", "", 0, read_desired(cluster, "")),
             body,
             cluster,
             template,
@@ -284,7 +284,7 @@ class Observer:
             name=cluster.name,
             namespace=cluster.namespace,
             generation=int(get_field(body, "metadata", "generation") or 0),
-            desired=read_desired_of(cluster, observation.template.revision),
+            desired=read_desired(cluster, observation.template.revision),
             deleting=is_deleting(body),
             stateful_sets=await self._stateful_sets(observation, pods),
             pods=_pods(observation, pods, zones, kube_nodes.states()),
@@ -366,13 +366,6 @@ class Observer:
             since_ms = milliseconds(get_field(status, "leader", "since"))
         self._leaders[uid] = (term, leader_id, since_ms or self._clock_ms())
         return self._leaders[uid][2]
-
-
-def read_desired_of(cluster: ClusterContext, revision: str) -> Any:
-    """Convert a cluster's spec to the `DesiredState` that the reconciliation rules use."""
-    return read_desired(
-        cluster.spec, cluster.names, revision=revision, version=cluster.target_version or ""
-    )
 
 
 def members_of(objects: Objects) -> dict[str, Object]:

@@ -4,7 +4,6 @@ import base64
 import binascii
 import ssl
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Any
 
 import structlog
@@ -19,9 +18,6 @@ from raftkeeper_operator.observe.observed_state import Certificate
 from raftkeeper_operator.tls.rotation import BUNDLE, NOW, Due, authority_due, leaf_due
 
 log = structlog.get_logger(__name__)
-
-CONTEXTS_MAX = 256
-"""Maximum number of cached TLS contexts, one per CA. Creating a context takes about a millisecond."""
 
 
 def decode(secret: Mapping[str, Any] | None) -> dict[str, str]:
@@ -77,7 +73,7 @@ def read_access(
             f"Secret {secret_name} does not exist, or is missing the token or CA for the members' admin API",
         )
     try:
-        context = _trust(authority)
+        context = trust(authority)
     except ssl.SSLError as error:
         log.warning(
             "observe.invalid_ca",
@@ -90,11 +86,6 @@ def read_access(
         return None, f"{BUNDLE} of Secret {cluster.peer_tls_secret} is not a certificate"
     site = cluster.names if cluster.names.site_domain else None
     return KeeperAccess(token, context, cluster.names.tls_server_name, site), ""
-
-
-@lru_cache(CONTEXTS_MAX)
-def _trust(ca_pem: str) -> ssl.SSLContext:
-    return trust(ca_pem)
 
 
 def _certificate(name: str, due: Due) -> Certificate:

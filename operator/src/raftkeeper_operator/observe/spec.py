@@ -9,6 +9,7 @@ from raftkeeper_operator.api.imports import RELEASED_PHASES, ImportSpec
 from raftkeeper_operator.api.names import LOG_CLAIM, PEER_PORT, Names
 from raftkeeper_operator.api.scalars import parse_quantity, parse_seconds_ms
 from raftkeeper_operator.api.storage import LogVolume
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.observe.desired_state import DesiredState, ForceQuorum
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.fields import (
@@ -32,17 +33,18 @@ LEADERLESS_REASONS = frozenset({"Bootstrapping", "NoLeader", "QuorumLost", "Addr
 TRANSFER_REQUEST = labels.TRANSFER_LEADER.rpartition("/")[2]
 
 
-def read_desired(spec: ClusterSpec, names: Names, *, revision: str, version: str) -> DesiredState:
+def read_desired(cluster: ClusterContext, revision: str) -> DesiredState:
     """Convert the spec to a `DesiredState`."""
+    spec = cluster.spec
     storage, upgrade, disruption = spec.storage, spec.upgrade, spec.disruption
     force, multi_site = spec.recovery.force_quorum, spec.multi_site
     return DesiredState(
         replicas=spec.replicas,
         revision=revision,
-        address_suffix=names.peer_address(""),
+        address_suffix=cluster.names.peer_address(""),
         site=multi_site.local_site if multi_site else "",
         sites=tuple((site.name, site.domain) for site in multi_site.sites) if multi_site else (),
-        version=version,
+        version=cluster.target_version or "",
         zones=tuple(spec.placement.zones),
         leader_zones=tuple(spec.placement.leader_zones),
         observers=spec.observers.replicas,

@@ -4,7 +4,6 @@ Services, NetworkPolicies and backups are configured from the running pods and t
 the spec directly, they would change before the pods do, and would not match the pods after a rollback.
 """
 
-import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -20,7 +19,7 @@ from raftkeeper_operator.manifests.bootstrap_config import (
 from raftkeeper_operator.manifests.overlay import node_container
 from raftkeeper_operator.manifests.pod_template import PodTemplate
 from raftkeeper_operator.manifests.scheduling_requirements import requirements_of
-from raftkeeper_operator.observe.fields import Object, get_field, version_of
+from raftkeeper_operator.observe.fields import Object, get_field, parse_json_object, version_of
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, RecoveryOrder, Revisions
 from raftkeeper_operator.observe.secret_data import decode
 
@@ -75,16 +74,11 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
 
 def templates_of(body: Mapping[str, Any] | None) -> dict[str, Object]:
     """Return the recorded pod template of each revision, skipping malformed entries."""
-    found: dict[str, Object] = {}
-    for key, text in decode(body).items():
-        if key.startswith(TEMPLATE_PREFIX):
-            try:
-                template = json.loads(text)
-            except ValueError:
-                continue
-            if isinstance(template, dict):
-                found[key.removeprefix(TEMPLATE_PREFIX)] = template
-    return found
+    return {
+        key.removeprefix(TEMPLATE_PREFIX): template
+        for key, text in decode(body).items()
+        if key.startswith(TEMPLATE_PREFIX) and (template := parse_json_object(text))
+    }
 
 
 def config_maps_in(template: Mapping[str, Any]) -> set[str]:
