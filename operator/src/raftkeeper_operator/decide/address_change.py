@@ -158,6 +158,5 @@ def _describe(facts: Facts, members: tuple[Member, ...], pod: str) -> str:
 
 def has_reported(facts: Facts, slot: Slot) -> bool:
     """Return whether the pod's node has reported that its disk stores a membership, is corrupt, or is empty."""
-    pod = facts.pod_at(slot)
-    node = pod.node if pod is not None else None
+    node = facts.node_in(slot.pod)
     return node is not None and bool(node.config or node.corruption or node.state == "waiting")

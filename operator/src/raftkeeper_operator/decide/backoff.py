@@ -4,7 +4,6 @@ The backoff key of an action excludes preconditions such as the resource version
 continues when those values change.
 """
 
-from collections.abc import Iterable
 from dataclasses import fields, replace
 from typing import Final
 
@@ -25,14 +24,6 @@ def key_of(action: Action) -> str:
         if item.name not in PRECONDITIONS and item.compare
     )
     return "/".join((type(action).__name__, *values))
-
-
-def backoff_of(plan: Plan, backoffs: Iterable[Backoff]) -> Backoff | None:
-    """Return the backoff of the plan's action, or None if the action may be attempted."""
-    if plan.action is None:
-        return None
-    key = key_of(plan.action)
-    return next((backoff for backoff in backoffs if backoff.key == key), None)
 
 
 def wait_for_backoff(plan: Plan, backoff: Backoff) -> Plan:

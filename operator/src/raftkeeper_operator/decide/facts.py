@@ -11,10 +11,10 @@ from functools import cached_property
 
 from raftkeeper_operator.api.names import OBSERVERS
 from raftkeeper_operator.api.placement import members_per_zone
-from raftkeeper_operator.decide.backoff import backoff_of
+from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.observe.desired_state import DesiredState
-from raftkeeper_operator.observe.ensemble import Ensemble, Member
+from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
 from raftkeeper_operator.observe.observed_state import (
     Backoff,
     ObservedState,
@@ -24,6 +24,8 @@ from raftkeeper_operator.observe.observed_state import (
     Volume,
 )
 
+LEADERLESS_TIMEOUT_MS = 60_000
+"""How long the ensemble may be without a leader before that counts as an outage instead of an election."""
 ANTI_AFFINITY = "anti-affinity"
 """Substring of the scheduler's message when it rejects a Kubernetes node that already runs another member."""
 ANTI_AFFINITY_HINT = (
@@ -126,6 +128,17 @@ class Facts:
 
     def pod_at(self, slot: Slot) -> Pod | None:
         return self.state.pod(slot.pod)
+
+    def node_in(self, pod: str) -> NodeStatus | None:
+        """Return the status of a pod's node, or None if the pod does not exist or did not respond."""
+        found = self.state.pod(pod)
+        return found.node if found is not None else None
+
+    def is_awaited(self, volume: Volume) -> bool:
+        """Return whether a pod mounts the volume, or its StatefulSet is going to create one that does."""
+        stateful_set = self.state.stateful_set(volume.stateful_set)
+        is_counted = stateful_set is not None and stateful_set.replicas > volume.ordinal
+        return is_counted or self.pod_at(Slot(volume.stateful_set, volume.ordinal)) is not None
 
     def volumes_at(self, slot: Slot) -> tuple[Volume, ...]:
         """Return the data volume of a pod ordinal, and its log volume if there is one."""
@@ -275,6 +288,11 @@ class Facts:
         ensemble = self.state.ensemble
         return ensemble if ensemble is not None and ensemble.settled else None
 
+    @property
+    def leaderless_too_long(self) -> bool:
+        since_ms = self.state.previous.leaderless_since_ms
+        return bool(since_ms) and self.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS
+
     def is_ours(self, member: Member) -> bool:
         """Return whether the member's address belongs to a pod of this cluster."""
         return not member.is_foreign and member.address.endswith(self.desired.address_suffix)
@@ -324,8 +342,7 @@ class Facts:
         The check compares the incarnation (the directory's unique ID) in the membership with the one that the pod
         reports. Return False if either is unknown.
         """
-        pod = self.state.pod(member.pod)
-        node = pod.node if pod is not None else None
+        node = self.node_in(member.pod)
         if node is None or node.state == "starting" or node.member_id == member.id:
             return False
         return "" not in {node.incarnation, member.incarnation} and (
@@ -406,7 +423,10 @@ class Facts:
 
     def backoff(self, plan: Plan) -> Backoff | None:
         """Return the backoff of the plan's action, or None if the action may be attempted."""
-        return backoff_of(plan, self.state.backed_off)
+        if plan.action is None:
+            return None
+        key = key_of(plan.action)
+        return next((backoff for backoff in self.state.backed_off if backoff.key == key), None)
 
     def first_possible(self, plans: Iterable[Plan]) -> Plan | None:
         """Return the first plan whose action is not in backoff, or else the first plan."""

@@ -8,8 +8,6 @@ A claim that was never bound is known to be empty. Any other volume is assumed t
 disabled and the volume's node reports an empty disk.
 """
 
-from collections.abc import Iterator
-
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
@@ -30,19 +28,12 @@ def delete_unbound_volumes(facts: Facts) -> Plan | None:
 
     Otherwise a later cluster of the same name would adopt them and wait for storage indefinitely.
     """
-    plan = facts.first_possible(delete_empty_volume(volume) for volume in _unbound(facts))
+    plan = facts.first_possible(
+        delete_empty_volume(volume)
+        for volume in facts.state.volumes
+        if volume.unbound and not volume.terminating and not facts.is_awaited(volume)
+    )
     return plan if plan is not None and facts.backoff(plan) is None else None
-
-
-def _unbound(facts: Facts) -> Iterator[Volume]:
-    for volume in facts.state.volumes:
-        slot = Slot(volume.stateful_set, volume.ordinal)
-        stateful_set = facts.state.stateful_set(volume.stateful_set)
-        awaited = facts.pod_at(slot) is not None or (
-            stateful_set and stateful_set.replicas > volume.ordinal
-        )
-        if volume.unbound and not volume.terminating and not awaited:
-            yield volume
 
 
 def delete_empty_volume(volume: Volume) -> Plan:

@@ -64,18 +64,12 @@ def finish_learners(facts: Facts) -> Plan | None:
     ensemble = facts.state.ensemble
     if ensemble is None:
         return None
-    occupied = facts.members_by_slot(ensemble)
-    learners = [
-        (slot, member)
-        for slot, members in sorted(occupied.items(), key=lambda item: item[0].pod)
-        for member in members
-        if member in facts.learners(ensemble)
-    ]
+    learners = sorted(facts.learners(ensemble), key=lambda member: member.pod)
     if not learners:
         return None
     if blockers := change_blockers(ensemble):
         return wait("ChangeInProgress", f"learners: {blockers[0]}", *blockers)
-    plans = [_finish(facts, ensemble, slot, member) for slot, member in learners]
+    plans = [_finish(facts, ensemble, Slot.of(member.pod), member) for member in learners]
     return next((plan for plan in plans if plan.action is not None), plans[0])
 
 

@@ -24,7 +24,6 @@ from collections.abc import Iterable
 from raftkeeper_operator.decide.address_change import explain_moved_volumes, has_reported
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.decide.rollout import LEADERLESS_TIMEOUT_MS
 from raftkeeper_operator.decide.sites import explain_isolation
 from raftkeeper_operator.observe.ensemble import Member, NodeStatus
 
@@ -47,9 +46,7 @@ def why_lost(facts: Facts, member: Member) -> str:
         return "" if facts.site_of(member.pod) else "its site is not in spec.multiSite.sites"
     slot = Slot.of(member.pod)
     volume = facts.volume_at(slot)
-    pod = facts.pod_at(slot)
-    if pod is not None and pod.node is not None:
-        node = pod.node
+    if (node := facts.node_in(slot.pod)) is not None:
         if node.corruption:
             return f"its disk is corrupt: {node.corruption}"
         if facts.has_other_disk(member):
@@ -231,12 +228,11 @@ def explain_leaderless(facts: Facts) -> Plan | None:
             "survivor), or restore a backup",
             *lines,
         )
-    since_ms = facts.state.previous.leaderless_since_ms
     if lines:
         return wait(
             "QuorumLost", f"there is no leader: {'; '.join(lines)}", *lines, recheck_ms=2_000
         )
-    if since_ms and facts.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS:
+    if facts.leaderless_too_long:
         return wait(
             "NoLeader",
             "all voters are reachable but no leader is elected; check that they can reach each "
@@ -249,10 +245,8 @@ def explain_leaderless(facts: Facts) -> Plan | None:
 def _explain_bootstrap(facts: Facts) -> Plan:
     lines = []
     for slot in facts.occupied_slots:
-        pod = facts.pod_at(slot)
-        why = why_unavailable(facts, slot.pod) or (
-            pod.node.reason if pod is not None and pod.node else ""
-        )
+        node = facts.node_in(slot.pod)
+        why = why_unavailable(facts, slot.pod) or (node.reason if node else "")
         if why:
             lines.append(f"{slot.pod}: {why}")
     message = "; ".join(lines) or "the pods are running and electing a leader"

@@ -59,8 +59,7 @@ def gather_evidence(facts: Facts) -> tuple[SurvivorEvidence, ...]:
     named = {member.id for member in logged_voters(facts)}
     found = []
     for voter in known_voters(facts):
-        pod = facts.state.pod(voter.pod)
-        node = pod.node if pod is not None else None
+        node = facts.node_in(voter.pod)
         if node and (node.cluster_id != facts.cluster_id or why_lost(facts, voter)):
             node = None
         found.append(
@@ -253,8 +252,7 @@ def _terminating_old_members(facts: Facts, order: RecoveryOrder) -> tuple[str, .
 
 
 def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
-    pod = facts.state.pod(order.pod)
-    node = pod.node if pod is not None else None
+    node = facts.node_in(order.pod)
     if node is not None and (node.corruption or node.state == "waiting"):
         why = node.corruption or "its disk is empty"
         return wait(

@@ -39,9 +39,6 @@ from raftkeeper_operator.decide.version_skew import (
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 
-LEADERLESS_TIMEOUT_MS = 60_000
-"""How long the ensemble must be leaderless, with no pod ready, before a rollout may restart running pods."""
-
 
 def roll_out(facts: Facts) -> Plan | None:
     """Return the plan that advances the rolling restart of outdated pods, or None if there is nothing to do."""
@@ -102,10 +99,8 @@ def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | No
     for pod in outdated:
         if not pod.running:
             return _replace_broken(pod, "it is not running")
-    since_ms = facts.state.previous.leaderless_since_ms
     none_ready = not any(pod.ready for pod in facts.state.pods)
-    timed_out = since_ms and facts.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS
-    if none_ready and timed_out and not facts.has_other_sites:
+    if none_ready and facts.leaderless_too_long and not facts.has_other_sites:
         return _replace_broken(outdated[0], "there is no leader and no pod is ready")
     return None
 
@@ -139,8 +134,7 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
         return _replace_broken(broken[0], why)
     by_pod = [(pod, member) for pod in outdated if (member := _member_of(ensemble, pod))]
     if not by_pod:
-        why = "a membership change is not committed"
-        return _blocked(outdated[0], (why,))
+        return _blocked(outdated[0], "a membership change is not committed")
     # Unhealthy members come first, because the restart may repair them. Followers complete one zone at a time.
     pod, member = min(
         by_pod,
@@ -233,7 +227,7 @@ def transfer_leadership(
     """Transfer leadership to the best candidate, so that the pod can be restarted."""
     new_leader = best_new_leader(facts, ensemble, lambda member: member in candidates)
     if new_leader is None:
-        return _blocked(pod, ("it is the leader, and no other voter can take over",))
+        return _blocked(pod, "it is the leader, and no other voter can take over")
     return act(
         TransferLeadership(leader.id, new_leader.id, ensemble.term),
         "TransferringLeadership",
@@ -242,11 +236,6 @@ def transfer_leadership(
     )
 
 
-def _blocked(pod: Pod, blockers: tuple[str, ...]) -> Plan:
-    return wait(
-        "DisruptionBlocked",
-        f"{pod.name} is outdated but cannot be restarted now: {blockers[0]}",
-        *blockers,
-        target=pod.name,
-        recheck_ms=1_000,
-    )
+def _blocked(pod: Pod, why: str) -> Plan:
+    message = f"{pod.name} is outdated but cannot be restarted now: {why}"
+    return wait("DisruptionBlocked", message, why, target=pod.name, recheck_ms=1_000)

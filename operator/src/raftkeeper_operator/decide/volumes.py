@@ -50,11 +50,7 @@ def retire_volumes(facts: Facts) -> Plan | None:
 
 def _retirements(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
     for volume in facts.state.volumes:
-        slot = Slot(volume.stateful_set, volume.ordinal)
-        stateful_set = facts.state.stateful_set(slot.stateful_set)
-        in_use = facts.pod_at(slot) is not None or (
-            stateful_set and stateful_set.replicas > slot.ordinal
-        )
+        in_use = facts.is_awaited(volume)
         if volume.terminating or in_use or not facts.volume_is_free(volume, ensemble):
             continue
         if plan := _by_policy(facts, volume):

@@ -20,7 +20,6 @@ from raftkeeper_operator.decide.quorum import (
     peer_errors,
     why_unavailable,
 )
-from raftkeeper_operator.decide.rollout import LEADERLESS_TIMEOUT_MS
 from raftkeeper_operator.decide.target_template import (
     incompatible_new_pod,
     rejection_reason,
@@ -91,13 +90,8 @@ def phase_of(facts: Facts) -> str:
 def _phase_without_leader(facts: Facts) -> str:
     if not facts.cluster_id:
         return "Bootstrapping" if facts.state.pods else "Pending"
-    lost = majority_is_lost(facts) or _leaderless_too_long(facts)
+    lost = majority_is_lost(facts) or facts.leaderless_too_long
     return "QuorumLost" if lost and not facts.members_unreachable else "Repairing"
-
-
-def _leaderless_too_long(facts: Facts) -> bool:
-    since_ms = facts.state.previous.leaderless_since_ms
-    return bool(since_ms) and facts.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS
 
 
 def _rolling(facts: Facts) -> bool:
@@ -138,7 +132,7 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     if not facts.cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
     lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
-    if majority_is_lost(facts) or _leaderless_too_long(facts):
+    if majority_is_lost(facts) or facts.leaderless_too_long:
         return no(C.READY, R.QUORUM_LOST, lines)
     return no(C.READY, R.NO_LEADER, lines)
 

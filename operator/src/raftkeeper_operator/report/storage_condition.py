@@ -36,15 +36,10 @@ def storage_condition(facts: Facts) -> Verdict:
         return no(KIND, R.VOLUME_NEARLY_FULL, "; ".join(full))
     if facts.members_unreachable or not _voters(facts) or not facts.state.pods:
         return unknown(KIND, facts)
-    if unreported := [slot.pod for slot in facts.occupied_slots if not _has_reported(facts, slot)]:
+    if unreported := [slot.pod for slot in facts.occupied_slots if not facts.node_in(slot.pod)]:
         message = f"no information about the disks of {', '.join(sorted(set(unreported)))}"
         return KIND.value, "Unknown", R.MEMBER_DOWN.value, message
     return yes(KIND, R.VOLUMES_HEALTHY, "every member has its volumes, with free space")
-
-
-def _has_reported(facts: Facts, slot: Slot) -> bool:
-    pod = facts.pod_at(slot)
-    return pod is not None and pod.node is not None
 
 
 def _voters(facts: Facts) -> tuple[Member, ...]:
@@ -58,8 +53,7 @@ def lost_disks(facts: Facts) -> list[str]:
     """Return a message for each voter whose volume is missing, empty or corrupt."""
     found = []
     for voter in _voters(facts):
-        pod = facts.state.pod(voter.pod)
-        node = pod.node if pod is not None else None
+        node = facts.node_in(voter.pod)
         volumes = facts.volumes_at(Slot.of(voter.pod))
         lost_volumes = [volume for volume in volumes if volume.lost]
         terminating = [volume for volume in volumes if volume.terminating]
