@@ -80,7 +80,6 @@ async def test_client_parses_responses_from_a_real_node(client: KeeperClient, no
     assert (status.state, status.member_id, status.role) == ("member", 1, "leader")
     assert len(status.incarnation) == 32
     assert status.version
-    assert status.free_bytes > 0
     assert ensemble.cluster_id == status.cluster_id
     assert (ensemble.leader_id, ensemble.settled, ensemble.is_joint) == (1, True, False)
     (member,) = ensemble.members
@@ -200,3 +199,16 @@ async def test_timeout_or_invalid_response_is_reported_as_unreachable(
 def test_invalid_ca_certificate_is_rejected_immediately() -> None:
     with pytest.raises(ssl.SSLError):
         trust("no certificate")
+
+
+async def test_real_node_says_that_it_is_low_on_space(client: KeeperClient, tmp_path: Path) -> None:
+    pytest.importorskip("raftkeeper._engine", reason="the node is not built in this environment")
+    (tmp_path / "sitecustomize.py").write_text(
+        "import shutil\nusage = shutil.disk_usage('/')._replace(used=43 << 30, free=7 << 30)\n"
+        "shutil.disk_usage = lambda _path: usage\n"
+    )
+    low = cluster.Node(tmp_path / "node", admin=True)
+    low.environment["PYTHONPATH"] = str(tmp_path)
+    with low:
+        responses = await query_members(client, ACCESS, {"zoo-0": f"127.0.0.1:{low.admin_port}"})
+    assert responses.nodes["zoo-0"].disk_warning.endswith("(14%) free on its data disk")

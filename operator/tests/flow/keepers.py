@@ -172,7 +172,7 @@ class Keepers:
             "state": "held" if self.held else "serving",
             "held": self.held,
             "import": self.import_record,
-            "disk": {"writes_rejected": "", "free_bytes": 1 << 30},
+            "disk": {"writes_rejected": "", "warning": ""},
         }
 
     def _config(self) -> list[dict[str, Any]]:

@@ -190,10 +190,8 @@ def test_zone_is_live_only_with_a_ready_schedulable_node() -> None:
 
 def test_node_status_with_missing_fields_uses_defaults() -> None:
     status = read_status({})
-    assert (status.state, status.member_id, status.free_bytes) == ("starting", 0, -1)
-    assert read_status({"disk": {"free_bytes": 0}}).free_bytes == 0
+    assert (status.state, status.member_id, status.disk_warning) == ("starting", 0, "")
     assert read_status({"disk": {"warning": "why"}}).disk_warning == "why"
-    assert read_status({"disk": {"log_free_bytes": 7}}).log_free_bytes == 7
 
 
 @pytest.mark.parametrize(("text", "value"), [("", 0), (None, 0), ("nonsense", 0), ("1Gi", 1 << 30)])

@@ -50,7 +50,6 @@ BAD_V2 = break_pod(
 )
 
 LOGS = with_logs(healthy_cluster())
-FULL_LOG = change_node(LOGS, "x-1", free_bytes=GIB, log_free_bytes=GIB // 100)
 TOO_NEW = change_node(
     want(healthy_cluster(), revision="v2", version="1.3.0"), "x-1", version="1.1.0"
 )
@@ -136,7 +135,6 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("Upgraded", healthy_cluster(), "True", "UpToDate"),
     ("Upgraded", want(healthy_cluster(), revision="v2"), "False", "RollingOut"),
     ("Upgraded", BAD_V2, "False", "UpgradeStalled"),
-    ("StorageHealthy", FULL_LOG, "False", "VolumeNearlyFull"),
     ("StorageHealthy", change_volume(LOGS, "log-x-1", lost=True), "False", "VolumeLost"),
     ("StorageHealthy", change_volume(LOGS, "log-x-1", capacity_bytes=1), "False", "VolumeResizing"),
     ("Upgraded", TOO_NEW, "False", "VersionSkew"),
@@ -252,12 +250,6 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
         change_node(healthy_cluster(), "x-1", writes_rejected="full"),
         "False",
         "WritesRejected",
-    ),
-    (
-        "StorageHealthy",
-        change_node(healthy_cluster(), "x-1", free_bytes=1),
-        "False",
-        "VolumeNearlyFull",
     ),
     (
         "StorageHealthy",

@@ -9,6 +9,7 @@ from raftkeeper.admin import monitoring
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import NodeAccess
+from raftkeeper.admin.problems import disk_warnings
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import format_address
@@ -225,7 +226,7 @@ def _disk(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
     path = node.view.config.storage.data_dir
     return {
         "writes_rejected": parts.writer.full,
-        "warning": parts.retention.warning,
+        "warning": " and ".join(disk_warnings(node.view)),
         "log_bytes": config["dataLogSize"],
         "snapshot_bytes": config["dataDirSize"],
         "free_bytes": _free_bytes(path),

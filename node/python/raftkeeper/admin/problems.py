@@ -54,7 +54,8 @@ def validity(certificates: Sequence[bytes]) -> Iterator[tuple[str, int, int]]:
             yield str(position), *certificate_dates(certificate)
 
 
-def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
+def disk_warnings(view: NodeView) -> Iterator[str]:
+    """Yield why the member is low on disk space, as phrases that follow its name."""
     data, devices = view.config.storage.data_dir, set()
     state_bytes = read_alarm(view.parts.engine).state_bytes if view.parts else 0
     ample = DISK_AMPLE_BYTES + 4 * state_bytes
@@ -64,10 +65,15 @@ def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
             # Like df, leave out the blocks that are reserved for other users.
             if device not in devices and free < min(ample, DISK_FREE_FRACTION_MIN * (used + free)):
                 left = f"{format_size(free)} ({free * 100 // (used + free)}%)"
-                yield Runbook.VOLUME_NEARLY_FULL, f"has only {left} free on its {volume} disk"
+                yield f"has only {left} free on its {volume} disk"
             devices.add(device)
     if view.parts and view.parts.retention.warning:
-        yield Runbook.VOLUME_NEARLY_FULL, view.parts.retention.warning
+        yield view.parts.retention.warning
+
+
+def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
+    for phrase in disk_warnings(view):
+        yield Runbook.VOLUME_NEARLY_FULL, phrase
     used, limit = view.memory.used_bytes, view.memory.limit.limit_bytes
     if limit and used * 100 > limit * budget.WARNING_PERCENT:
         yield Runbook.MEMORY_NEARLY_FULL, f"uses {used / limit:.0%} of its memory limit"

@@ -193,10 +193,7 @@ class NodeStatus:
     """The ensemble's memory usage level (ok, warning or alarm), as recorded in this member's replicated state."""
     memory_reason: str = ""
     disk_warning: str = ""
-    free_bytes: int = -1
-    """Free space in the data directory, or -1 if unknown."""
-    log_free_bytes: int = -1
-    """Free space in the log directory, or -1 if unknown."""
+    """Why the node is low on disk space, as a phrase that follows its name. Empty if it is not."""
     clients: int = 0
     shed_rounds: tuple[ShedRound, ...] | None = None
     """The most recent rebalancing rounds, oldest first. None if the node's release cannot shed connections."""

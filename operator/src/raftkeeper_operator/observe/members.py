@@ -140,7 +140,6 @@ def read_status(response: Mapping[str, Any], site: Names | None = None) -> NodeS
     `site` has the local names if the ensemble has several sites.
     """
     number, text = _reader(response)
-    free, log_free = (get_field(response, "disk", key) for key in ("free_bytes", "log_free_bytes"))
     return NodeStatus(
         state=str(get_field(response, "identity", "state") or "starting"),
         member_id=int(get_field(response, "identity", "member_id") or 0),
@@ -164,8 +163,6 @@ def read_status(response: Mapping[str, Any], site: Names | None = None) -> NodeS
         memory_level=str(get_field(response, "memory", "level") or ""),
         memory_reason=str(get_field(response, "memory", "reason") or ""),
         disk_warning=str(get_field(response, "disk", "warning") or ""),
-        free_bytes=-1 if free is None else int(free),
-        log_free_bytes=-1 if log_free is None else int(log_free),
         clients=number("clients"),
         shed_rounds=_read_shed_rounds(response.get("shed_rounds")),
         reason=text("reason"),

@@ -10,12 +10,6 @@ from raftkeeper_operator.report.verdict import Verdict, no, unknown, yes
 R = Reason
 KIND = ConditionType.STORAGE_HEALTHY
 
-NEARLY_FULL_PERCENT = 10
-"""Percentage of free space below which a volume is nearly full.
-
-Headroom is needed because a new snapshot is written before the oldest is deleted.
-"""
-
 
 def storage_condition(facts: Facts) -> Verdict:
     """Compute the StorageHealthy condition, which is True only if all members report intact volumes with free space."""
@@ -32,7 +26,7 @@ def storage_condition(facts: Facts) -> Verdict:
         return no(KIND, R.WRITES_REJECTED, "; ".join(rejecting))
     if (sizes := _sizes(facts)) is not None:
         return sizes
-    if full := nearly_full(facts):
+    if full := [f"{pod.name} {node.disk_warning}" for pod, node in nodes if node.disk_warning]:
         return no(KIND, R.VOLUME_NEARLY_FULL, "; ".join(full))
     if facts.members_unreachable or not _voters(facts) or not facts.state.pods:
         return unknown(KIND, facts)
@@ -104,19 +98,3 @@ def _sizes(facts: Facts) -> Verdict | None:
         if 0 < volume.capacity_bytes < max(wanted_bytes, volume.requested_bytes):
             return no(KIND, R.VOLUME_RESIZING, f"{volume.name} is being expanded")
     return None
-
-
-def nearly_full(facts: Facts) -> list[str]:
-    """Return a message for each volume that is low on free space."""
-    found = []
-    for pod in facts.state.pods:
-        if pod.node is None:
-            continue
-        if pod.node.disk_warning:
-            found.append(f"{pod.name} {pod.node.disk_warning}")
-        for volume in facts.state.volumes_of(pod.stateful_set, pod.ordinal):
-            free = pod.node.log_free_bytes if volume.is_log else pod.node.free_bytes
-            if free >= 0 and free * 100 < volume.capacity_bytes * NEARLY_FULL_PERCENT:
-                where = "its log" if volume.is_log else "its data"
-                found.append(f"{pod.name} has {free >> 20} MiB free for {where}")
-    return found

@@ -257,7 +257,7 @@ class DiskStatus(TypedDict):
     writes_rejected: str
     """Why the log rejects writes, or empty if it accepts them."""
     warning: str
-    """Why the state is about to outgrow its volume, or empty."""
+    """Why a volume is nearly full or about to be outgrown by the state, or empty."""
     log_bytes: int
     snapshot_bytes: int
     free_bytes: int
