@@ -45,3 +45,10 @@ def test_feature_level_in_the_status_never_decreases() -> None:
     assert status_of(reported)["featureLevel"] == 2
     previous = replace(healthy_cluster().previous, feature_level=3)
     assert status_of(replace(reported, previous=previous))["featureLevel"] == 3
+
+
+def test_lowest_running_version_is_found_by_number() -> None:
+    state = healthy_cluster()
+    for pod, version in (("x-0", "0.10.0"), ("x-1", "0.9.10"), ("x-2", "0.9.9")):
+        state = change_node(state, pod, version=version)
+    assert status_of(state)["version"] == "0.9.9"

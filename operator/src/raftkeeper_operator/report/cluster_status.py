@@ -3,6 +3,7 @@
 A timestamp in the status is updated only when the state it refers to changes, not on every reconcile.
 """
 
+import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -53,7 +54,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
     facts = Facts(state)
     voters = ensemble.voters if ensemble is not None else ()
     ready = sum(_is_ready(facts, voter) for voter in voters)
-    versions = sorted({pod.node.version for pod in state.pods if pod.node} - {""})
+    versions = sorted({pod.node.version for pod in state.pods if pod.node} - {""}, key=_numbers_in)
     pending = state.upgrade_queue is not None and not is_rolled_out(facts, target_revision(facts))
     status: Object = {
         "observedGeneration": state.generation,
@@ -82,6 +83,10 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         status["import"] = progress.model_dump(by_alias=True, exclude_none=True)
     status |= _ensemble(facts, ensemble, before)
     return {key: value for key, value in status.items() if value not in (None, "", [], {})}
+
+
+def _numbers_in(version: str) -> list[int]:
+    return [int(digits) for digits in re.findall("[0-9]{1,9}", version)]
 
 
 def _ensemble(facts: Facts, ensemble: Ensemble | None, before: Mapping[str, Any]) -> Object:
