@@ -368,3 +368,26 @@ async def test_restored_backup_keeps_its_age_and_is_pruned_only_in_its_own_names
     assert observed.backups is not None
     (backup,) = observed.backups.backups
     assert (backup.phase, backup.created_ms, backup.schedule) == ("Succeeded", 7_000, schedule)
+
+
+async def test_schedules_with_long_names_find_their_own_backups(api: FakeApi, kube: Kube) -> None:
+    names = [f"{'n' * 62}-{suffix}" for suffix in ("daily", "weekly")]
+    for name in names:
+        api.put(
+            {
+                "apiVersion": "raftkeeper.io/v1",
+                "kind": "RaftKeeperBackupSchedule",
+                "metadata": {"namespace": "default", "name": name},
+                "spec": {"cluster": "zoo", "schedule": "@daily", "destination": DESTINATION},
+            },
+            status={"lastScheduledAt": "2030-03-15T00:00:00Z"},
+        )
+    await reconcile_backups(kube, observation())
+    seen, _ = await reconcile_backups(kube, observation())
+    assert seen.backups is not None
+    for name in names:
+        (backup,) = seen.backups.of(name)
+        assert backup.name.startswith(name)
+    for resource in (BACKUPS, JOBS):
+        body, _other = await kube.list_objects(resource, "default")
+        assert all(len(v) <= 63 and v[-1].isalnum() for v in body["metadata"]["labels"].values())

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.names import label_value
 from raftkeeper_operator.clients.errors import Conflict, Rejected
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, JOBS, Resource
@@ -174,7 +175,7 @@ async def _create(context: BackupContext, action: CreateBackup) -> None:
             "name": action.backup,
             "namespace": context.observation.cluster.namespace,
             "labels": {
-                labels.SCHEDULE: action.schedule[:63],
+                labels.SCHEDULE: label_value(action.schedule),
                 labels.CLUSTER: context.observation.cluster.name,
             },
         },

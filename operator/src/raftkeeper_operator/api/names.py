@@ -3,6 +3,7 @@
 These are a stable API: they are stored in client configurations, on volumes and in the membership.
 """
 
+import hashlib
 import ipaddress
 from dataclasses import dataclass
 
@@ -220,3 +221,8 @@ def owned_labels(cluster: str) -> dict[str, str]:
         labels.MANAGED_BY: labels.MANAGER,
         labels.CLUSTER: cluster,
     }
+
+
+def label_value(name: str) -> str:
+    """Return the label value that stands for an object's name, which may exceed a label's 63 characters."""
+    return name if len(name) <= 63 else name[:55] + hashlib.sha256(name.encode()).hexdigest()[:8]

@@ -5,7 +5,7 @@ from typing import Final
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.backup import BackupSpec
-from raftkeeper_operator.api.names import ADMIN_PORT
+from raftkeeper_operator.api.names import ADMIN_PORT, label_value
 from raftkeeper_operator.manifests.backup_storage import BackupStorage, backup_storage_of
 from raftkeeper_operator.manifests.cluster_context import (
     ClusterContext,
@@ -136,7 +136,11 @@ def _job(
 
 
 def _labels(cluster: ClusterContext, backup: str) -> dict[str, str]:
-    return {**cluster.owned(), labels.COMPONENT: BACKUP_COMPONENT, labels.BACKUP: backup[:63]}
+    return {
+        **cluster.owned(),
+        labels.COMPONENT: BACKUP_COMPONENT,
+        labels.BACKUP: label_value(backup),
+    }
 
 
 def _pod(

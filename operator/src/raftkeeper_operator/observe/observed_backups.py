@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
+from raftkeeper_operator.api.names import label_value
 from raftkeeper_operator.observe.backup_record import ENDED
 
 
@@ -37,7 +38,7 @@ class ObservedBackup:
     """The phase from the status, or '' if the backup has not been reconciled yet."""
     completed_ms: int = 0
     schedule: str = ""
-    """Name of the schedule that created the backup, or '' if it was created manually."""
+    """The `label_value` of the schedule that created the backup, or '' if it was created manually."""
     job: ObservedJob | None = None
     removal: ObservedJob | None = None
     """The Job that deletes the backup's file."""
@@ -78,5 +79,5 @@ class ObservedBackups:
 
     def of(self, schedule: str) -> tuple[ObservedBackup, ...]:
         """Return a schedule's backups, newest first."""
-        found = (backup for backup in self.backups if backup.schedule == schedule)
+        found = (backup for backup in self.backups if backup.schedule == label_value(schedule))
         return tuple(sorted(found, key=lambda backup: (backup.created_ms, backup.name))[::-1])
