@@ -165,7 +165,8 @@ class Inspector:
         has_started = found.hard_state is not None and found.hard_state.term > 0
         if has_started or self._has_log() or found.snapshots:
             self._recover(found, found.identity)
-        # Some files are read twice, so the same repair can be listed twice. Remove the duplicates.
+        # Some files are read twice, so the same repair or error can be listed twice. Remove the duplicates.
+        found.errors = list(dict.fromkeys(found.errors))
         found.repairs = list(dict.fromkeys(self.files.repairs))
         return found
 
@@ -257,8 +258,7 @@ class Inspector:
                 config_kind=EntryKind.CONFIG,
             )
         except StorageError as error:
-            if str(error) not in found.errors:
-                found.errors.append(str(error))
+            found.errors.append(str(error))
             self._read_log(found, cluster_id)
             return
         found.hard_state = recovered.hard_state_file.state
@@ -280,8 +280,7 @@ class Inspector:
         except FileNotFoundError:
             pass
         except StorageError as error:
-            if str(error) not in found.errors:
-                found.errors.append(str(error))
+            found.errors.append(str(error))
 
     def _read_log(self, found: Inspection, cluster_id: bytes) -> None:
         scan = LogScan(
@@ -294,8 +293,7 @@ class Inspector:
         try:
             scan.run()
         except StorageError as error:
-            if str(error) not in found.errors:
-                found.errors.append(str(error))
+            found.errors.append(str(error))
         found.image = scan.image
 
 

@@ -6,7 +6,7 @@ node would serve. Nothing is written to disk.
 
 import asyncio
 import secrets
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from raftkeeper._engine import Engine, StateImport
 from raftkeeper.client.session import Reply
@@ -76,6 +76,15 @@ class EngineClient:
         future.set_result([self.call(request) for request in requests])
         return future
 
+    def walk(self) -> Iterator[tuple[str, bytes, wire.Stat]]:
+        """Yield the path, data and Stat of every znode, depth-first, with siblings sorted by name."""
+        stack = ["/"]
+        while stack:
+            path = stack.pop()
+            yield path, *wire.parse_data_and_stat(self._read(wire.GET_DATA, path))
+            names = sorted(wire.parse_names(self._read(wire.GET_CHILDREN, path)), reverse=True)
+            stack.extend(child_path(path, name) for name in names)
+
     def _exchange(self, frame: bytes) -> bytes:
         engine = self._engine
         parts = [engine.feed(self._conn, frame, 0)]
@@ -99,29 +108,8 @@ class EngineClient:
             raise ValueError(f"the in-process engine aborted the request: {actions[_ABORT]}")
         return _PAUSE_READING in actions
 
-
-class SnapshotTree:
-    """The znode tree of a snapshot, loaded into an in-process engine for reading."""
-
-    def __init__(self, pieces: Iterable[bytes]) -> None:
-        self._engine = empty_engine()
-        load_state(self._engine, pieces)
-        self.index = self._engine.applied_index
-        self.zxid = self._engine.last_zxid
-        self.sessions = [(session, timeout) for session, timeout, _ in self._engine.sessions()]
-        self._client = EngineClient(self._engine)
-
-    def walk(self) -> Iterator[tuple[str, bytes, wire.Stat]]:
-        """Yield the path, data and Stat of every znode, depth-first, with siblings sorted by name."""
-        stack = ["/"]
-        while stack:
-            path = stack.pop()
-            yield path, *wire.parse_data_and_stat(self._read(wire.GET_DATA, path))
-            names = sorted(wire.parse_names(self._read(wire.GET_CHILDREN, path)), reverse=True)
-            stack.extend(child_path(path, name) for name in names)
-
     def _read(self, op: int, path: str) -> bytes:
-        reply = self._client.call(wire.read_request(op, path))
+        reply = self.call(wire.read_request(op, path))
         if reply.error:
             raise ValueError(
                 f"reading {path} from the snapshot failed: {wire.describe_error(reply.error)}"

@@ -14,7 +14,7 @@ from raftkeeper.backup.inspection import (
     describe_membership,
     describe_record,
 )
-from raftkeeper.backup.local_engine import SnapshotTree
+from raftkeeper.backup.local_engine import EngineClient, empty_engine
 from raftkeeper.cli.commands import Commands
 from raftkeeper.cli.output import (
     fail,
@@ -26,6 +26,7 @@ from raftkeeper.cli.output import (
 )
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
+from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import SnapshotMeta
 
 KINDS = {1: "noop", 2: "batch", 3: "config"}
@@ -190,12 +191,16 @@ def _print_log(
 def _print_tree(
     inspector: Inspector, meta: SnapshotMeta, *, with_data: bool, as_json: bool
 ) -> None:
-    tree = SnapshotTree(inspector.pieces(meta))
+    engine = empty_engine()
+    load_state(engine, inspector.pieces(meta))
     if not as_json:
-        print(f"# entry {tree.index}, zxid 0x{tree.zxid:x}, {len(tree.sessions)} sessions")
-        for session, timeout_ms in tree.sessions:
+        sessions = list(engine.sessions())
+        print(
+            f"# entry {engine.applied_index}, zxid 0x{engine.last_zxid:x}, {len(sessions)} sessions"
+        )
+        for session, timeout_ms, _ in sessions:
             print(f"# session {format_hex(session)}, timeout {timeout_ms} ms")
-    for path, content, stat in tree.walk():
+    for path, content, stat in EngineClient(engine).walk():
         owner = format_hex(stat.owner)
         if as_json:
             row: dict[str, Any] = {
