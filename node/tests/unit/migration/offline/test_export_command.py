@@ -5,12 +5,17 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.unit.server.state.test_successor import bootstrapped_engine
+from tests.unit.migration.live.fake_server import bootstrapped_engine, superuser
 
 from raftkeeper.cli.main import main
 from raftkeeper.raft import Membership
 from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.storage import Identity
+from raftkeeper.storage.data_faults import DataFault, write_fault
+from raftkeeper.storage.files import RealFiles
+from raftkeeper.storage.layout import DIVERGED
+from raftkeeper.transfer.import_format import CONTROL, HOLD
+from raftkeeper.transfer.importer import Importer
 
 THREE = Membership.of([1, 2, 3], learners=[4])
 JOINT = Membership.of([3, 4, 5], outgoing=[1, 2, 3])
@@ -88,3 +93,25 @@ def test_incomplete_data_is_exported_with_a_warning_in_a_new_epoch(
     result = json.loads(capsys.readouterr().out)
     assert result["warnings"]
     assert int(result["file"].rpartition(".")[2], 16) >> 32 > int(result["zxid"], 16) >> 32
+
+
+def test_diverged_member_is_refused_even_if_data_loss_is_acknowledged(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    behind, diverged = member(tmp_path, 1), member(tmp_path, 2, THREE, (1, 9))
+    write_fault(RealFiles(), diverged / DIVERGED, b"i" * 16, DataFault("its digest differs"))
+    assert not export(tmp_path, behind, diverged, "--acknowledge-data-loss")
+    assert f"cannot export {diverged}: its digest differs" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("is_backup", [False, True])
+async def test_unfinished_migration_is_refused(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], is_backup: bool
+) -> None:
+    engine, path = bootstrapped_engine(), tmp_path / "held"
+    importer = await Importer.begin(superuser(engine), 0, None)
+    await importer.write([(CONTROL, HOLD)])
+    begin_in(path, engine, Identity(b"c" * 16, 1, b"i" * 16), Membership.of([1]), 1)
+    source = next(path.glob("snapshots/*.snap")) if is_backup else path
+    assert not export(tmp_path, source, "--acknowledge-data-loss")
+    assert f"{source} holds an unfinished migration" in capsys.readouterr().err
