@@ -198,6 +198,29 @@ def test_shadow_rejects_a_gap_and_a_wrong_digest() -> None:
         source.send_transactions()
 
 
+def test_digest_is_enforced_again_after_it_matches_with_non_ascii_names() -> None:
+    source = with_a_lock()
+    source.add("/größe")
+    source.send_snapshot()
+    intact = source.tree["/größe"]
+    changed = replace(intact, data=b"changed without a transaction")
+
+    source.tree["/größe"] = changed
+    source.add("/a")
+    source.send_transactions()
+    assert source.shadow.state.is_digest_inconclusive
+
+    source.tree["/größe"] = intact
+    source.add("/b")
+    source.send_transactions()
+    assert source.shadow.state.digests_compared == 1
+
+    source.tree["/größe"] = changed
+    source.add("/c")
+    with pytest.raises(ShadowError, match="digest mismatch"):
+        source.send_transactions()
+
+
 async def test_snapshot_that_never_matches_the_digest_is_not_released(target: FakeServer) -> None:
     source = with_a_lock()
     del source.tree["/lock"]
