@@ -38,6 +38,7 @@ from raftkeeper.storage.foreign_data import (
     CLICKHOUSE_SNAPSHOT,
     CPP_OBJECT,
     CPP_SEGMENT,
+    LOST_FOUND,
 )
 
 _CPP_COMMITTED = "last_committed_index.bin"
@@ -320,14 +321,10 @@ def find_raftkeeper_files(*directories: Path) -> ServerFiles | None:
 
 
 def _list_files(directories: Iterable[Path]) -> list[Path]:
-    def walk() -> Iterator[Path]:
-        for path in (path for directory in directories for path in directory.iterdir()):
-            if path.is_dir():
-                yield from path.iterdir()
-            else:
-                yield path
-
-    return sorted({path for path in walk() if path.is_file()})
+    paths = {path for directory in directories for path in directory.iterdir()}
+    # The root of a volume has a lost+found, which only root can read.
+    inner = [path.iterdir() for path in paths if path.is_dir() and path.name != LOST_FOUND]
+    return sorted(filter(Path.is_file, paths.union(*inner)))
 
 
 def _is_unfinished(snapshot: Path) -> bool:

@@ -258,3 +258,9 @@ def test_file_discovery_ignores_unfinished_snapshot(tmp_path: Path) -> None:
     assert [snapshot.index for snapshot in files.snapshots] == [1000, 200]
     names = [path.name for path in files.logs]
     assert names == ["changelog_1_1000.bin.zstd", "changelog_1001_2000.bin"]
+
+
+def test_file_discovery_does_not_enter_lost_and_found(tmp_path: Path) -> None:
+    (tmp_path / "lost+found").mkdir()
+    (tmp_path / "lost+found/snapshot_200.bin.zstd").write_bytes(b"content")
+    assert find_clickhouse_files(tmp_path) is None
