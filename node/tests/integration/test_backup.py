@@ -86,6 +86,8 @@ def test_backup_taken_under_write_load_can_be_restored(tmp_path: Path, client_of
         assert backup["location"] == f"{backups.as_uri()}/{backup['name']}.snap"
         repeat = ("backup", "create", backup["location"], "--if-absent", "--endpoints")
         assert run(*repeat, endpoints)[0] == backup | {"existed": True}
+        _, error = run(*repeat, endpoints, "--work-dir", tmp_path / "missing", code=1)
+        assert "use --work-dir to choose another directory" in error
 
     peer_port = free_port()
     restored, _ = run(

@@ -13,6 +13,8 @@ import hashlib
 import os
 import shutil
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -98,29 +100,21 @@ def create_backup(
     """
     if name:
         repository.check_absent(name)
-    try:
-        with TemporaryDirectory(prefix="raftkeeper-backup-", dir=work_dir) as directory:
-            file = Path(directory) / "snapshot"
-            deadline = time.monotonic() + client.access.timeout_s
-            while True:
-                try:
-                    status = _fetch_from_any(client, file, progress)
-                    break
-                except AdminError:
-                    if time.monotonic() > deadline:
-                        raise
-                time.sleep(RETRY_S)
-            progress("Verifying", 0, 0)
-            file, record = prepare_backup(file, path, name)
-            member_id = status["identity"]["member_id"]
-            record = replace(record, member_id=member_id, version=status["version"])
-            repository.store(record, file, progress)
-    except OSError as error:
-        raise BackupError(
-            f"{error.filename or 'temporary file'}: {error.strerror or error}; use --work-dir to choose "
-            "another directory "
-            "for the temporary snapshot"
-        ) from error
+    with _temporary_snapshot(work_dir) as file:
+        deadline = time.monotonic() + client.access.timeout_s
+        while True:
+            try:
+                status = _fetch_from_any(client, file, progress)
+                break
+            except AdminError:
+                if time.monotonic() > deadline:
+                    raise
+            time.sleep(RETRY_S)
+        progress("Verifying", 0, 0)
+        backup, record = prepare_backup(file, path, name)
+        member_id = status["identity"]["member_id"]
+        record = replace(record, member_id=member_id, version=status["version"])
+        repository.store(record, backup, progress)
     return record
 
 
@@ -140,8 +134,8 @@ def reuse_backup(
     ]
     if record.cluster_id not in {status["identity"]["cluster_id"] for status in statuses}:
         return None
-    with TemporaryDirectory(prefix="raftkeeper-backup-", dir=work_dir) as directory:
-        fetch_backup(repository, name, Path(directory) / "snapshot", no_progress)
+    with _temporary_snapshot(work_dir) as file:
+        fetch_backup(repository, name, file, no_progress)
     return record
 
 
@@ -208,6 +202,18 @@ def read_snapshot(file: Path) -> LoadedSnapshot:
             f"but the data has index {engine.applied_index} and zxid {engine.last_zxid:#x}"
         )
     return LoadedSnapshot(meta, engine)
+
+
+@contextmanager
+def _temporary_snapshot(work_dir: Path | None) -> Iterator[Path]:
+    try:
+        with TemporaryDirectory(prefix="raftkeeper-backup-", dir=work_dir) as directory:
+            yield Path(directory) / "snapshot"
+    except OSError as error:
+        raise BackupError(
+            f"{error.filename or 'temporary file'}: {error.strerror or error}; use --work-dir to choose "
+            "another directory for the temporary snapshot"
+        ) from error
 
 
 def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> Status:
