@@ -48,3 +48,7 @@ async def test_health_check_fails_if_a_new_or_terminating_cluster_has_no_task(
     api.objects.by_key.clear()
     put_cluster(api, "new")
     assert "ns/new" in await unhealthy_reason(api, kube)
+
+
+def test_default_node_image_is_not_pulled_from_a_public_registry() -> None:
+    assert read_settings([], {}).node_image == "localhost/raftkeeper"

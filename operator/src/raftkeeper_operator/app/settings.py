@@ -74,7 +74,7 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
     add("--listen", "::", "listen address for health probes and metrics; :: is dual-stack")
     add("--port", "8080", "port for health probes and metrics")
     add("--cluster-domain", "cluster.local", "the Kubernetes cluster's DNS domain")
-    add("--node-image", "raftkeeper", "default image repository for RaftKeeper nodes")
+    add("--node-image", "localhost/raftkeeper", "default image repository for RaftKeeper nodes")
     add(
         "--runbook-base",
         "",
