@@ -266,6 +266,7 @@ def test_volume_alert_matches_only_its_own_clusters_volumes() -> None:
     """The alert for cluster `zoo` must not match the volumes of cluster `zoo-x`."""
     for spec, ours, others in (
         ({}, ["data-zoo-0", "log-zoo-12"], ["data-zoo-x-0", "data-zoo-a-0", "backups-zoo-0"]),
+        ({"observers": {"replicas": 1}}, ["data-zoo-observer-0"], ["data-zoo-x-observer-0"]),
         ({"placement": {"zones": ["a", "b"]}}, ["data-zoo-a-0", "log-zoo-b-1"], ["data-zoo-x-0"]),
     ):
         (group,) = build_prometheus_rule(make_cluster(spec))["spec"]["groups"]

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.names import OBSERVERS
 from raftkeeper_operator.api.scalars import format_duration
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 
@@ -215,9 +216,8 @@ def _alerting_rule(cluster: ClusterContext, alert: Alert) -> Object:
     series = f'{{namespace="{cluster.namespace}",{CLUSTER_LABEL}="{cluster.name}"}}'
     # Select volume claims by full StatefulSet name, because a prefix could also match the claims of another cluster
     # with a similar name.
-    stateful_sets = {
-        cluster.names.stateful_set(zone) for zone in (None, *cluster.spec.placement.zones)
-    }
+    zones = (None, OBSERVERS, *cluster.spec.placement.zones)
+    stateful_sets = {cluster.names.stateful_set(zone) for zone in zones}
     claims = (
         f'{{namespace="{cluster.namespace}",'
         f'persistentvolumeclaim=~"(data|log)-({"|".join(sorted(stateful_sets))})-[0-9]+"}}'

@@ -437,8 +437,8 @@ spec:
         summary: 'the volume of {{ $labels.pod }} in default/zoo is full: writes are rejected'
         runbook: docs/runbook/writes-rejected.md
     - alert: RaftKeeperVolumeNearlyFull
-      expr: kubelet_volume_stats_available_bytes{namespace="default",persistentvolumeclaim=~"(data|log)-(zoo|zoo-a|zoo-b|zoo-c)-[0-9]+"}
-        / kubelet_volume_stats_capacity_bytes{namespace="default",persistentvolumeclaim=~"(data|log)-(zoo|zoo-a|zoo-b|zoo-c)-[0-9]+"}
+      expr: kubelet_volume_stats_available_bytes{namespace="default",persistentvolumeclaim=~"(data|log)-(zoo|zoo-a|zoo-b|zoo-c|zoo-observer)-[0-9]+"}
+        / kubelet_volume_stats_capacity_bytes{namespace="default",persistentvolumeclaim=~"(data|log)-(zoo|zoo-a|zoo-b|zoo-c|zoo-observer)-[0-9]+"}
         < 0.15
       for: 10m
       labels:
