@@ -351,11 +351,11 @@ docs-serve: docs ## Build the site and serve it on 127.0.0.1:8000
 # Helm comes last, so that the other files are current even without it.
 .PHONY: generate
 generate: engine ## Regenerate the CRDs, install.yaml and the reference pages
-	$(BIN)/python -m raftkeeper.admin.openapi node/python/raftkeeper/admin/openapi.json
+	$(BIN)/python tools/make_openapi.py node/python/raftkeeper/admin/openapi.json
 	$(BIN)/raftkeeper config reference >docs/reference/configuration.md
-	$(BIN)/python -m raftkeeper.cli.reference >docs/reference/cli.md
-	$(BIN)/python -m raftkeeper_operator.api.crd crds
-	$(BIN)/python -m raftkeeper_operator.api.reference docs/reference/resources.md
+	$(BIN)/python tools/make_cli_reference.py >docs/reference/cli.md
+	$(BIN)/python tools/make_crds.py crds
+	$(BIN)/python tools/make_resource_reference.py docs/reference/resources.md
 	$(BIN)/python tools/make_dashboard.py
 	$(BIN)/python tools/make_install.py --helm $(HELM)
 

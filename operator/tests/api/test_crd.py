@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 import yaml
+from make_crds import RESOURCES, CustomResource, build_crd, crd_files
+from make_resource_reference import reference_page
 
 from raftkeeper_operator.api.backup import RaftKeeperBackup
 from raftkeeper_operator.api.cluster import ClusterSpec, RaftKeeperCluster
-from raftkeeper_operator.api.crd import RESOURCES, CustomResource, build_crd, crd_files
-from raftkeeper_operator.api.reference import reference_page
 
 ROOT = Path(__file__).parents[3]
 

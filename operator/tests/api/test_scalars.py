@@ -4,12 +4,12 @@ from contextlib import suppress
 from typing import Annotated, Any
 
 import pytest
+from make_crds import RESOURCES
 from pydantic import StringConstraints, TypeAdapter, ValidationError
 from tests.api.cel import evaluate
 from tests.api.test_crd import nodes, schema_of
 
 from harness.units import DURATIONS_MS, INVALID_DURATIONS, INVALID_SIZES, SIZES_BYTES
-from raftkeeper_operator.api.crd import RESOURCES
 from raftkeeper_operator.api.scalars import (
     cel_ms,
     format_duration,

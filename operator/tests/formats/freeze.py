@@ -1,7 +1,7 @@
-"""Writes the frozen sample of this version: `python -m tests.formats.freeze VERSION`, from the operator directory.
+"""Writes the frozen sample of this version.
 
 The sample is a RaftKeeperCluster with its status, and the objects in which the operator keeps its state. The
-operator writes them against the fake Kubernetes of the flow tests. See docs/reference/versioning.md.
+operator writes them against the fake Kubernetes of the flow tests. docs/reference/versioning.md has the command.
 """
 
 import asyncio
@@ -11,6 +11,7 @@ import tempfile
 from pathlib import Path
 
 import yaml
+from make_crds import RESOURCES
 from tests.api.test_crd import defaulted, schema_of
 from tests.fake_api.objects import Object
 from tests.fake_api.server import FakeApi
@@ -19,7 +20,6 @@ from tests.flow.keepers import Keepers, KeeperServers
 from tests.flow.test_flow import World
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.api.crd import RESOURCES
 from raftkeeper_operator.clients.keeper import KeeperClient, open_session
 from raftkeeper_operator.clients.kube import Kube
 

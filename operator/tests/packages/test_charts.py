@@ -1,6 +1,5 @@
 """Tests for the Helm charts, install.yaml, examples, alerts and dashboard."""
 
-import importlib.util
 import os
 import re
 import shutil
@@ -8,11 +7,13 @@ import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
-from types import ModuleType
 from typing import Any
 
+import make_dashboard
+import make_install
 import pytest
 import yaml
+from make_crds import RESOURCES, build_crd
 from prometheus_client import generate_latest
 from tests.fake_api.rbac import granted
 from tests.manifests.clusters import OPERATOR, make_cluster
@@ -20,7 +21,6 @@ from tests.manifests.clusters import OPERATOR, make_cluster
 import raftkeeper_operator
 from raftkeeper.admin.prometheus import exported_name
 from raftkeeper_operator.api.conditions import NORMAL_REASONS, Reason, runbook_page
-from raftkeeper_operator.api.crd import RESOURCES, build_crd
 from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients import resources
 from raftkeeper_operator.manifests.monitoring import build_prometheus_rule
@@ -45,16 +45,6 @@ def render(chart: str, *settings: str) -> list[dict[str, Any]]:
     rendered = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
     assert rendered.returncode == 0, rendered.stderr
     return documents(rendered.stdout)
-
-
-def tool(name: str) -> ModuleType:
-    """Import a script from tools/, which is not a package."""
-    spec = importlib.util.spec_from_file_location(name, ROOT / "tools" / f"{name}.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
 
 
 def unknown_fields(schema: dict[str, Any], value: Any, path: str = "") -> Iterator[str]:
@@ -125,7 +115,7 @@ def test_roles_grant_no_wildcard_or_escalating_permissions() -> None:
 
 
 def test_committed_dashboard_is_up_to_date() -> None:
-    rendered = tool("make_dashboard").written()
+    rendered = make_dashboard.written()
     committed = OPERATOR_CHART / "files" / "dashboard.json"
     assert committed.read_text(encoding="utf-8") == rendered, "run make generate"
 
@@ -138,7 +128,7 @@ def alerts() -> list[dict[str, Any]]:
 
 
 def test_every_metric_in_alerts_and_dashboard_exists() -> None:
-    rows = tool("make_dashboard").ROWS.values()
+    rows = make_dashboard.ROWS.values()
     expressions = [query for row in rows for panel in row for query, _ in panel.queries]
     expressions += [alert["expr"] for alert in alerts()]
     words = set()
@@ -180,7 +170,7 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
 def test_promtool_accepts_the_alerts_the_dashboard_and_the_operators_metrics(
     tmp_path: Path,
 ) -> None:
-    rows = tool("make_dashboard").ROWS.values()
+    rows = make_dashboard.ROWS.values()
     queries = [query for row in rows for panel in row for query, _ in panel.queries]
     panels = [
         {"record": f"panel_{number}", "expr": query.replace("$__rate_interval", "1m")}
@@ -369,5 +359,5 @@ def test_cluster_chart_output_matches_the_crd_schema() -> None:
 
 @needs_helm
 def test_committed_install_yaml_is_up_to_date() -> None:
-    rendered = tool("make_install").render(str(HELM))
+    rendered = make_install.render(str(HELM))
     assert (ROOT / "install.yaml").read_text(encoding="utf-8") == rendered, "run make generate"

@@ -44,7 +44,7 @@ from raftkeeper.server.settings.section import is_secret
 from raftkeeper.server.view import NodeParts
 
 OPENAPI_FILE = Path(__file__).with_name("openapi.json")
-"""The OpenAPI document. `admin.openapi` generates it in advance, because that takes too long for the event loop."""
+"""The OpenAPI document. `make generate` writes it in advance, because that takes too long for the event loop."""
 
 
 class MemberApi:

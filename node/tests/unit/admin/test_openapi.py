@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
+from make_openapi import render_document
+
 from raftkeeper.admin.member_api import OPENAPI_FILE
-from raftkeeper.admin.openapi import render_document
 from raftkeeper.protocol.admin_models.route import Role
 from raftkeeper.protocol.admin_routes import ROUTES
 

@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from make_cli_reference import build_reference
 from typer.testing import CliRunner
 
 from raftkeeper.cli.app import ENTRIES, app, find_commands, load_command
 from raftkeeper.cli.output import progress_bar
-from raftkeeper.cli.reference import build_reference
 from raftkeeper.server.settings.sources import load_config
 
 ROOT = Path(__file__).parents[4]
@@ -195,5 +195,5 @@ def test_progress_bar_is_drawn_on_terminal() -> None:
 
 
 def test_command_reference_is_up_to_date() -> None:
-    """To fix a failure, run `python -m raftkeeper.cli.reference > docs/reference/cli.md`."""
+    """To fix a failure, run `make generate`."""
     assert (ROOT / "docs" / "reference" / "cli.md").read_text() == build_reference()

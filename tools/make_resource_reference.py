@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from raftkeeper_operator.api.crd import RESOURCES, CustomResource, build_crd
+from make_crds import RESOURCES, CustomResource, build_crd
+
 from raftkeeper_operator.api.scalars import (
     DURATION_OR_NEVER_PATTERN,
     DURATION_PATTERN,
