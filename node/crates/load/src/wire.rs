@@ -1,29 +1,24 @@
 //! The subset of the ZooKeeper client protocol that the load generator needs.
 
 use std::io;
-use std::time::Duration;
 
 const OP_CREATE: i32 = 1;
 const OP_DELETE: i32 = 2;
-const OP_EXISTS: i32 = 3;
 const OP_GET_DATA: i32 = 4;
 const OP_SET_DATA: i32 = 5;
 const OP_GET_CHILDREN: i32 = 8;
 const OP_PING: i32 = 11;
 pub const OP_MULTI: i32 = 14;
 pub const OP_MULTI_READ: i32 = 22;
-const OP_SET_WATCHES: i32 = 101;
 const OP_CLOSE: i32 = -11;
 const OP_ERROR: i32 = -1;
 
 pub const XID_EVENT: i32 = -1;
 pub const XID_PING: i32 = -2;
-pub const XID_SET_WATCHES: i32 = -8;
 
 /// Maximum response length. No expected response is nearly this large, so a larger length means that frame boundaries
 /// were lost.
 const REPLY_BYTES_MAX: usize = 64 << 20;
-const PROTOCOL_VERSION: i32 = 0;
 const STAT_BYTES: usize = 68;
 const ANY_VERSION: i32 = -1;
 const PERMS_ALL: i32 = 31;
@@ -45,9 +40,6 @@ pub enum Op<'a> {
     Set(&'a str, &'a [u8]),
     List(&'a str),
     ListAndWatch(&'a str),
-    ExistsAndWatch(&'a str),
-    /// Restores watches on missing znodes after a reconnect. Holds the last zxid that the client has seen.
-    SetExistsWatches(i64, &'a [String]),
     Ping,
     Close,
 }
@@ -60,8 +52,6 @@ impl Op<'_> {
             Self::Get(_) => OP_GET_DATA,
             Self::Set(..) => OP_SET_DATA,
             Self::List(_) | Self::ListAndWatch(_) => OP_GET_CHILDREN,
-            Self::ExistsAndWatch(_) => OP_EXISTS,
-            Self::SetExistsWatches(..) => OP_SET_WATCHES,
             Self::Ping => OP_PING,
             Self::Close => OP_CLOSE,
         }
@@ -90,21 +80,6 @@ impl Op<'_> {
             Self::Get(path) | Self::List(path) | Self::ListAndWatch(path) => {
                 put_buffer(out, path.as_bytes());
                 out.push(matches!(self, Self::ListAndWatch(_)).into());
-            }
-            Self::ExistsAndWatch(path) => {
-                put_buffer(out, path.as_bytes());
-                out.push(1);
-            }
-            Self::SetExistsWatches(zxid, paths) => {
-                out.extend_from_slice(&zxid.to_be_bytes());
-                // A setWatches request has three lists: data watches, exists watches and child watches. Only the
-                // second is used here.
-                for list in [&[], paths, &[]] {
-                    put_i32(out, list.len() as i32);
-                    for path in list {
-                        put_buffer(out, path.as_bytes());
-                    }
-                }
             }
             Self::Ping | Self::Close => (),
         }
@@ -142,34 +117,6 @@ pub fn put_request(out: &mut Vec<u8>, xid: i32, code: i32, body: impl FnOnce(&mu
     body(out);
     let length = (out.len() - start - 4) as i32;
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
-}
-
-/// The ID and password of a session. The default value requests a new session.
-#[derive(Default)]
-pub struct Credentials {
-    pub session: i64,
-    password: [u8; 16],
-}
-
-impl Credentials {
-    /// Appends the handshake that opens or resumes this session.
-    pub fn put_handshake(&self, out: &mut Vec<u8>, last_zxid: i64, timeout: Duration) {
-        let mut body = Vec::new();
-        put_i32(&mut body, PROTOCOL_VERSION);
-        body.extend_from_slice(&last_zxid.to_be_bytes());
-        put_i32(&mut body, timeout.as_millis() as i32);
-        body.extend_from_slice(&self.session.to_be_bytes());
-        put_buffer(&mut body, &self.password);
-        put_buffer(out, &body);
-    }
-
-    /// Decodes the response to a handshake. Returns `None` if the session has expired.
-    pub fn decode(mut frame: &[u8]) -> io::Result<Option<Self>> {
-        let (_version, timeout_ms) = (take_i32(&mut frame)?, take_i32(&mut frame)?);
-        let session = take_i64(&mut frame)?;
-        let password = take_buffer(&mut frame)?.try_into().map_err(|_| malformed())?;
-        Ok((timeout_ms > 0).then_some(Self { session, password }))
-    }
 }
 
 /// Removes the first frame from `bytes` and returns its content. Returns `None` if the frame is incomplete.
@@ -248,11 +195,11 @@ pub fn malformed() -> io::Error {
     io::Error::other("the server sent a malformed response")
 }
 
-fn put_i32(out: &mut Vec<u8>, value: i32) {
+pub fn put_i32(out: &mut Vec<u8>, value: i32) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
-fn put_buffer(out: &mut Vec<u8>, bytes: &[u8]) {
+pub fn put_buffer(out: &mut Vec<u8>, bytes: &[u8]) {
     put_i32(out, bytes.len() as i32);
     out.extend_from_slice(bytes);
 }
@@ -261,19 +208,19 @@ fn take<'a>(bytes: &mut &'a [u8], count: usize) -> io::Result<&'a [u8]> {
     bytes.split_off(..count).ok_or_else(malformed)
 }
 
-fn take_i32(bytes: &mut &[u8]) -> io::Result<i32> {
+pub fn take_i32(bytes: &mut &[u8]) -> io::Result<i32> {
     let (value, rest) = bytes.split_first_chunk().ok_or_else(malformed)?;
     *bytes = rest;
     Ok(i32::from_be_bytes(*value))
 }
 
-fn take_i64(bytes: &mut &[u8]) -> io::Result<i64> {
+pub fn take_i64(bytes: &mut &[u8]) -> io::Result<i64> {
     let (value, rest) = bytes.split_first_chunk().ok_or_else(malformed)?;
     *bytes = rest;
     Ok(i64::from_be_bytes(*value))
 }
 
-fn take_buffer<'a>(bytes: &mut &'a [u8]) -> io::Result<&'a [u8]> {
+pub fn take_buffer<'a>(bytes: &mut &'a [u8]) -> io::Result<&'a [u8]> {
     let length = take_i32(bytes)?;
     take(bytes, length.max(0) as usize)
 }

@@ -10,9 +10,10 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::time::{Duration, Instant};
 
-use raftkeeper_load::wire::{self, CreateMode, Credentials, Op, Reply};
+use raftkeeper_load::wire::{self, CreateMode, Op, Reply};
 use socket2::{Domain, Socket, Type};
 
+use super::messages::{Credentials, XID_SET_WATCHES, put_exists_watch, put_set_watches};
 use super::{Context, FleetPlan, FleetStatus};
 
 const BACKOFF_MS: u64 = 1000;
@@ -181,10 +182,10 @@ impl Client {
             (0..*watches).map(|number| format!("{parent}/missing-{number}")).collect();
         let mut requests = Vec::new();
         if self.lost_at.is_some() {
-            put(&mut requests, wire::XID_SET_WATCHES, Op::SetExistsWatches(self.last_zxid, &paths));
+            put_set_watches(&mut requests, self.last_zxid, &paths);
         } else {
             for path in &paths {
-                put(&mut requests, XID_OTHER, Op::ExistsAndWatch(path));
+                put_exists_watch(&mut requests, XID_OTHER, path);
             }
             let own = format!("{parent}/client-{:x}", self.credentials.session);
             put(&mut requests, XID_READY, Op::Create(&own, b"", CreateMode::Ephemeral));
@@ -206,7 +207,7 @@ impl Client {
         if reply.xid > 0 {
             self.last_zxid = self.last_zxid.max(reply.zxid);
         }
-        if matches!(reply.xid, XID_READY | wire::XID_SET_WATCHES) {
+        if matches!(reply.xid, XID_READY | XID_SET_WATCHES) {
             (self.state, self.attempts) = (State::Connected, 0);
             status.connected += 1;
             if let Some(lost_at) = self.lost_at.take() {

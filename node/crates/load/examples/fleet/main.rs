@@ -8,6 +8,7 @@
 //! It exits at the end of the input, without closing its sessions. `tests/harness/fleet.py` builds and runs it.
 
 mod client;
+mod messages;
 
 use std::collections::BTreeSet;
 use std::error::Error;

@@ -1,0 +1,63 @@
+//! The messages that only a fleet sends: the handshake, and watches on missing znodes.
+
+use std::io;
+use std::time::Duration;
+
+use raftkeeper_load::wire::{
+    malformed, put_buffer, put_i32, put_request, take_buffer, take_i32, take_i64,
+};
+
+const PROTOCOL_VERSION: i32 = 0;
+const OP_EXISTS: i32 = 3;
+const OP_SET_WATCHES: i32 = 101;
+pub const XID_SET_WATCHES: i32 = -8;
+
+/// The ID and password of a session. The default value requests a new session.
+#[derive(Default)]
+pub struct Credentials {
+    pub session: i64,
+    password: [u8; 16],
+}
+
+impl Credentials {
+    /// Appends the handshake that opens or resumes this session.
+    pub fn put_handshake(&self, out: &mut Vec<u8>, last_zxid: i64, timeout: Duration) {
+        let mut body = Vec::new();
+        put_i32(&mut body, PROTOCOL_VERSION);
+        body.extend_from_slice(&last_zxid.to_be_bytes());
+        put_i32(&mut body, timeout.as_millis() as i32);
+        body.extend_from_slice(&self.session.to_be_bytes());
+        put_buffer(&mut body, &self.password);
+        put_buffer(out, &body);
+    }
+
+    /// Decodes the response to a handshake. Returns `None` if the session has expired.
+    pub fn decode(mut frame: &[u8]) -> io::Result<Option<Self>> {
+        let (_version, timeout_ms) = (take_i32(&mut frame)?, take_i32(&mut frame)?);
+        let session = take_i64(&mut frame)?;
+        let password = take_buffer(&mut frame)?.try_into().map_err(|_| malformed())?;
+        Ok((timeout_ms > 0).then_some(Self { session, password }))
+    }
+}
+
+/// Appends an exists request that sets a watch.
+pub fn put_exists_watch(out: &mut Vec<u8>, xid: i32, path: &str) {
+    put_request(out, xid, OP_EXISTS, |out| {
+        put_buffer(out, path.as_bytes());
+        out.push(1);
+    });
+}
+
+/// Appends the request that restores watches on missing znodes after a reconnect.
+pub fn put_set_watches(out: &mut Vec<u8>, last_zxid: i64, paths: &[String]) {
+    put_request(out, XID_SET_WATCHES, OP_SET_WATCHES, |out| {
+        out.extend_from_slice(&last_zxid.to_be_bytes());
+        // The request has three lists: data watches, exists watches and child watches.
+        for list in [&[], paths, &[]] {
+            put_i32(out, list.len() as i32);
+            for path in list {
+                put_buffer(out, path.as_bytes());
+            }
+        }
+    });
+}
