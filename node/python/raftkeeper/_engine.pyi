@@ -586,18 +586,13 @@ class Engine:
 
 _Identities: TypeAlias = Sequence[tuple[str, str]]
 """Verified (scheme, ID) pairs for ACL checks. Empty for an anonymous caller; ("super", "") bypasses ACLs."""
-_Stat: TypeAlias = tuple[int, int, int, int, int, int, int, int, int, int, int]
-"""The fields of a znode's Stat.
-
-They are czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral owner, data length, number of children
-and pzxid.
-"""
 _ZnodeKind: TypeAlias = Literal["persistent", "ephemeral", "container", "ttl"]
 _WatchKind: TypeAlias = Literal["data", "children", "persistent", "recursive"]
 
 @type_check_only
 class ZnodeInfo(TypedDict):
-    stat: _Stat
+    stat: bytes
+    """The Stat in wire format."""
     kind: _ZnodeKind
     ttl_ms: int | None
     acl: list[tuple[int, str, str]]
@@ -610,8 +605,8 @@ class ZnodeInfo(TypedDict):
 class ChildInfo(TypedDict):
     name: str
     kind: _ZnodeKind
-    stat: _Stat | None
-    """The child's Stat, or None if the caller may not read the child."""
+    stat: bytes | None
+    """The child's encoded Stat, or None if the caller may not read the child."""
 
 @type_check_only
 class ChildPage(TypedDict):

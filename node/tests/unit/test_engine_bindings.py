@@ -361,8 +361,10 @@ def test_inspector_returns_the_same_stat_as_a_client_read(node: Node) -> None:
     node.engine.feed(conn, b"".join(writes), 1000)
     node.commit()
     [response] = parse_responses(node.engine.feed(conn, read_request_frame(5, EXISTS, "/a"), 1000))
-    stat = struct.unpack(">qqqqiiiqiiq", response.body)
-    assert Inspector(node.engine).znode("/a", [])["stat"] == stat
+    inspector = Inspector(node.engine)
+    assert inspector.znode("/a", [])["stat"] == response.body
+    [child] = inspector.children("/", [], limit=1, contains="a")["children"]
+    assert child["stat"] == response.body
 
 
 def test_inspector_rejects_invalid_arguments(node: Node) -> None:

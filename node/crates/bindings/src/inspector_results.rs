@@ -8,7 +8,7 @@ use raftkeeper_engine::front::{
     SessionInfo, SessionPage, SlowRequest, SlowRequests, ThrottleInfo, ThrottleTarget, WatchInfo,
 };
 use raftkeeper_engine::machine::{
-    ChildInfo, ChildListUsage, ChildPage, Kind, Stat, SubtreeUsage, Usage, ZnodeInfo,
+    ChildInfo, ChildListUsage, ChildPage, Kind, SubtreeUsage, Usage, ZnodeInfo,
 };
 
 pub type Row<'py> = Bound<'py, PyDict>;
@@ -34,7 +34,7 @@ pub fn rows<'py, T>(
 
 pub fn znode<'py>(py: Python<'py>, znode: &ZnodeInfo) -> Dict<'py> {
     let ttl_ms = if let Kind::Ttl(ttl_ms) = znode.kind { Some(ttl_ms) } else { None };
-    dict!(py, znode => [acl], stat = stat(znode.stat), kind = kind(znode.kind), ttl_ms = ttl_ms)
+    dict!(py, znode => [acl, stat], kind = kind(znode.kind), ttl_ms = ttl_ms)
 }
 
 pub fn child_page<'py>(py: Python<'py>, page: &ChildPage) -> Dict<'py> {
@@ -43,23 +43,7 @@ pub fn child_page<'py>(py: Python<'py>, page: &ChildPage) -> Dict<'py> {
 }
 
 fn child<'py>(py: Python<'py>, child: &ChildInfo) -> Dict<'py> {
-    dict!(py, child => [name], kind = kind(child.kind), stat = child.stat.map(stat))
-}
-
-const fn stat(stat: Stat) -> (i64, i64, i64, i64, i32, i32, i32, i64, usize, u32, i64) {
-    (
-        stat.czxid,
-        stat.mzxid,
-        stat.ctime,
-        stat.mtime,
-        stat.version,
-        stat.cversion,
-        stat.aversion,
-        stat.ephemeral_owner,
-        stat.data_length,
-        stat.num_children,
-        stat.pzxid,
-    )
+    dict!(py, child => [name, stat], kind = kind(child.kind))
 }
 
 const fn kind(kind: Kind) -> &'static str {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
-use raftkeeper_engine::machine::put_stat;
+use raftkeeper_engine::machine::encode_stat;
 use raftkeeper_engine::replay::{self, Change, Until};
 
 use crate::errors::to_py;
@@ -99,15 +99,8 @@ impl Replay {
     fn read(&mut self, path: &str) -> Option<ZnodeRow> {
         let machine = &self.0.get().machine;
         let znode = machine.store().read(machine.store().lookup(path)?)?;
-        let (mut stat, meta) = (Vec::new(), znode.meta);
-        put_stat(&meta, znode.data.map_or(0, <[u8]>::len), znode.num_children, &mut stat);
-        Some((
-            znode.data.map(<[u8]>::to_vec),
-            machine.acl(meta.acl).to_vec(),
-            stat,
-            meta.owner,
-            meta.creates,
-        ))
+        let (data, meta) = (znode.data.map(<[u8]>::to_vec), znode.meta);
+        Some((data, machine.acl(meta.acl).to_vec(), encode_stat(&znode), meta.owner, meta.creates))
     }
 
     fn record_sequence_counters(&mut self) {

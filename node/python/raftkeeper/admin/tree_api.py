@@ -21,7 +21,7 @@ from raftkeeper.protocol.admin_models.tree import (
     Znode,
     ZnodeQuery,
 )
-from raftkeeper.protocol.wire import format_hex, format_permissions
+from raftkeeper.protocol.wire import format_hex, format_permissions, take_stat
 
 if TYPE_CHECKING:
     from raftkeeper import _engine
@@ -128,18 +128,18 @@ class TreeApi:
         return usage
 
 
-def _describe_stat(stat: "_engine._Stat", kind: str) -> Stat:
-    czxid, mzxid, ctime, mtime, version, cversion, aversion, owner, length, children, pzxid = stat
+def _describe_stat(encoded: bytes, kind: str) -> Stat:
+    stat, _ = take_stat(encoded, 0)
     return Stat(
-        czxid=format_hex(czxid),
-        mzxid=format_hex(mzxid),
-        pzxid=format_hex(pzxid),
-        ctime=ctime,
-        mtime=mtime,
-        version=version,
-        cversion=cversion,
-        aversion=aversion,
-        ephemeral_owner=format_hex(owner) if kind == "ephemeral" else None,
-        data_length=length,
-        num_children=children,
+        czxid=format_hex(stat.czxid),
+        mzxid=format_hex(stat.mzxid),
+        pzxid=format_hex(stat.pzxid),
+        ctime=stat.ctime,
+        mtime=stat.mtime,
+        version=stat.version,
+        cversion=stat.cversion,
+        aversion=stat.aversion,
+        ephemeral_owner=format_hex(stat.owner) if kind == "ephemeral" else None,
+        data_length=stat.data_length,
+        num_children=stat.children,
     )

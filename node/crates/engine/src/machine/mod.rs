@@ -107,7 +107,7 @@ pub use sessions::{
 };
 pub use set::SetAcl;
 pub use snapshot::Corrupt;
-pub use stat::{Kind, Stat, put as put_stat};
+pub use stat::{Kind, encode_stat, put as put_stat};
 pub use state_import::{StateImport, ZnodeHash, no_hash};
 #[cfg(test)]
 pub use tests::import::record as import_record;

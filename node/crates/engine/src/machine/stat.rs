@@ -60,39 +60,11 @@ impl Kind {
     }
 }
 
-/// The fields of a `Stat` as clients see them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stat {
-    pub czxid: i64,
-    pub mzxid: i64,
-    pub ctime: i64,
-    pub mtime: i64,
-    pub version: i32,
-    pub cversion: i32,
-    pub aversion: i32,
-    pub ephemeral_owner: i64,
-    pub data_length: usize,
-    pub num_children: u32,
-    pub pzxid: i64,
-}
-
-impl Stat {
-    pub(super) fn of(znode: &Znode<'_>) -> Self {
-        let Meta { czxid, mzxid, pzxid, ctime, mtime, version, aversion, .. } = znode.meta;
-        Self {
-            czxid,
-            mzxid,
-            ctime,
-            mtime,
-            version,
-            cversion: cversion(&znode.meta, znode.num_children),
-            aversion,
-            ephemeral_owner: ephemeral_owner(&znode.meta),
-            data_length: znode.data.map_or(0, <[u8]>::len),
-            num_children: znode.num_children,
-            pzxid,
-        }
-    }
+/// Returns the `Stat` of a znode in wire format.
+pub fn encode_stat(znode: &Znode<'_>) -> Vec<u8> {
+    let mut out = Vec::with_capacity(BYTES);
+    put(&znode.meta, znode.data.map_or(0, <[u8]>::len), znode.num_children, &mut out);
+    out
 }
 
 /// Returns the cversion that clients see: the number of child creations plus child deletions. Only creations

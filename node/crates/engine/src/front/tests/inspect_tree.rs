@@ -141,9 +141,10 @@ fn inspection_enforces_acls_and_masks_digests_for_non_admins() {
     assert_eq!(machine.inspect_children("/q/private", &[], query), Err(InspectError::NoAuth));
     assert_eq!(machine.inspect_znode("/missing", &[]), Err(InspectError::NoNode));
     let znode = machine.inspect_znode("/q/private", &bob);
+    let data_length = |stat: &[u8]| Reader::new(&stat[52..]).i32();
     assert_eq!(
-        znode.map(|znode| (znode.kind, znode.stat.data_length, znode.acl)),
-        Ok((Kind::Persistent, 3, vec![(1, "digest".into(), "bob:x".into())]))
+        znode.map(|znode| (znode.kind, data_length(&znode.stat), znode.acl)),
+        Ok((Kind::Persistent, Ok(3), vec![(1, "digest".into(), "bob:x".into())]))
     );
     let children = page(&node, None, 10, "").children;
     assert_eq!(children.iter().map(|c| c.stat.is_some()).collect::<Vec<_>>(), [true, false]);

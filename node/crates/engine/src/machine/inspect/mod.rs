@@ -7,7 +7,7 @@ pub use child_cursor::ChildCursor;
 pub use usage::{ChildListUsage, SubtreeUsage, Usage, UsageScan};
 
 use super::acl_list::Entries;
-use super::stat::{Kind, Stat};
+use super::stat::{Kind, encode_stat};
 use super::{Machine, acl, path};
 use crate::auth::AuthId;
 use crate::store::{NodeId, Znode};
@@ -32,7 +32,8 @@ pub enum InspectError {
 /// The metadata of one znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZnodeInfo {
-    pub stat: Stat,
+    /// The `Stat` in wire format.
+    pub stat: Vec<u8>,
     pub kind: Kind,
     /// The znode's ACL entries, as (permissions, scheme, ID).
     pub acl: Vec<(i32, String, String)>,
@@ -42,8 +43,8 @@ pub struct ZnodeInfo {
 pub struct ChildInfo {
     pub name: String,
     pub kind: Kind,
-    /// The child's `Stat`, or `None` if the caller may not read the child.
-    pub stat: Option<Stat>,
+    /// The child's encoded `Stat`, or `None` if the caller may not read the child.
+    pub stat: Option<Vec<u8>>,
 }
 
 /// The parameters for requesting one page of a znode's children.
@@ -90,7 +91,7 @@ impl Machine {
         let entries = Entries::new(&encoded).take(ACL_ENTRIES_MAX);
         let acl = entries.map(|entry| (entry.perms, entry.scheme.into(), entry.id.into()));
         Ok(ZnodeInfo {
-            stat: Stat::of(&znode),
+            stat: encode_stat(&znode),
             kind: Kind::of(znode.meta.owner),
             acl: acl.collect(),
         })
@@ -130,7 +131,7 @@ impl Machine {
                 child.data = self.own_config(path::CONFIG).or(child.data);
             }
             bytes += name.len();
-            let stat = self.can_read(child.meta.acl, auth).then(|| Stat::of(&child));
+            let stat = self.can_read(child.meta.acl, auth).then(|| encode_stat(&child));
             children.push(ChildInfo { name: name.into(), kind: Kind::of(child.meta.owner), stat });
         }
         Ok(ChildPage { children, total: znode.num_children, cursor })
