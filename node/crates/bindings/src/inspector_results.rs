@@ -1,6 +1,5 @@
 //! Converts the results of `Inspector` to the dictionaries that `_engine.pyi` describes.
 
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_engine::front::{
@@ -18,11 +17,12 @@ pub type Dict<'py> = PyResult<Row<'py>>;
 macro_rules! dict {
     ($py:ident, $source:expr => [$($field:ident),*] $(, $key:ident = $value:expr)* $(,)?) => {{
         let dict = PyDict::new($py);
-        $(dict.set_item(intern!($py, stringify!($field)), &$source.$field)?;)*
-        $(dict.set_item(intern!($py, stringify!($key)), $value)?;)*
+        $(dict.set_item(pyo3::intern!($py, stringify!($field)), &$source.$field)?;)*
+        $(dict.set_item(pyo3::intern!($py, stringify!($key)), $value)?;)*
         Ok(dict)
     }};
 }
+pub(crate) use dict;
 
 pub fn rows<'py, T>(
     py: Python<'py>,

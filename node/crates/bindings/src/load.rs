@@ -11,6 +11,8 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_load::{Channel, Histogram, Plan, Run, Tls};
 
+use crate::inspector_results::dict;
+
 #[pyclass(frozen, module = "raftkeeper._engine")]
 pub struct LoadTls(Tls);
 
@@ -151,21 +153,14 @@ impl LoadRun {
         for (step, histogram) in &measured.steps {
             steps.set_item(step.name(), buckets(histogram))?;
         }
-        let result = PyDict::new(py);
-        result.set_item("seconds", measured.duration.as_secs_f64())?;
-        result.set_item("completed", measured.completed)?;
-        result.set_item("requests", measured.requests)?;
-        result.set_item("offered", measured.offered)?;
-        result.set_item("unfinished", measured.unfinished)?;
-        result.set_item("dropped", measured.dropped)?;
-        result.set_item("latency", buckets(&measured.latency))?;
-        result.set_item("lag", buckets(&measured.lag))?;
-        result.set_item("steps", steps)?;
-        result.set_item("longest_silence_ms", measured.longest_silence().as_secs_f64() * 1e3)?;
-        result.set_item("generator_cpu_s", measured.cpu.as_secs_f64())?;
-        result.set_item("errors", measured.errors)?;
-        result.set_item("lost_connections", measured.lost_connections)?;
-        Ok(result)
+        dict!(py, measured => [completed, requests, offered, unfinished, dropped, errors, lost_connections],
+            seconds = measured.duration.as_secs_f64(),
+            latency = buckets(&measured.latency),
+            lag = buckets(&measured.lag),
+            steps = steps,
+            longest_silence_ms = measured.longest_silence().as_secs_f64() * 1e3,
+            generator_cpu_s = measured.cpu.as_secs_f64(),
+        )
     }
 }
 

@@ -4,7 +4,7 @@ use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
-use pyo3::types::{PyBytes, PyDict};
+use pyo3::types::{IntoPyDict, PyBytes, PyDict};
 use raftkeeper_engine::auth::AuthId;
 use raftkeeper_engine::entry::Request;
 use raftkeeper_engine::machine::{self, Changes, ClusterIdentity, StateImport as State};
@@ -172,11 +172,7 @@ impl StateImport {
     }
 
     fn counts<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        let out = PyDict::new(py);
-        for (name, count) in self.state.get().counts() {
-            out.set_item(name, count)?;
-        }
-        Ok(out)
+        self.state.get().counts().into_py_dict(py)
     }
 
     fn ephemeral_owners(&mut self, limit: usize) -> Vec<(i64, i32, usize)> {

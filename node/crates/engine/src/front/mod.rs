@@ -56,7 +56,7 @@ pub use error::FatalError;
 pub use inspect::{
     ConnectionInfo, SessionDetail, SessionInfo, SessionOrder, SessionPage, SessionQuery, WatchInfo,
 };
-pub use metrics::LATENCY_BOUNDS_US;
+pub use metrics::{ConnectionMetrics, LATENCY_BOUNDS_US};
 pub use proposal::queue::{BatchError, Proposal};
 pub use status::{ConnectionView, Cursor, Value};
 pub use throttle::{ThrottleInfo, ThrottleTarget, TooManyThrottles};

@@ -64,18 +64,9 @@ pub struct ConnectionView {
     pub session: i64,
     pub timeout_ms: i32,
     pub queued: usize,
-    pub received: u64,
-    pub sent: u64,
     /// ZooKeeper's short name of the last operation.
     pub last_op: &'static str,
-    pub established_us: i64,
-    pub last_cxid: i64,
-    pub last_zxid: i64,
-    pub last_response_us: i64,
-    pub last_latency_ms: i64,
-    pub min_latency_ms: i64,
-    pub mean_latency_ms: f64,
-    pub max_latency_ms: i64,
+    pub metrics: ConnectionMetrics,
 }
 
 impl Front {
@@ -267,24 +258,14 @@ fn slot_of(connection: &Connection) -> i64 {
 }
 
 fn view(connection: &Connection) -> ConnectionView {
-    let own = &connection.metrics;
     ConnectionView {
         address: connection.address.clone(),
         conn: connection.id,
         session: connection.session,
         timeout_ms: connection.timeout_ms,
         queued: connection.queue.len(),
-        received: own.received,
-        sent: own.sent,
-        last_op: short_name(own),
-        established_us: own.established_us,
-        last_cxid: own.last_cxid,
-        last_zxid: own.last_zxid,
-        last_response_us: own.last_response_us,
-        last_latency_ms: own.latency.last / 1000,
-        min_latency_ms: own.latency.min / 1000,
-        mean_latency_ms: own.latency.mean() / 1000.0,
-        max_latency_ms: own.latency.max / 1000,
+        last_op: short_name(&connection.metrics),
+        metrics: connection.metrics,
     }
 }
 
