@@ -225,11 +225,11 @@ impl Engine {
 
     fn capacities(&mut self) -> Vec<(u32, u64, bool)> {
         let convert = |one: &Capacity| (one.member, one.state_bytes_max, one.under_pressure);
-        self.with(|front| front.capacities().iter().map(convert).collect())
+        self.with(|front| front.machine().capacities().iter().map(convert).collect())
     }
 
     fn state_size(&mut self) -> (u64, u64) {
-        self.with(|front| front.state_size())
+        self.with(|front| (front.machine().state_bytes(), front.machine().memory_bytes()))
     }
 
     fn longest_child_list(&mut self) -> Option<(String, u64)> {
@@ -528,11 +528,11 @@ impl Engine {
     }
 
     fn znode_data(&mut self, path: &str) -> Option<Vec<u8>> {
-        self.with(|front| front.znode_data(path).map(<[u8]>::to_vec))
+        self.with(|front| front.machine().stored_data(path).map(<[u8]>::to_vec))
     }
 
     fn quota_totals(&mut self) -> (std::collections::BTreeMap<String, [i64; 4]>, usize) {
-        self.with(|front| front.quota_totals())
+        self.with(|front| front.machine().quota_totals())
     }
 
     fn quota_errors(&mut self) -> std::collections::BTreeMap<String, u64> {

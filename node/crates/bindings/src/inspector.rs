@@ -172,7 +172,7 @@ impl Inspector {
         limit: i64,
         session: Option<i64>,
     ) -> PyResult<Vec<results::Row<'py>>> {
-        let ended = self.with(py, |front| front.ended_sessions(session, clamp(limit)));
+        let ended = self.with(py, |front| front.session_history().ended(session, clamp(limit)));
         results::rows(py, &ended, results::ended_session)
     }
 
@@ -182,7 +182,7 @@ impl Inspector {
         py: Python<'py>,
         limit: i64,
     ) -> PyResult<Vec<results::Row<'py>>> {
-        let ended = self.with(py, |front| front.terminated_sessions(clamp(limit)));
+        let ended = self.with(py, |front| front.session_history().terminated(clamp(limit)));
         results::rows(py, &ended, results::ended_session)
     }
 
@@ -193,7 +193,8 @@ impl Inspector {
         limit: i64,
         session: Option<i64>,
     ) -> PyResult<Vec<results::Row<'py>>> {
-        let closed = self.with(py, |front| front.closed_connections(session, clamp(limit)));
+        let closed = self
+            .with(py, |front| front.session_history().closed_connections(session, clamp(limit)));
         results::rows(py, &closed, results::closed_connection)
     }
 

@@ -97,7 +97,7 @@ impl Front {
             Some(self.digest())
         };
         let is_finished = if payload.is_empty() {
-            self.begin(index, None)?;
+            self.machine.begin(index, None)?;
             true
         } else {
             self.apply_payload(index, payload, now_us)?
@@ -160,7 +160,7 @@ impl Front {
                 return Err(ApplyError::OutOfOrder { expected, got: index }.into());
             }
             None => {
-                self.begin(index, Some(entry.time_ms))?;
+                self.machine.begin(index, Some(entry.time_ms))?;
                 self.machine.set_rules(entry.rules);
                 Progress::default()
             }
@@ -176,10 +176,6 @@ impl Front {
         self.metrics.commits += 1;
         self.compact_after_entry(payload.len());
         Ok(true)
-    }
-
-    fn begin(&mut self, index: u64, time_ms: Option<i64>) -> Result<(), FatalError> {
-        Ok(self.machine.begin(index, time_ms)?)
     }
 
     /// Continues applying a batch. Returns whether it is finished.

@@ -6,12 +6,12 @@ use std::collections::VecDeque;
 use super::auth::superuser::SuperuserToken;
 use super::connection::{Connection, State};
 use super::limits::LEASE_CHECKS_MAX;
-use super::proposal::decisions::bootstrap_entry;
 use super::proposal::forwarding::BatchBytes;
 use super::proposal::queue::{BatchError, Proposal};
 use super::session::lease::LeaseCheck;
 use super::{Action, Front};
-use crate::jute::Malformed;
+use crate::entry::{BatchBuilder, BatchId, Rules, begin_entry};
+use crate::jute::{Malformed, Writer};
 use crate::machine::{CONFIG_PATH, Capacity, EventKind};
 use crate::ops;
 
@@ -86,7 +86,19 @@ impl Front {
         now_ms: i64,
         is_held: bool,
     ) -> Vec<u8> {
-        bootstrap_entry(self.config.origin, cluster_id, secret, first_session, now_ms, is_held)
+        let mut body = Vec::with_capacity(64);
+        body.put_buf(Some(cluster_id));
+        body.put_buf(Some(secret));
+        body.put_i64(first_session);
+        if is_held {
+            body.put_bool(true);
+        }
+        let mut batch = BatchBuilder::default();
+        let auth = batch.add_auth(&[], None).unwrap_or_default();
+        batch.push(0, 0, 0, ops::BOOTSTRAP, auth, &body);
+        let mut entry = begin_entry(now_ms, Rules::default(), batch.finished_bytes());
+        batch.finish(BatchId::of_leader(self.config.origin), &mut entry);
+        entry
     }
 
     /// On the leader: proposes the removal of a bounded number of empty containers and expired TTL znodes.
@@ -251,16 +263,6 @@ impl Front {
     /// Takes the `reconfig` requests received since the last call, as (connection ID, request body).
     pub fn take_reconfigs(&mut self) -> Vec<(u64, Box<[u8]>)> {
         self.proposals.take_reconfigs()
-    }
-
-    /// Returns the stored data of a znode, regardless of its ACL.
-    pub fn znode_data(&self, path: &str) -> Option<&[u8]> {
-        self.machine.stored_data(path)
-    }
-
-    /// Returns the quotas' limits and usage by top-level znode. See `Machine::quota_totals`.
-    pub fn quota_totals(&self) -> (std::collections::BTreeMap<String, [i64; 4]>, usize) {
-        self.machine.quota_totals()
     }
 
     /// Sets the data of `/zookeeper/config` on this node, and notifies its watchers if it changed.

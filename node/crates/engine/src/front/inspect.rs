@@ -4,7 +4,7 @@ use core::cmp::Reverse;
 
 use super::Front;
 use super::activity::hot_paths::HotPaths;
-use super::activity::session_history::{ClosedConnection, EndedSession};
+use super::activity::session_history::SessionHistory;
 use super::activity::slow_requests::SlowRequests;
 use super::auth::own_ids;
 use super::auth::sets::{digest_identities, super_id};
@@ -194,20 +194,9 @@ impl Front {
         }))
     }
 
-    /// Returns up to `limit` recently ended sessions, newest first. If `session` is given, returns only that
-    /// session.
-    pub fn ended_sessions(&self, session: Option<i64>, limit: usize) -> Vec<EndedSession> {
-        self.activity.sessions.ended(session, limit)
-    }
-
-    /// Returns up to `limit` sessions that expired or that an administrator closed, newest first.
-    pub fn terminated_sessions(&self, limit: usize) -> Vec<EndedSession> {
-        self.activity.sessions.terminated(limit)
-    }
-
-    /// Returns the most recent connections that closed while their session was still alive, newest first.
-    pub fn closed_connections(&self, session: Option<i64>, limit: usize) -> Vec<ClosedConnection> {
-        self.activity.sessions.closed_connections(session, limit)
+    /// Returns the records of recently ended sessions and closed connections.
+    pub const fn session_history(&self) -> &SessionHistory {
+        &self.activity.sessions
     }
 
     pub fn hot_paths(&self, limit: usize) -> HotPaths {

@@ -9,7 +9,6 @@ use super::connection::Connection;
 use super::limits::{LISTED_BYTES_PER_ROW, LISTED_PER_ROW};
 use super::metrics::{ConnectionMetrics, LATENCY_BOUNDS_US, Latencies, Metrics};
 use super::read::clickhouse::features;
-use crate::machine::Capacity;
 use crate::ops;
 
 /// The names of the watch metrics, by event type. Each metric reports the number of changes that fired
@@ -171,18 +170,6 @@ impl Front {
         self.watches.data_counts()
     }
 
-    /// Returns each member's capacity, as last recorded in the log. The capacity is the largest state size
-    /// that fits in the member's memory.
-    pub fn capacities(&self) -> &[Capacity] {
-        self.machine.capacities()
-    }
-
-    /// Returns two sizes in bytes: the replicated state size, and the memory that this member has allocated
-    /// for the tree.
-    pub fn state_size(&self) -> (u64, u64) {
-        (self.machine.state_bytes(), self.machine.memory_bytes())
-    }
-
     /// Returns the size of the client memory budget.
     pub const fn memory_bytes_max(&self) -> usize {
         self.config.memory_bytes_max
@@ -208,7 +195,7 @@ impl Front {
 
     /// Returns the next session as (session ID, timeout in ms, ms until expiry), or `None` at the end of the listing.
     pub fn next_session(&self, cursor: &mut Cursor) -> Option<(i64, i32, i64)> {
-        let (session, view) = self.machine.next_session(cursor.key)?;
+        let (session, view) = self.machine.sessions_from(cursor.key).next()?;
         *cursor = Cursor::after(session, None);
         let left_us = self.sessions.remaining_us(session, &self.connections).unwrap_or_default();
         Some((session, view.timeout_ms, left_us / 1000))

@@ -490,11 +490,6 @@ impl Machine {
         self.sessions.live.range(from..).map(|(session, view)| (*session, *view))
     }
 
-    /// Returns the first session whose ID is at least `from`.
-    pub fn next_session(&self, from: i64) -> Option<(i64, SessionView)> {
-        self.sessions_from(from).next()
-    }
-
     pub fn password(&self, session: i64) -> [u8; 16] {
         self.sessions.password(session)
     }

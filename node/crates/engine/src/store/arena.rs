@@ -163,12 +163,6 @@ impl Arena {
         }
     }
 
-    /// Creates an arena with few pages, for testing exhaustion.
-    #[cfg(test)]
-    pub(super) fn with_pages_max(pages_max: u32) -> Self {
-        Self { pages_max, ..Self::new() }
-    }
-
     /// Returns a slice that starts with the block's bytes. For a small block, the slice extends to the end of
     /// the block's page.
     #[inline]
@@ -450,7 +444,7 @@ mod tests {
 
     #[test]
     fn allocation_succeeds_when_arena_pages_are_exhausted() {
-        let mut arena = Arena::with_pages_max(2);
+        let mut arena = Arena { pages_max: 2, ..Arena::new() };
         let handles: Vec<u32> =
             (0..2000_u16).map(|n| arena.store(NIL, &n.to_le_bytes().repeat(50), 0)).collect();
         for (n, &handle) in (0..2000_u16).zip(&handles) {

@@ -48,10 +48,6 @@ impl Store {
         self.history.pins.remove(&version);
     }
 
-    pub fn is_pinned(&self) -> bool {
-        !self.history.pins.is_empty()
-    }
-
     pub fn oldest_pin(&self) -> Option<(Version, u64)> {
         self.history.pins.first_key_value().map(|(version, owner)| (*version, *owner))
     }

@@ -2,36 +2,12 @@
 //! members' memory capacities.
 
 use super::Proposals;
-use crate::entry::{BatchBuilder, BatchId, Rules, begin_entry};
+use crate::entry::BatchBuilder;
 use crate::front::config::Config;
 use crate::front::limits::{COLLECT_MAX, COLLECT_SCAN_MAX, DECISIONS_BYTES_MAX};
 use crate::jute::Writer;
 use crate::machine::Machine;
 use crate::ops;
-
-/// Returns the payload of the first entry of a new cluster.
-pub fn bootstrap_entry(
-    origin: u64,
-    cluster_id: &[u8],
-    secret: &[u8],
-    first_session: i64,
-    now_ms: i64,
-    is_held: bool,
-) -> Vec<u8> {
-    let mut body = Vec::with_capacity(64);
-    body.put_buf(Some(cluster_id));
-    body.put_buf(Some(secret));
-    body.put_i64(first_session);
-    if is_held {
-        body.put_bool(true);
-    }
-    let mut batch = BatchBuilder::default();
-    let auth = batch.add_auth(&[], None).unwrap_or_default();
-    batch.push(0, 0, 0, ops::BOOTSTRAP, auth, &body);
-    let mut entry = begin_entry(now_ms, Rules::default(), batch.finished_bytes());
-    batch.finish(BatchId::of_leader(origin), &mut entry);
-    entry
-}
 
 impl Proposals {
     /// Adds an internal request, such as a session expiry, to the leader's next entry. Unlike client writes, internal

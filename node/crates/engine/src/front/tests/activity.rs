@@ -189,14 +189,14 @@ fn expired_session_is_recorded_with_its_last_connection() {
     node.tick(110);
     node.commit();
 
-    let ended = node.front.ended_sessions(None, 10).remove(0);
+    let ended = node.front.session_history().ended(None, 10).remove(0);
     assert_eq!((ended.session, ended.cause), (client.session, EndCause::Expired));
     assert_eq!((ended.ephemerals, ended.idle_ms), (1, Some(12_000)));
     let machine = node.front.machine();
     assert_eq!((ended.zxid, ended.time_ms), (machine.last_zxid(), machine.time_ms()));
     let Some(last) = ended.last_connection else { unreachable!() };
     assert_eq!((&*last.address, last.member, last.timeout_ms), ("127.0.0.1", 1, 10_000));
-    let closed = node.front.closed_connections(Some(client.session), 10);
+    let closed = node.front.session_history().closed_connections(Some(client.session), 10);
     assert_eq!(closed.len(), 1);
     assert_eq!(last.disconnect.map(|disconnect| disconnect.reason), Some(closed[0].reason.clone()));
 }
@@ -207,7 +207,7 @@ fn connection_closed_by_the_server_is_recorded_once_with_its_reason() {
     let client = node.client();
     node.front.drain(1);
     node.front.disconnect(client.conn);
-    let closed = node.front.closed_connections(None, 10);
+    let closed = node.front.session_history().closed_connections(None, 10);
     let reasons: Vec<_> = closed.iter().map(|closed| &*closed.reason).collect();
     assert_eq!(reasons, ["the node is being drained"]);
 }
@@ -223,8 +223,11 @@ fn bounded_session_history_keeps_expired_sessions_when_many_others_close() {
         node.call(client, &request(1, ops::CLOSE_SESSION, &[]));
         node.front.disconnect(client.conn);
     }
-    let ended = node.front.ended_sessions(None, usize::MAX);
+    let ended = node.front.session_history().ended(None, usize::MAX);
     assert_eq!((ended.len(), ended[0].cause), (2048 + 1, EndCause::Closed));
-    assert_eq!(node.front.ended_sessions(Some(expired.session), 1)[0].cause, EndCause::Expired);
-    assert_eq!(node.front.closed_connections(None, 1), []);
+    assert_eq!(
+        node.front.session_history().ended(Some(expired.session), 1)[0].cause,
+        EndCause::Expired
+    );
+    assert_eq!(node.front.session_history().closed_connections(None, 1), []);
 }

@@ -40,7 +40,7 @@ fn admin_can_close_a_session_through_a_member_that_does_not_serve_it() {
         node.apply(&entry);
         assert_eq!(node.front.machine().zxids("/lock"), None);
         assert_eq!(node.front.machine().zxids("/too-late"), None);
-        let ended = node.front.ended_sessions(None, 10);
+        let ended = node.front.session_history().ended(None, 10);
         let causes: Vec<_> = ended.iter().map(|ended| (ended.session, ended.cause)).collect();
         assert_eq!(causes, [(client.session, EndCause::ClosedByAdmin)]);
         assert_eq!(node.front.close_session(client.session), Ok(false));

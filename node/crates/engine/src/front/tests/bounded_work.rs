@@ -84,7 +84,7 @@ impl Shape {
         assert!(memory.bytes_max as usize <= own + 4 * output_bytes, "{label}: {memory:?}");
         let cached = output_bytes.min(1 << 20);
         assert!(memory.bytes_current <= (own + cached) as i64, "{label}: retained {memory:?}");
-        assert!(!bench.node.front.machine.store().is_pinned(), "{label}");
+        assert!(bench.node.front.machine.store().oldest_pin().is_none(), "{label}");
     }
 }
 

@@ -22,7 +22,7 @@ fn list(bench: &Bench) -> (i32, Vec<u8>) {
 
 pub fn start(bench: &mut Bench, (op, body): &(i32, Vec<u8>)) {
     assert_eq!(bench.node.feed(bench.client.conn, &request(1, *op, body)), []);
-    assert!(bench.node.front.machine.store().is_pinned());
+    assert!(bench.node.front.machine.store().oldest_pin().is_some());
 }
 
 pub fn events(replies: &[Reply]) -> Vec<(i32, &str)> {
@@ -146,7 +146,7 @@ fn disconnect_during_a_long_read_unpins_the_state_version() {
     let read = list(&bench);
     start(&mut bench, &read);
     bench.node.front.disconnect(bench.client.conn);
-    assert!(!bench.node.front.machine.store().is_pinned());
+    assert!(bench.node.front.machine.store().oldest_pin().is_none());
 }
 
 #[test]

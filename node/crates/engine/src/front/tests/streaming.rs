@@ -54,7 +54,7 @@ fn streamed_response_matches_the_buffered_response() {
         // The first engine call produces up to 1.6 MB of output. The limit is higher than that because the output
         // buffer is copied as it grows.
         assert!(memory.bytes_max < 6_000_000, "{memory:?}");
-        assert!(!bench.node.front.machine.store().is_pinned());
+        assert!(bench.node.front.machine.store().oldest_pin().is_none());
     }
     assert_eq!(large.node.front.metrics.reads_streamed, 0);
     assert_eq!(bench.node.front.metrics.reads_streamed, 2);
@@ -92,7 +92,7 @@ fn unread_streamed_response_holds_little_memory() {
     }
     assert!((1 << 20..2 << 20).contains(&bench.node.front.admission().used_bytes()));
     bench.node.front.disconnect(conn);
-    assert!(!bench.node.front.machine.store().is_pinned());
+    assert!(bench.node.front.machine.store().oldest_pin().is_none());
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn concurrent_oversized_reads_all_complete() {
             (node.front.metrics.connections_shed, node.front.connections.outstanding()),
             (0, 0)
         );
-        assert!(!node.front.machine.store().is_pinned());
+        assert!(node.front.machine.store().oldest_pin().is_none());
         assert!(
             clients.iter().all(|client| statuses(&replies(&client.2)).last() == Some(&(2, OK)))
         );
