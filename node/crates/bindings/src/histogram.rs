@@ -15,6 +15,7 @@ const DURATION_BOUNDS_US: [i64; 15] = [
 const TIMERS_MAX: usize = 1024;
 
 #[pyclass(module = "raftkeeper._engine")]
+#[derive(Default)]
 pub struct Histogram {
     #[pyo3(get, set)]
     bounds: Vec<i64>,
@@ -40,16 +41,7 @@ impl Histogram {
     #[new]
     fn new(bounds: Vec<i64>) -> Self {
         let counts = vec![0; bounds.len() + 1];
-        Self {
-            bounds,
-            counts,
-            count: 0,
-            total: 0,
-            last: 0,
-            minimum: 0,
-            maximum: 0,
-            timers: VecDeque::new(),
-        }
+        Self { bounds, counts, ..Self::default() }
     }
 
     #[staticmethod]

@@ -1,7 +1,7 @@
 //! Error codes of the ZooKeeper protocol. They are returned to clients and never indicate a node failure.
 
-/// The `err` field of a response header.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// The `err` field of a response header. The default is `OK`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ErrorCode(pub i32);
 
 impl ErrorCode {

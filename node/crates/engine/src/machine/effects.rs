@@ -60,7 +60,7 @@ pub struct Attached {
     pub previous_owner: Option<(u64, u64)>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Effects {
     pub zxid: i64,
     pub error: ErrorCode,
@@ -85,26 +85,6 @@ pub struct Effects {
     pub moved: bool,
     /// If the request, or one of its operations, exceeded a hard quota, the name of the top-level znode above it.
     pub over_quota: Option<String>,
-}
-
-impl Default for Effects {
-    fn default() -> Self {
-        Self {
-            zxid: 0,
-            error: ErrorCode::OK,
-            body: Vec::new(),
-            events: Vec::new(),
-            paths: String::new(),
-            detached: Vec::new(),
-            too_large: false,
-            sessions_closed: Vec::new(),
-            sessions_imported: Vec::new(),
-            session_opened: None,
-            attached: None,
-            moved: false,
-            over_quota: None,
-        }
-    }
 }
 
 impl Effects {

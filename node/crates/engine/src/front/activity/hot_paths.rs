@@ -136,7 +136,7 @@ impl Table {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct HotPathSampler {
     hash: KeyedState,
     /// The number of requests between the previous sample and the next one.
@@ -159,21 +159,7 @@ pub struct HotPathSampler {
 
 impl HotPathSampler {
     pub fn new(hash: KeyedState) -> Self {
-        Self {
-            hash,
-            gap: 1,
-            countdown: 1,
-            samples: 0,
-            samples_this_second: 0,
-            second_start_us: 0,
-            window_starts_us: None,
-            paths: Table::default(),
-            parents: Table::default(),
-            addresses: Table::default(),
-            identities: Table::default(),
-            operations: Table::default(),
-            identity: String::new(),
-        }
+        Self { hash, gap: 1, countdown: 1, ..Self::default() }
     }
 
     /// Counts a request, and returns whether it is selected for sampling. If so, the caller must pass it to

@@ -10,7 +10,7 @@ use crate::front::limits::{AUTH_BYTES_MAX, AUTH_IDS_BYTES_MAX, AUTH_IDS_MAX};
 use crate::jute::{Malformed, Reader, Writer, patch_i32};
 
 /// A handle to an interned list of identities.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AuthSetId(u32);
 
 /// The empty identity list, used for requests that do not come from a client.

@@ -6,8 +6,9 @@ pub const LENGTH_BYTES: usize = 4;
 const OPCODE_BYTES: usize = 4;
 
 /// The size of the xid in a connection's requests, responses and watch events. The handshake determines it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum XidWidth {
+    #[default]
     Narrow = 4,
     /// ClickHouse's `use_xid_64`.
     Wide = 8,

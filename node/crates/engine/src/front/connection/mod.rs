@@ -29,9 +29,10 @@ use crate::error::ErrorCode;
 use crate::ops;
 
 /// The lifecycle state of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
     /// Waiting for the `ConnectRequest`.
+    #[default]
     Handshake,
     /// Waiting for the log entry that creates or attaches the session to be applied. Input is buffered
     /// meanwhile.
@@ -51,8 +52,9 @@ pub enum State {
 
 /// The work that a paused connection defers until the next `feed` call. The I/O thread calls `feed` as soon as the
 /// socket can take more output, even if no new data has arrived.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pause {
+    #[default]
     None,
     /// Buffered input is deferred.
     Input,
@@ -142,7 +144,7 @@ impl StatusResponse {
 }
 
 /// The state of one client connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct Connection {
     pub id: u64,
@@ -335,42 +337,10 @@ impl Connections {
         slot.connection.insert(Box::new(Connection {
             id,
             address: address.into(),
-            state: State::Handshake,
-            input: Vec::new(),
-            is_blocked: false,
-            is_throttled: false,
-            receiving_bytes: 0,
-            waits_for_memory: false,
-            out: Vec::new(),
-            dirty: false,
-            stopped: false,
-            pause: Pause::None,
-            suspended: Suspended::default(),
-            has_read_only: false,
-            xid_width: XidWidth::Narrow,
-            must_reconnect: false,
-            is_clickhouse_client: false,
-            resumption: Resumption::Unknown,
-            read_only: false,
-            session: 0,
-            timeout_ms: 0,
             auth,
-            has_superuser_token: false,
-            queue: VecDeque::new(),
-            queued_response_bytes: 0,
-            queued_bytes: 0,
-            write_bytes: 0,
-            largest_write_bytes: 0,
-            scanned_znodes: 0,
-            last_request_bytes: 0,
-            write_events: EventCount::default(),
-            charge: Charge::default(),
             is_changed: true,
             touched_us,
-            lease: SessionLease::default(),
-            metrics: ConnectionMetrics::default(),
-            traffic: Traffic::default(),
-            admitted_us: 0,
+            ..Connection::default()
         }))
     }
 

@@ -14,9 +14,10 @@ use crate::front::read::clickhouse::{is_extension, is_feature_request, is_sessio
 use crate::ops;
 
 /// Whether a client will resume its session after a disconnect, judging by its requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Resumption {
     /// The session is new, and its client has at most authenticated.
+    #[default]
     Unknown,
     /// The client has resumed this session before, or did not begin as ClickHouse does.
     Expected,
