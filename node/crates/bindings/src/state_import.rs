@@ -53,7 +53,7 @@ impl StateImport {
     fn feed(&mut self, py: Python<'_>, data: &[u8]) -> PyResult<()> {
         let file = self.file.get().as_mut().ok_or_else(no_file)?;
         let state = self.state.get();
-        py.detach(|| file.feed(data, state)).map_err(to_engine_error)
+        py.detach(|| file.feed(data, state)).map_err(EngineError::new_err)
     }
 
     fn rest<'py>(&mut self, py: Python<'py>) -> Option<Bound<'py, PyBytes>> {
@@ -103,7 +103,7 @@ impl StateImport {
 
     fn end(&mut self) -> PyResult<Option<String>> {
         let file = self.file.get().take().ok_or_else(no_file)?;
-        file.end(self.state.get()).map_err(to_engine_error)
+        file.end(self.state.get()).map_err(EngineError::new_err)
     }
 
     fn put_acl(&mut self, encoded: &[u8]) -> PyResult<u32> {
@@ -273,8 +273,4 @@ const fn to_meta(stat: Stat) -> Meta {
 
 fn no_file() -> PyErr {
     PyValueError::new_err("cannot continue the import: no source file is open")
-}
-
-fn to_engine_error(error: zookeeper_format::Corrupt) -> PyErr {
-    EngineError::new_err(error.to_string())
 }

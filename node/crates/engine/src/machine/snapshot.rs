@@ -29,7 +29,7 @@ use crate::jute::{Malformed, Reader, Writer, patch_i32};
 use super::applied_batches::MEMBER_BYTES;
 use super::hold::Hold;
 use super::sessions::{ClusterIdentity, Sessions};
-use super::tree::{RestoreError, Tree};
+use super::tree::Tree;
 use super::{CLUSTER_ID_BYTES, Capacity, Machine, SECRET_BYTES};
 
 const VERSION: u16 = 3;
@@ -284,19 +284,11 @@ impl Machine {
         if trailer != (Counts { znodes: trailer.znodes, ..reading.seen }) {
             return Err("the number of ACLs, sessions or members does not match the trailer");
         }
-        if reading.is_verified {
-            return Ok(false);
+        if !reading.is_verified && !self.tree.restore_step(trailer.znodes, znodes)? {
+            self.verify_totals(digest)?;
+            reading.is_verified = true;
         }
-        match self.tree.restore_step(trailer.znodes, znodes) {
-            Err(RestoreError::NotATree) => Err("the znodes do not form a complete tree"),
-            Err(RestoreError::UnknownAcl) => Err("a znode has an ACL that is not in the snapshot"),
-            Ok(true) => Ok(true),
-            Ok(false) => {
-                self.verify_totals(digest)?;
-                reading.is_verified = true;
-                Ok(false)
-            }
-        }
+        Ok(!reading.is_verified)
     }
 
     /// Verifies that every ephemeral znode belongs to a known session, and that the restored state has the expected

@@ -40,14 +40,6 @@ enum Undo {
     Data { id: NodeId, data: Option<Box<[u8]>>, meta: Meta },
 }
 
-/// The reason why the restored znodes are invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RestoreError {
-    NotATree,
-    /// A znode refers to an ACL that is not in the snapshot.
-    UnknownAcl,
-}
-
 pub struct Tree {
     pub store: Store,
     pub acls: AclTable,
@@ -450,7 +442,7 @@ impl Tree {
 
     /// Verifies about `znodes` restored znodes, and adds them to the digest and the derived indexes. `count` is the
     /// expected total. Returns whether work remains.
-    pub fn restore_step(&mut self, count: u64, znodes: u32) -> Result<bool, RestoreError> {
+    pub fn restore_step(&mut self, count: u64, znodes: u32) -> Result<bool, &'static str> {
         let (mut special, mut has_unknown_acl) = (Vec::new(), false);
         let visit = |id, path: &[u8], znode: &Znode| {
             let (meta, is_limits) = (&znode.meta, znode.name == quota::LIMITS.as_bytes());
@@ -466,10 +458,12 @@ impl Tree {
                 special.push((id, *meta, if is_limits { quota::LIMITS } else { "" }));
             }
         };
-        let more =
-            self.store.restore_step(count, znodes, visit).map_err(|_| RestoreError::NotATree)?;
+        let more = self
+            .store
+            .restore_step(count, znodes, visit)
+            .map_err(|_| "the znodes do not form a complete tree")?;
         if has_unknown_acl {
-            return Err(RestoreError::UnknownAcl);
+            return Err("a znode has an ACL that is not in the snapshot");
         }
         for (id, meta, name) in special {
             self.register_kind(id, &meta, name);

@@ -19,8 +19,6 @@ mod snapshot;
 mod tests;
 mod transaction;
 
-use core::fmt;
-
 use crate::jute::Malformed;
 use crate::machine::{StateImport, ZnodeHash, no_hash};
 
@@ -31,19 +29,6 @@ pub use snappy::uncompress as uncompress_snappy;
 /// Limit on a record's size, which bounds the memory that a corrupt length field can consume. ZooKeeper's default
 /// request limit is 1 MB.
 const RECORD_BYTES_MAX: usize = 256 << 20;
-
-/// A corrupt source file: the byte offset at which reading failed, and the reason.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Corrupt {
-    pub offset: u64,
-    pub reason: &'static str,
-}
-
-impl fmt::Display for Corrupt {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "at byte {}: {}", self.offset, self.reason)
-    }
-}
 
 /// Why a record could not be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,7 +111,7 @@ impl FileReader {
     ///
     /// # Errors
     /// Fails if the file is corrupt. Discard the import afterwards.
-    pub fn feed(&mut self, chunk: &[u8], state: &mut StateImport) -> Result<(), Corrupt> {
+    pub fn feed(&mut self, chunk: &[u8], state: &mut StateImport) -> Result<(), String> {
         self.pending.extend_from_slice(chunk);
         let mut used = 0;
         let result = loop {
@@ -145,7 +130,7 @@ impl FileReader {
         };
         self.pending.drain(..used);
         self.offset += used as u64;
-        result.map_err(|reason| Corrupt { offset: self.offset, reason })
+        result.map_err(|reason| self.locate(reason))
     }
 
     /// Returns the bytes that follow a complete stream, or `None` if the stream is incomplete.
@@ -158,10 +143,14 @@ impl FileReader {
     ///
     /// # Errors
     /// Fails if the file is truncated or its trailer is corrupt.
-    pub fn end(mut self, state: &mut StateImport) -> Result<Option<String>, Corrupt> {
+    pub fn end(mut self, state: &mut StateImport) -> Result<Option<String>, String> {
         let ended = self.format.end(&self.pending, state);
-        ended.map_err(|reason| Corrupt { offset: self.offset, reason })?;
+        ended.map_err(|reason| self.locate(reason))?;
         Ok(self.format.warning())
+    }
+
+    fn locate(&self, reason: &str) -> String {
+        format!("at byte {}: {reason}", self.offset)
     }
 }
 

@@ -12,7 +12,7 @@ fn state() -> StateImport {
     StateImport::new(1, hash_znode, true)
 }
 
-fn read(name: &str, chunks: &[&[u8]]) -> Result<u64, Corrupt> {
+fn read(name: &str, chunks: &[&[u8]]) -> Result<u64, String> {
     let format = format_named(name).unwrap_or_else(|| unreachable!());
     let (mut state, mut file) = (state(), FileReader::new(format));
     for chunk in chunks {

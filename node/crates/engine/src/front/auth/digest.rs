@@ -11,32 +11,25 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 use sha3::{Sha3_224, Sha3_256, Sha3_384, Sha3_512};
 
 /// A hash algorithm that ZooKeeper's `digestAlg` accepts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DigestAlgorithm {
-    Sha1,
-    Sha224,
-    Sha256,
-    Sha384,
-    Sha512,
-    Sha3With224,
-    Sha3With256,
-    Sha3With384,
-    Sha3With512,
-}
+#[derive(Clone, Copy, Debug)]
+pub struct DigestAlgorithm(fn(&str) -> String);
 
 impl DigestAlgorithm {
+    /// ZooKeeper's default.
+    pub const SHA1: Self = Self(hash::<Sha1>);
+
     /// Looks up an algorithm by its Java name, as used in `digestAlg`.
     pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
-            "SHA1" => Self::Sha1,
-            "SHA-224" => Self::Sha224,
-            "SHA-256" => Self::Sha256,
-            "SHA-384" => Self::Sha384,
-            "SHA-512" => Self::Sha512,
-            "SHA3-224" => Self::Sha3With224,
-            "SHA3-256" => Self::Sha3With256,
-            "SHA3-384" => Self::Sha3With384,
-            "SHA3-512" => Self::Sha3With512,
+            "SHA1" => Self::SHA1,
+            "SHA-224" => Self(hash::<Sha224>),
+            "SHA-256" => Self(hash::<Sha256>),
+            "SHA-384" => Self(hash::<Sha384>),
+            "SHA-512" => Self(hash::<Sha512>),
+            "SHA3-224" => Self(hash::<Sha3_224>),
+            "SHA3-256" => Self(hash::<Sha3_256>),
+            "SHA3-384" => Self(hash::<Sha3_384>),
+            "SHA3-512" => Self(hash::<Sha3_512>),
             _ => return None,
         })
     }
@@ -44,17 +37,7 @@ impl DigestAlgorithm {
     /// Returns `user:BASE64(HASH(user:password))` for the credentials `user:password`.
     pub fn id_of(self, credentials: &str) -> String {
         let user = credentials.split(':').next().unwrap_or_default();
-        let hash = match self {
-            Self::Sha1 => hash::<Sha1>(credentials),
-            Self::Sha224 => hash::<Sha224>(credentials),
-            Self::Sha256 => hash::<Sha256>(credentials),
-            Self::Sha384 => hash::<Sha384>(credentials),
-            Self::Sha512 => hash::<Sha512>(credentials),
-            Self::Sha3With224 => hash::<Sha3_224>(credentials),
-            Self::Sha3With256 => hash::<Sha3_256>(credentials),
-            Self::Sha3With384 => hash::<Sha3_384>(credentials),
-            Self::Sha3With512 => hash::<Sha3_512>(credentials),
-        };
+        let hash = self.0(credentials);
         format!("{user}:{hash}")
     }
 }
@@ -92,6 +75,6 @@ mod tests {
                 DigestAlgorithm::from_name(name).map(|algorithm| algorithm.id_of("super:test"));
             assert_eq!(id, Some(format!("super:{hash}")), "{name}");
         }
-        assert_eq!(DigestAlgorithm::from_name("MD5"), None);
+        assert!(DigestAlgorithm::from_name("MD5").is_none());
     }
 }

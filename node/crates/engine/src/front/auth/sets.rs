@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     const BOB: &str = "bob:secret";
-    const SHA1: Option<DigestAlgorithm> = Some(DigestAlgorithm::Sha1);
+    const SHA1: Option<DigestAlgorithm> = Some(DigestAlgorithm::SHA1);
 
     fn packet(scheme: &str, credentials: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
@@ -208,7 +208,7 @@ mod tests {
             &[],
             &packet("digest", BOB.as_bytes()),
             SHA1,
-            &DigestAlgorithm::Sha1.id_of(BOB),
+            &DigestAlgorithm::SHA1.id_of(BOB),
         );
         assert_eq!(root.unwrap_or_default()[0], super_id());
         assert_eq!(authenticate(&[], &packet("digest", BOB.as_bytes()), None, ""), None, "off");

@@ -33,43 +33,28 @@ const ZONE: &str = "availability_zone";
 const VERSION: &[u8] = b"2";
 
 /// ClickHouse's feature flags, in the order of their bit numbers.
-const FLAGS: [(&str, Availability); 16] = [
-    ("filtered_list", Availability::Always),
-    ("multi_read", Availability::Always),
-    ("check_not_exists", Availability::Always),
-    ("create_if_not_exists", Availability::Always),
-    ("remove_recursive", Availability::Always),
-    ("multi_watches", Availability::Always),
-    ("check_stat", Availability::Always),
-    ("persistent_watches", Availability::Always),
-    ("create_with_stats", Availability::Always),
-    ("try_remove", Availability::Always),
-    ("list_with_stat_and_data", Availability::Always),
-    ("get_children_recursive", Availability::Always),
-    ("create_ttl", Availability::Ttl),
-    ("create_container", Availability::Always),
-    ("max_request_size", Availability::Always),
-    ("list_with_options", Availability::Always),
+const FLAGS: [&str; 16] = [
+    "filtered_list",
+    "multi_read",
+    "check_not_exists",
+    "create_if_not_exists",
+    "remove_recursive",
+    "multi_watches",
+    "check_stat",
+    "persistent_watches",
+    "create_with_stats",
+    "try_remove",
+    "list_with_stat_and_data",
+    "get_children_recursive",
+    "create_ttl",
+    "create_container",
+    "max_request_size",
+    "list_with_options",
 ];
-
-/// The condition under which a feature is enabled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Availability {
-    Always,
-    /// Enabled if `Config::ttl_enabled` is set.
-    Ttl,
-}
 
 /// Returns the name of each feature and whether it is enabled.
 pub fn features(config: &Config) -> impl Iterator<Item = (&'static str, bool)> {
-    let ttl = config.ttl_enabled;
-    FLAGS.iter().map(move |&(name, when)| {
-        let is_served = match when {
-            Availability::Always => true,
-            Availability::Ttl => ttl,
-        };
-        (name, is_served)
-    })
+    FLAGS.into_iter().map(|name| (name, name != "create_ttl" || config.ttl_enabled))
 }
 
 /// Encodes the feature flags as a bit set. The first flag is the highest bit of the first byte.

@@ -12,7 +12,7 @@ fn import(node: &mut Node, client: Client) -> i32 {
 #[test]
 fn ordinary_clients_cannot_import_even_if_acls_are_skipped() {
     for skip_acl in [false, true] {
-        let super_digest = DigestAlgorithm::Sha1.id_of("super:secret");
+        let super_digest = DigestAlgorithm::SHA1.id_of("super:secret");
         let mut node = Node::with(Config { super_digest, skip_acl, ..config() });
         node.front.set_superuser_token(SuperuserToken { secret: SECRET, file: "/f".into() });
         for (scheme, credentials, expected) in [
@@ -44,7 +44,7 @@ fn wrong_import_token_fails_authentication() {
 
 #[test]
 fn only_the_import_token_is_exempt_from_required_auth_schemes() {
-    let super_digest = DigestAlgorithm::Sha1.id_of("super:secret");
+    let super_digest = DigestAlgorithm::SHA1.id_of("super:secret");
     let required_schemes = vec!["sasl".into()];
     let mut node =
         Node::with(Config { super_digest, required_schemes, skip_acl: true, ..config() });

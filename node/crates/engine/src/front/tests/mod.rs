@@ -61,7 +61,7 @@ fn config() -> Config {
         outstanding_max: 10_000,
         unsent_bytes_max: 64 << 20,
         memory_bytes_max: 512 << 20,
-        digest_algorithm: Some(DigestAlgorithm::Sha1),
+        digest_algorithm: Some(DigestAlgorithm::SHA1),
         super_digest: String::new(),
         superuser_token: None,
         public_settings: String::new(),

@@ -104,7 +104,7 @@ fn config_watch_fires_only_when_the_data_changes() {
 #[test]
 fn config_watch_event_requires_read_permission() {
     let mut node =
-        Node::with(Config { super_digest: DigestAlgorithm::Sha1.id_of("super:test"), ..config() });
+        Node::with(Config { super_digest: DigestAlgorithm::SHA1.id_of("super:test"), ..config() });
     let (anonymous, root) = (node.client(), node.client());
     node.front.set_config(b"one");
     assert_eq!(node.call(root, &auth("digest", b"super:test")).error, OK);

@@ -288,7 +288,7 @@ fn failed_auth_closes_the_connection_after_earlier_responses() {
 fn super_digest_and_skip_acl_bypass_acls() {
     let closed = |xid| create_with(xid, "/closed", b"", 0, (31, "digest", "a:b"));
     let mut node =
-        Node::with(Config { super_digest: DigestAlgorithm::Sha1.id_of("root:pw"), ..config() });
+        Node::with(Config { super_digest: DigestAlgorithm::SHA1.id_of("root:pw"), ..config() });
     let client = node.client();
     node.call(client, &closed(1));
     assert_eq!(node.call(client, &get(2, "/closed")).error, ErrorCode::NO_AUTH.0);
