@@ -37,7 +37,7 @@ pub enum ForkError {
 
 /// The number of low bits of a zxid that hold the counter, as in ZooKeeper. The remaining bits hold the
 /// epoch.
-const COUNT_BITS: u32 = 32;
+pub const COUNT_BITS: u32 = 32;
 /// 2026-01-01 in Unix milliseconds. The zxid epoch of a forked cluster is the number of seconds since this date, which
 /// fits in 31 bits until 2094.
 const FIRST_EPOCH_MS: i64 = 1_767_225_600_000;

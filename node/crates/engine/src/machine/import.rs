@@ -26,7 +26,7 @@ use super::sessions::Sessions;
 use super::stat::Kind;
 use super::tree::{Tree, data_length};
 use super::work::{self, Turn};
-use super::{delete, path, quota};
+use super::{COUNT_BITS, delete, path, quota};
 
 /// Import record flag: delete the znode, which must have no children.
 pub const DELETE: u8 = 1;
@@ -52,8 +52,6 @@ pub const NEW_WRITE: u8 = 64;
 /// parent was restored with a counter that already includes this znode.
 pub const NEW_CHILD: u8 = 128;
 
-/// The number of low bits of a zxid that hold the counter. The remaining bits hold the epoch.
-const COUNTER_BITS: u32 = 32;
 /// The highest zxid epoch that an import may start. It leaves 16 million epochs for later restores and recoveries.
 const EPOCH_MAX: u32 = 0x7f00_0000;
 /// An `APPEND` import record is rejected if the znode already holds more than this many bytes. This prevents
@@ -165,11 +163,11 @@ impl Import {
         }
         // A request from an earlier import connection may arrive late, and would overwrite newer data. Reject it if
         // its epoch is older than the epoch of the last zxid.
-        if last_zxid >> COUNTER_BITS > epoch.into() {
+        if last_zxid >> COUNT_BITS > epoch.into() {
             return Err(ErrorCode::BAD_VERSION);
         }
         Ok(Self {
-            zxid_floor: i64::from(epoch) << COUNTER_BITS,
+            zxid_floor: i64::from(epoch) << COUNT_BITS,
             decoded_bytes: done_bytes,
             done_bytes,
         })

@@ -16,7 +16,7 @@ use super::checksums::Adler32;
 use super::transaction::{self as transaction, Header};
 use super::{Format, ParseError, RECORD_BYTES_MAX};
 use crate::jute::Reader;
-use crate::machine::StateImport;
+use crate::machine::{COUNT_BITS, StateImport};
 
 const MAGIC: &[u8] = b"ZKLG";
 const VERSION: i32 = 2;
@@ -30,8 +30,6 @@ const OPEN_EPOCH: &str = "this log crosses a leader change and has no digests, s
 /// Maximum number of bytes to checksum while searching for valid entries after a corrupt one. Real log files need only
 /// a few thousand bytes.
 const SEARCH_BYTES_MAX: usize = 1 << 30;
-/// The number of low bits of a zxid that hold the counter. The remaining bits hold the epoch.
-const COUNT_BITS: u32 = 32;
 
 /// The part of the transaction log to read next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -339,22 +339,9 @@ impl Watches {
             let conn = *conn;
             if let Some(number) = numbers.pop_first() {
                 left -= 1;
-                self.remove_watcher(conn, number);
+                self.clear(number, conn, u8::MAX);
             } else {
                 self.disconnected.pop();
-            }
-        }
-    }
-
-    fn remove_watcher(&mut self, conn: u64, number: u32) {
-        let entry = &mut self.paths[number as usize];
-        if let Ok(at) = entry.watchers.binary_search_by_key(&conn, |watcher| watcher.conn) {
-            let kinds = entry.watchers.remove(at).kinds;
-            shrink(&mut entry.watchers);
-            let empty = entry.watchers.is_empty();
-            self.count(conn, number, kinds, 0);
-            if empty {
-                self.free_path(number);
             }
         }
     }
