@@ -348,19 +348,11 @@ impl AclTable {
 pub(super) mod tests {
     use super::*;
     use crate::jute::Reader;
-
-    fn identity(scheme: &str, id: &str) -> AuthId {
-        AuthId { scheme: scheme.into(), id: id.into() }
-    }
+    use crate::machine::tests::{id as identity, put_acl};
 
     pub fn encode(entries: &[(i32, &str, &str)]) -> Vec<u8> {
         let mut out = Vec::new();
-        out.put_i32(entries.len() as i32);
-        for (perms, scheme, id) in entries {
-            out.put_i32(*perms);
-            out.put_string(scheme);
-            out.put_string(id);
-        }
+        put_acl(entries, &mut out);
         out
     }
 

@@ -129,31 +129,14 @@ fn at_version(version: i32) -> String {
 mod tests {
     use super::*;
     use crate::jute::Writer;
-
-    const OPEN: &[u8] = b"\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone";
-
-    fn create(path: &str, flags: i32) -> Vec<u8> {
-        let mut body = Vec::new();
-        body.put_string(path);
-        body.put_buf(Some(b"abc"));
-        body.extend_from_slice(OPEN);
-        body.put_i32(flags);
-        body
-    }
-
-    fn versioned(path: &str, version: i32) -> Vec<u8> {
-        let mut body = Vec::new();
-        body.put_string(path);
-        body.put_i32(version);
-        body
-    }
+    use crate::machine::tests::{ANYONE, create, framed, versioned};
 
     #[test]
     fn request_summary_omits_znode_data() {
-        assert_eq!(describe(ops::CREATE, &create("/a", 0)), "create /a, 3 bytes");
-        let lock = describe(ops::CREATE2, &create("/lock-", 3));
+        assert_eq!(describe(ops::CREATE, &create("/a", b"abc", ANYONE, 0)), "create /a, 3 bytes");
+        let lock = describe(ops::CREATE2, &create("/lock-", b"abc", ANYONE, 3));
         assert_eq!(lock, "create /lock-, 3 bytes, ephemeral sequential");
-        let mut ttl = create("/t", 5);
+        let mut ttl = create("/t", b"abc", ANYONE, 5);
         ttl.put_i64(60);
         assert_eq!(describe(ops::CREATE_TTL, &ttl), "create /t, 3 bytes, TTL 60 ms");
         assert_eq!(describe(ops::DELETE, &versioned("/a", -1)), "delete /a");
@@ -163,12 +146,8 @@ mod tests {
 
     #[test]
     fn multi_summary_lists_each_operation() {
-        let mut body = Vec::new();
-        multi::put_header(ops::CHECK, false, -1, &mut body);
-        body.extend(versioned("/a", 1));
-        multi::put_header(ops::CREATE, false, -1, &mut body);
-        body.extend(create("/b", 1));
-        multi::put_header(-1, true, -1, &mut body);
+        let check = (ops::CHECK, versioned("/a", 1));
+        let body = framed(&[check, (ops::CREATE, create("/b", b"abc", ANYONE, 1))]);
         let expected = "multi [check /a at version 1] [create /b, 3 bytes, ephemeral]";
         assert_eq!(describe(ops::MULTI, &body), expected);
     }
