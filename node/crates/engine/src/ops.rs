@@ -75,3 +75,49 @@ pub const MULTI_WITHOUT_TTL: i32 = -1005;
 /// An internal log operation that replaces the recorded memory capacities of all members.
 /// `machine/capacity.rs` describes the body.
 pub const SET_CAPACITIES: i32 = -1006;
+
+/// Returns the name that ZooKeeper or ClickHouse Keeper uses for an operation.
+pub const fn name_of(op: i32) -> &'static str {
+    match op {
+        CREATE | CREATE2 => "create",
+        CREATE_CONTAINER => "createContainer",
+        CREATE_TTL => "createTTL",
+        CREATE_IF_NOT_EXISTS => "createIfNotExists",
+        DELETE => "delete",
+        TRY_REMOVE => "tryRemove",
+        REMOVE_RECURSIVE => "removeRecursive",
+        EXISTS => "exists",
+        GET_DATA => "getData",
+        SET_DATA => "setData",
+        GET_ACL | GET_ACL_AND_TYPE => "getACL",
+        SET_ACL => "setACL",
+        GET_CHILDREN | GET_CHILDREN2 => "getChildren",
+        FILTERED_LIST => "filteredList",
+        LIST_WITH_STATS_AND_DATA => "filteredListWithStatsAndData",
+        LIST_RECURSIVE => "listRecursive",
+        LIST_WITH_OPTIONS => "listWithOptions",
+        GET_ALL_CHILDREN_NUMBER => "getAllChildrenNumber",
+        GET_EPHEMERALS => "getEphemerals",
+        CHECK => "check",
+        CHECK_NOT_EXISTS => "checkNotExists",
+        CHECK_STAT => "checkStat",
+        MULTI => "multi",
+        MULTI_READ => "multiRead",
+        SYNC => "sync",
+        PING => "ping",
+        AUTH => "auth",
+        SASL => "sasl",
+        RECONFIG => "reconfig",
+        ADD_WATCH => "addWatch",
+        CHECK_WATCHES => "checkWatches",
+        REMOVE_WATCHES => "removeWatches",
+        SET_WATCHES | SET_WATCHES2 => "setWatches",
+        WHO_AM_I => "whoAmI",
+        IMPORT => "import",
+        IMPORT_STATUS => "importStatus",
+        CREATE_SESSION => "createSession",
+        ATTACH_SESSION => "resumeSession",
+        CLOSE_SESSION => "closeSession",
+        _ => "unknown",
+    }
+}

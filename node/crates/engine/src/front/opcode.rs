@@ -86,52 +86,6 @@ pub fn is_write(op: i32) -> bool {
     class_of(op) == Class::Write || matches!(op, ops::CREATE_SESSION | ops::ATTACH_SESSION)
 }
 
-/// Returns the name that ZooKeeper or ClickHouse Keeper uses for an operation.
-pub const fn name_of(op: i32) -> &'static str {
-    match op {
-        ops::CREATE | ops::CREATE2 => "create",
-        ops::CREATE_CONTAINER => "createContainer",
-        ops::CREATE_TTL => "createTTL",
-        ops::CREATE_IF_NOT_EXISTS => "createIfNotExists",
-        ops::DELETE => "delete",
-        ops::TRY_REMOVE => "tryRemove",
-        ops::REMOVE_RECURSIVE => "removeRecursive",
-        ops::EXISTS => "exists",
-        ops::GET_DATA => "getData",
-        ops::SET_DATA => "setData",
-        ops::GET_ACL | ops::GET_ACL_AND_TYPE => "getACL",
-        ops::SET_ACL => "setACL",
-        ops::GET_CHILDREN | ops::GET_CHILDREN2 => "getChildren",
-        ops::FILTERED_LIST => "filteredList",
-        ops::LIST_WITH_STATS_AND_DATA => "filteredListWithStatsAndData",
-        ops::LIST_RECURSIVE => "listRecursive",
-        ops::LIST_WITH_OPTIONS => "listWithOptions",
-        ops::GET_ALL_CHILDREN_NUMBER => "getAllChildrenNumber",
-        ops::GET_EPHEMERALS => "getEphemerals",
-        ops::CHECK => "check",
-        ops::CHECK_NOT_EXISTS => "checkNotExists",
-        ops::CHECK_STAT => "checkStat",
-        ops::MULTI => "multi",
-        ops::MULTI_READ => "multiRead",
-        ops::SYNC => "sync",
-        ops::PING => "ping",
-        ops::AUTH => "auth",
-        ops::SASL => "sasl",
-        ops::RECONFIG => "reconfig",
-        ops::ADD_WATCH => "addWatch",
-        ops::CHECK_WATCHES => "checkWatches",
-        ops::REMOVE_WATCHES => "removeWatches",
-        ops::SET_WATCHES | ops::SET_WATCHES2 => "setWatches",
-        ops::WHO_AM_I => "whoAmI",
-        ops::IMPORT => "import",
-        ops::IMPORT_STATUS => "importStatus",
-        ops::CREATE_SESSION => "createSession",
-        ops::ATTACH_SESSION => "resumeSession",
-        ops::CLOSE_SESSION => "closeSession",
-        _ => "unknown",
-    }
-}
-
 /// Returns the error for a request that uses a feature disabled on this node.
 ///
 /// The caller writes the error to the log in place of the request. Otherwise, members that have the feature

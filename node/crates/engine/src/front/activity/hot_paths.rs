@@ -14,7 +14,7 @@ use super::{SECOND_US, changes_state, operation_path, operations, truncate};
 use crate::auth::AuthId;
 use crate::front::connection::Connection;
 use crate::front::keyed_hash::KeyedState;
-use crate::front::opcode::{name_of, reads_tree};
+use crate::front::opcode::reads_tree;
 use crate::machine::Machine;
 use crate::ops;
 
@@ -197,7 +197,7 @@ impl HotPathSampler {
                 if reads_tree(op) { machine.estimate_response(session, op, body, 0) } else { 0 };
             let load = Load::of(op, weight * step, body.len() + response_bytes);
             total = total.plus(load);
-            self.operations.add(hash, name_of(op), session, load);
+            self.operations.add(hash, ops::name_of(op), session, load);
             let Some(path) = operation_path(op, body) else { continue };
             self.paths.add(hash, path, session, load);
             if let Some(slash) = path.rfind('/').filter(|_| path != "/") {

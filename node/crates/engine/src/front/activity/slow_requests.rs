@@ -6,7 +6,7 @@
 use super::ring::Ring;
 use super::{SECOND_US, request_path};
 use crate::front::connection::Connection;
-use crate::front::opcode::name_of;
+use crate::ops::name_of;
 
 const DEFAULT_THRESHOLD_US: i64 = 100_000;
 const RECORDS_MAX: usize = 1024;
