@@ -117,6 +117,11 @@ fn describe_znode_op(op: i32, reader: &mut Reader<'_>) -> Result<Option<String>,
             let check = Check::read(reader)?;
             format!("check {}{}", check.path, at_version(check.version))
         }
+        ops::CHECK_NOT_EXISTS..=ops::TRY_REMOVE => {
+            let path = Reader::new(reader.rest()).path()?;
+            multi::Operation::read(op, reader)?;
+            format!("{} {path}", ops::name_of(op))
+        }
         _ => return Ok(None),
     }))
 }

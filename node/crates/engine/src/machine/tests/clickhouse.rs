@@ -294,3 +294,18 @@ fn fullest_counter_depends_on_the_limit_of_its_client_and_ends_with_its_znode() 
     assert_eq!((world.delete("/lock"), world.create("/other")), (ErrorCode::OK, ErrorCode::OK));
     assert_eq!(world.machine.fullest_counter(), None);
 }
+
+#[test]
+fn summary_of_a_multi_names_each_clickhouse_operation() {
+    for (op, name, body) in [
+        (ops::CHECK_NOT_EXISTS, "checkNotExists", versioned("/a", -1)),
+        (ops::CREATE_IF_NOT_EXISTS, "createIfNotExists", create("/a", b"data", ANYONE, 0)),
+        (ops::REMOVE_RECURSIVE, "removeRecursive", versioned("/a", 100)),
+        (ops::CHECK_STAT, "checkStat", [versioned("/a", -1), vec![0xff; 68]].concat()),
+        (ops::TRY_REMOVE, "tryRemove", versioned("/a", -1)),
+    ] {
+        assert_eq!(describe(op, &body), format!("{name} /a"));
+        let multi = framed(&[(op, body), (ops::DELETE, versioned("/b", -1))]);
+        assert_eq!(describe(ops::MULTI, &multi), format!("multi [{name} /a] [delete /b]"));
+    }
+}
