@@ -8,7 +8,8 @@ import asyncio
 import hashlib
 import os
 import re
-from dataclasses import dataclass
+from contextlib import suppress
+from io import FileIO
 from pathlib import Path
 
 from aiohttp import web
@@ -37,6 +38,7 @@ class SnapshotApi:
 
     def __init__(self, node: NodeAccess) -> None:
         self._node = node
+        self._directory = node.view.config.storage.data_dir / SNAPSHOTS
         self._downloads = 0
 
     def handlers(self) -> Handlers:
@@ -62,18 +64,12 @@ class SnapshotApi:
                 "check the node's log for snapshot.failed; for a large tree, retry with a "
                 "higher timeout_ms (a snapshot in progress continues)",
             )
-        newest = (await self._names())[0]
+        newest, *_ = (await asyncio.to_thread(_list_snapshots, self._directory)).values()
         return {**newest, "zxid": f"0x{parts.snapshotter.last_zxid:x}"}
 
     async def _list(self, _call: Call[NoParameters]) -> models.Snapshots:
-        return {"snapshots": await self._names()}
-
-    async def _names(self) -> list[models.SnapshotFile]:
-        data = self._node.view.config.storage.data_dir
-        return [
-            {"id": found.id, "index": found.index, "term": found.term, "bytes": found.size}
-            for found in await asyncio.to_thread(list_snapshots, data)
-        ]
+        found = await asyncio.to_thread(_list_snapshots, self._directory)
+        return {"snapshots": list(found.values())}
 
     async def _download(self, call: Call[models.SnapshotQuery]) -> web.StreamResponse:
         if self._downloads >= DOWNLOADS_MAX:
@@ -84,89 +80,37 @@ class SnapshotApi:
             )
         self._downloads += 1
         try:
-            snapshot = await self._open(call.params.id)
-            try:
-                return await _stream(call.request, snapshot)
-            finally:
-                snapshot.close()
+            file, snapshot = await asyncio.to_thread(_open, self._directory, call.params.id)
+            with file:
+                return await _stream(call.request, file, snapshot)
         finally:
             self._downloads -= 1
 
-    async def _open(self, wanted: str) -> "OpenSnapshot":
-        data = self._node.view.config.storage.data_dir
-        snapshot = await asyncio.to_thread(open_snapshot, data, wanted)
-        if snapshot is not None:
-            return snapshot
-        raise AdminApiError(
-            Code.NOT_FOUND,
-            f"snapshot {wanted} not found",
-            "list snapshots with GET /v1/snapshot, or take one with POST /v1/snapshot",
-        )
+
+def _list_snapshots(directory: Path) -> dict[Path, models.SnapshotFile]:
+    """List the snapshots in a directory, newest first, skipping concurrently deleted ones."""
+    found: dict[Path, models.SnapshotFile] = {}
+    # The names start with the zero-padded index.
+    for path in sorted(directory.iterdir(), reverse=True) if directory.is_dir() else ():
+        if position := snapshot_position(path.name):
+            index, term, _ = position
+            with suppress(FileNotFoundError):
+                size = path.stat().st_size
+                found[path] = {"id": f"{index}-{term}", "index": index, "term": term, "bytes": size}
+    return found
 
 
-@dataclass(frozen=True, slots=True)
-class SnapshotName:
-    """A snapshot file on disk. Its ID is `<index>-<term>`, without zero padding."""
-
-    index: int
-    term: int
-    size: int
-    path: Path
-
-    @property
-    def id(self) -> str:
-        return f"{self.index}-{self.term}"
-
-
-def list_snapshots(data: Path) -> list[SnapshotName]:
-    """List the snapshots in a data directory, newest first, skipping concurrently deleted ones."""
-    found = []
-    directory = data / SNAPSHOTS
-    for path in directory.iterdir() if directory.is_dir() else ():
-        position = snapshot_position(path.name)
-        if position is None:
-            continue
-        try:
-            size = path.stat().st_size
-        except FileNotFoundError:
-            continue
-        found.append(SnapshotName(position[0], position[1], size, path))
-    return sorted(found, key=lambda snapshot: snapshot.index, reverse=True)
-
-
-def open_snapshot(data: Path, wanted: str) -> "OpenSnapshot | None":
-    """Open the snapshot with the ID `wanted`, which may be `newest`. Return None if not found."""
-    for name in list_snapshots(data):
-        if wanted in {"newest", name.id}:
-            try:
-                return OpenSnapshot(name)
-            except FileNotFoundError:
-                continue
-    return None
-
-
-class OpenSnapshot:
-    """A snapshot file opened for reading. The caller must close it."""
-
-    def __init__(self, name: SnapshotName) -> None:
-        self._file = name.path.open("rb", buffering=0)
-        self.name = name
-
-    def digest(self) -> str:
-        """Return the hex SHA-256 digest of the file."""
-        digest = hashlib.sha256()
-        offset = 0
-        while chunk := self.read(offset):
-            digest.update(chunk)
-            offset += len(chunk)
-        return digest.hexdigest()
-
-    def read(self, offset: int) -> bytes:
-        """Return the chunk at `offset`, or empty bytes at the end of the file."""
-        return os.pread(self._file.fileno(), CHUNK_BYTES, offset)
-
-    def close(self) -> None:
-        self._file.close()
+def _open(directory: Path, wanted: str) -> tuple[FileIO, models.SnapshotFile]:
+    """Open the snapshot with the ID `wanted`, which may be `newest`. The caller must close the file."""
+    for path, snapshot in _list_snapshots(directory).items():
+        if wanted in {"newest", snapshot["id"]}:
+            with suppress(FileNotFoundError):
+                return path.open("rb", buffering=0), snapshot
+    raise AdminApiError(
+        Code.NOT_FOUND,
+        f"snapshot {wanted} not found",
+        "list snapshots with GET /v1/snapshot, or take one with POST /v1/snapshot",
+    )
 
 
 async def _take_snapshot(parts: NodeParts, timeout_s: float) -> bool:
@@ -185,26 +129,28 @@ async def _take_snapshot(parts: NodeParts, timeout_s: float) -> bool:
     return True
 
 
-async def _stream(request: web.Request, snapshot: OpenSnapshot) -> web.StreamResponse:
+async def _stream(
+    request: web.Request, file: FileIO, snapshot: models.SnapshotFile
+) -> web.StreamResponse:
     """Stream the requested range of a snapshot. The digest header always covers the whole file."""
-    offset, size = _offset(request, snapshot.name.size), snapshot.name.size
-    digest = await asyncio.to_thread(snapshot.digest)
+    offset, size = _offset(request, snapshot["bytes"]), snapshot["bytes"]
+    digest = await asyncio.to_thread(hashlib.file_digest, file, "sha256")
     response = web.StreamResponse(
         status=206 if offset else 200,
         headers={
             "Content-Type": "application/octet-stream",
             "Content-Length": str(size - offset),
-            "Content-Disposition": f'attachment; filename="{snapshot.name.id}.snap"',
+            "Content-Disposition": f'attachment; filename="{snapshot["id"]}.snap"',
             "Accept-Ranges": "bytes",
-            "Snapshot-Id": snapshot.name.id,
+            "Snapshot-Id": snapshot["id"],
             "Snapshot-Bytes": str(size),
-            "Snapshot-SHA256": digest,
+            "Snapshot-SHA256": digest.hexdigest(),
         },
     )
     if offset:
         response.headers["Content-Range"] = f"bytes {offset}-{size - 1}/{size}"
     await response.prepare(request)
-    while chunk := await asyncio.to_thread(snapshot.read, offset):
+    while chunk := await asyncio.to_thread(os.pread, file.fileno(), CHUNK_BYTES, offset):
         await response.write(chunk)
         offset += len(chunk)
     await response.write_eof()

@@ -1,9 +1,11 @@
 """Tests for the `member`, `leader` and `snapshot` commands, against the real admin API and a fake ensemble."""
 
 import asyncio
+import hashlib
 import json
 import socket
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -14,7 +16,7 @@ from tests.unit.admin.admin_node import TOKEN, AdminNode, serving
 from tests.unit.admin.fake_ensemble import FakeEnsemble
 from typer.testing import CliRunner
 
-from raftkeeper.admin.snapshot_api import OpenSnapshot
+from raftkeeper.admin import snapshot_api
 from raftkeeper.cli.app import app
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.diagnostics.leader import LeaderClient
@@ -225,7 +227,8 @@ async def test_failed_download_keeps_existing_file(node: AdminNode, tmp_path: Pa
 async def test_corrupt_download_leaves_no_file(
     node: AdminNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(OpenSnapshot, "digest", lambda _self: "0" * 64)
+    wrong = SimpleNamespace(file_digest=lambda *_: hashlib.sha256(b"other content"))
+    monkeypatch.setattr(snapshot_api, "hashlib", wrong)
     node.snapshotter.indexes *= 100  # the command retries until its timeout
     async with serving(node) as client:
         result = await run(
