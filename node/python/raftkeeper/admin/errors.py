@@ -4,6 +4,7 @@ Programs depend on the codes, so they are never renamed. A test keeps docs/refer
 sync with them.
 """
 
+from dataclasses import dataclass
 from enum import Enum
 from http import HTTPStatus
 
@@ -67,6 +68,25 @@ class AdminApiError(Exception):
         """Return the JSON response body."""
         error = {"code": self.code.name, "message": str(self), "hint": self.hint}
         return {"error": {**error, **self.details}}
+
+
+@dataclass(slots=True)
+class ConcurrencyLimit:
+    """A context manager that rejects an operation with TOO_MANY_OPERATIONS while `maximum` are in progress."""
+
+    maximum: int
+    operations: str
+    hint: str
+    _running: int = 0
+
+    def __enter__(self) -> None:
+        if self._running >= self.maximum:
+            message = f"{self.maximum} {self.operations} are already in progress"
+            raise AdminApiError(Code.TOO_MANY_OPERATIONS, message, self.hint)
+        self._running += 1
+
+    def __exit__(self, *_: object) -> None:
+        self._running -= 1
 
 
 _REASONS = {

@@ -5,7 +5,7 @@ import asyncio
 from aiohttp import web
 
 from raftkeeper.admin.api_messages import bad_request
-from raftkeeper.admin.errors import AdminApiError, Code
+from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.protocol import admin_routes as routes
@@ -37,7 +37,8 @@ class HistoryApi:
 
     def __init__(self, node: NodeAccess) -> None:
         self._node = node
-        self._downloads = 0
+        hint = "retry shortly, or download from another member"
+        self._downloads = ConcurrencyLimit(DOWNLOADS_MAX, "log downloads", hint)
 
     def handlers(self) -> Handlers:
         return {routes.HISTORY: self._describe, routes.DOWNLOAD_LOG: self._download}
@@ -88,17 +89,10 @@ class HistoryApi:
                 f"invalid range {first} to {last}: expected first <= last <= {applied} (the "
                 "applied index)"
             )
-        if self._downloads >= DOWNLOADS_MAX:
-            raise AdminApiError(
-                Code.TOO_MANY_OPERATIONS,
-                f"{DOWNLOADS_MAX} log downloads are already in progress",
-                "retry shortly, or download from another member",
-            )
-        extents = parts.writer.locate(first, last, PAGE_BYTES)
-        if not extents:
-            raise _not_retained(first)
-        self._downloads += 1
-        try:
+        with self._downloads:
+            extents = parts.writer.locate(first, last, PAGE_BYTES)
+            if not extents:
+                raise _not_retained(first)
             try:
                 page = await asyncio.to_thread(read_page, RealFiles(), extents)
             except FileNotFoundError:
@@ -106,8 +100,6 @@ class HistoryApi:
             except OSError as error:
                 raise _unreadable(error) from error
             return await _send(call.request, page)
-        finally:
-            self._downloads -= 1
 
     def _trusted_parts(self) -> NodeParts:
         """Return the node's components. Raise AdminApiError if its state has diverged or is being replaced."""

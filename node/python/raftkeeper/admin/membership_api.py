@@ -5,14 +5,18 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict, dataclass
 from functools import partial
-from typing import Any
 
 from aiohttp import web
 
 from raftkeeper.admin.api_messages import bad_request, json_response
 from raftkeeper.admin.disruptions import describe_grant, judge_disruption, standing_of
-from raftkeeper.admin.errors import AdminApiError, Code, not_leader
-from raftkeeper.admin.membership_changes import INCARNATION_BYTES, MembershipChanges, NewMember
+from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit, not_leader
+from raftkeeper.admin.membership_changes import (
+    INCARNATION_BYTES,
+    MembershipChanges,
+    NewMember,
+    Result,
+)
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.node_api import describe_member
 from raftkeeper.admin.routing import Call, Handlers
@@ -24,8 +28,6 @@ from raftkeeper.server.logs import get_logger
 log = get_logger(__name__)
 
 READ_TIMEOUT_S = 5.0
-
-Result = dict[str, Any]
 
 CACHED_RESULTS_MAX = 1_000
 """Number of completed operations whose results are kept to deduplicate retries, which arrive within minutes."""
@@ -221,7 +223,8 @@ class OperationIds:
 
     def __init__(self) -> None:
         self._operations: OrderedDict[str, _Operation] = OrderedDict()
-        self._running = 0
+        hint = "wait for them to complete, then retry"
+        self._running = ConcurrencyLimit(RUNNING_MAX, "admin operations", hint)
 
     async def run(
         self, operation_id: str, fingerprint: str, work: Callable[[], Awaitable[Result]]
@@ -251,12 +254,6 @@ class OperationIds:
                     "use a new ID for each operation; reuse an ID only to retry",
                 )
             return dict(await asyncio.shield(known.task)), True
-        if self._running >= RUNNING_MAX:
-            raise AdminApiError(
-                Code.TOO_MANY_OPERATIONS,
-                f"{RUNNING_MAX} admin operations are already in progress",
-                "wait for them to complete, then retry",
-            )
         operation = _Operation(fingerprint, asyncio.ensure_future(self._count(work)))
         if operation_id:
             self._operations[operation_id] = operation
@@ -264,11 +261,8 @@ class OperationIds:
         return dict(await asyncio.shield(operation.task)), False
 
     async def _count(self, work: Callable[[], Awaitable[Result]]) -> Result:
-        self._running += 1
-        try:
+        with self._running:
             return await work()
-        finally:
-            self._running -= 1
 
     def _on_done(self, operation_id: str, task: "asyncio.Task[Result]") -> None:
         if task.cancelled() or task.exception() is not None:

@@ -15,7 +15,7 @@ from pathlib import Path
 from aiohttp import web
 
 from raftkeeper.admin.api_messages import bad_request
-from raftkeeper.admin.errors import AdminApiError, Code
+from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.protocol import admin_routes as routes
@@ -39,7 +39,8 @@ class SnapshotApi:
     def __init__(self, node: NodeAccess) -> None:
         self._node = node
         self._directory = node.view.config.storage.data_dir / SNAPSHOTS
-        self._downloads = 0
+        hint = "wait for one to complete, or download from another member"
+        self._downloads = ConcurrencyLimit(DOWNLOADS_MAX, "snapshot downloads", hint)
 
     def handlers(self) -> Handlers:
         return {
@@ -72,19 +73,10 @@ class SnapshotApi:
         return {"snapshots": list(found.values())}
 
     async def _download(self, call: Call[models.SnapshotQuery]) -> web.StreamResponse:
-        if self._downloads >= DOWNLOADS_MAX:
-            raise AdminApiError(
-                Code.TOO_MANY_OPERATIONS,
-                f"{DOWNLOADS_MAX} snapshot downloads are already in progress",
-                "wait for one to complete, or download from another member",
-            )
-        self._downloads += 1
-        try:
+        with self._downloads:
             file, snapshot = await asyncio.to_thread(_open, self._directory, call.params.id)
             with file:
                 return await _stream(call.request, file, snapshot)
-        finally:
-            self._downloads -= 1
 
 
 def _list_snapshots(directory: Path) -> dict[Path, models.SnapshotFile]:

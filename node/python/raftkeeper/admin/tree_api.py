@@ -3,7 +3,7 @@
 import asyncio
 from typing import TYPE_CHECKING
 
-from raftkeeper.admin.errors import AdminApiError, Code
+from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.admin.tree_access import TreeAccess
@@ -35,7 +35,8 @@ class TreeApi:
 
     def __init__(self, node: NodeAccess) -> None:
         self._node = node
-        self._scans = 0
+        hint = "wait for one to complete, or use another member"
+        self._scans = ConcurrencyLimit(SCANS_MAX, "usage scans", hint)
 
     def handlers(self) -> Handlers:
         return {
@@ -88,24 +89,16 @@ class TreeApi:
         )
 
     async def _usage(self, call: Call[UsageQuery]) -> Usage:
-        if self._scans >= SCANS_MAX:
-            raise AdminApiError(
-                Code.TOO_MANY_OPERATIONS,
-                f"{SCANS_MAX} usage scans are already in progress",
-                "wait for one to complete, or use another member",
-            )
-        self._scans += 1
         try:
-            async with asyncio.timeout(call.params.timeout_ms / 1000):
-                usage = await self._scan(call)
+            with self._scans:
+                async with asyncio.timeout(call.params.timeout_ms / 1000):
+                    usage = await self._scan(call)
         except TimeoutError as error:
             raise AdminApiError(
                 Code.TIMEOUT,
                 f"the scan of {call.params.path} did not complete within {call.params.timeout_ms} ms",
                 "scan a smaller subtree, or retry with a higher timeout_ms",
             ) from error
-        finally:
-            self._scans -= 1
         return Usage(
             total=SubtreeUsage(**usage["total"]),
             subtrees=tuple(SubtreeUsage(**row) for row in usage["subtrees"]),
