@@ -1,7 +1,9 @@
 """JSON responses and errors of the admin API."""
 
+import asyncio
 import json
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager
 from typing import Any
 
 from aiohttp import web
@@ -67,6 +69,19 @@ async def errors_as_json(request: web.Request, handler: Handler) -> web.StreamRe
     except Exception as error:
         log.critical("admin.internal_error", path=route_of(request), exc_info=error)
         raise
+
+
+@asynccontextmanager
+async def sending(request: web.Request, timeout_s: float) -> AsyncIterator[None]:
+    """Guard the writing of one part of a response. If the client stalls or disconnects, end the request quietly."""
+    try:
+        async with asyncio.timeout(timeout_s):
+            yield
+    except (TimeoutError, ConnectionError):
+        log.debug("http.client_disconnected", path=route_of(request))
+        if request.transport is not None:
+            request.transport.abort()
+        raise asyncio.CancelledError from None
 
 
 def route_of(request: web.Request) -> str:

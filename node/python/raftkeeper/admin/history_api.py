@@ -4,7 +4,7 @@ import asyncio
 
 from aiohttp import web
 
-from raftkeeper.admin.api_messages import bad_request
+from raftkeeper.admin.api_messages import bad_request, sending
 from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
@@ -12,6 +12,7 @@ from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.history import HistoryBase, LogQuery, RetainedHistory
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.wire import format_hex
+from raftkeeper.server import limits
 from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
 from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.state.history_bases import last_timestamp_ms
@@ -25,9 +26,6 @@ PAGE_BYTES = 4 * 1024 * 1024
 
 DOWNLOADS_MAX = 2
 """Maximum number of concurrent log downloads. Each holds a page in memory and competes with log writes for disk I/O."""
-
-SEND_TIMEOUT_S = 60.0
-"""Time that a client has to receive a log page."""
 
 _IMPLIED_HOSTS = frozenset({ANY_ADDRESS, ANY_ADDRESS_V4, "127.0.0.1", "::1", "localhost"})
 
@@ -99,7 +97,12 @@ class HistoryApi:
                 raise _not_retained(first) from None
             except OSError as error:
                 raise _unreadable(error) from error
-            return await _send(call.request, page)
+            response = web.StreamResponse(headers={"Content-Type": "application/octet-stream"})
+            response.content_length = len(page)
+            async with sending(call.request, limits.DOWNLOAD_STALL_S):
+                await response.prepare(call.request)
+                await response.write_eof(page)
+            return response
 
     def _trusted_parts(self) -> NodeParts:
         """Return the node's components. Raise AdminApiError if its state has diverged or is being replaced."""
@@ -111,19 +114,6 @@ class HistoryApi:
                 "use another member",
             )
         return parts
-
-
-async def _send(request: web.Request, page: bytes) -> web.StreamResponse:
-    response = web.StreamResponse(headers={"Content-Type": "application/octet-stream"})
-    response.content_length = len(page)
-    try:
-        async with asyncio.timeout(SEND_TIMEOUT_S):
-            await response.prepare(request)
-            await response.write_eof(page)
-    except TimeoutError:
-        if request.transport is not None:
-            request.transport.abort()
-    return response
 
 
 def _not_retained(index: int) -> AdminApiError:

@@ -15,18 +15,15 @@ import socket
 from aiohttp import web
 
 from raftkeeper.admin.access_policy import is_command_enabled
-from raftkeeper.admin.api_messages import route_of
+from raftkeeper.admin.api_messages import sending
 from raftkeeper.admin.http_commands import COMMANDS, encode_pieces, find_command
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.admin.monitoring import can_answer, describe_mode, why_not_live
 from raftkeeper.admin.prometheus import render_metrics
 from raftkeeper.server import limits
 from raftkeeper.server.clients import chunk_response
-from raftkeeper.server.logs import get_logger
 from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.view import NodeView
-
-log = get_logger(__name__)
 
 
 class HttpApi:
@@ -110,18 +107,11 @@ async def _send(request: web.Request, body: dict[str, object]) -> web.StreamResp
     await response.prepare(request)
     if request.method == "HEAD":
         return response
-    try:
-        for portion in chunk_response(encode_pieces(body)):
-            async with asyncio.timeout(limits.COMMAND_DRAIN_TIMEOUT_S):
-                await response.write(portion)
-            # Yield, so that the scheduler can run other work between chunks.
-            await asyncio.sleep(0)
-        await response.write_eof()
-    except TimeoutError:
-        if request.transport is not None:
-            request.transport.abort()
-    except ConnectionResetError:
-        log.debug("http.client_disconnected", path=route_of(request))
+    for portion in chunk_response(encode_pieces(body)):
+        async with sending(request, limits.COMMAND_DRAIN_TIMEOUT_S):
+            await response.write(portion)
+        # Yield, so that the scheduler can run other work between chunks.
+        await asyncio.sleep(0)
     return response
 
 

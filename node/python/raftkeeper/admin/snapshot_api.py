@@ -14,13 +14,14 @@ from pathlib import Path
 
 from aiohttp import web
 
-from raftkeeper.admin.api_messages import bad_request
+from raftkeeper.admin.api_messages import bad_request, sending
 from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import NoParameters
+from raftkeeper.server import limits
 from raftkeeper.server.view import NodeParts
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_position
 
@@ -141,11 +142,12 @@ async def _stream(
     )
     if offset:
         response.headers["Content-Range"] = f"bytes {offset}-{size - 1}/{size}"
-    await response.prepare(request)
+    async with sending(request, limits.DOWNLOAD_STALL_S):
+        await response.prepare(request)
     while chunk := await asyncio.to_thread(os.pread, file.fileno(), CHUNK_BYTES, offset):
-        await response.write(chunk)
+        async with sending(request, limits.DOWNLOAD_STALL_S):
+            await response.write(chunk)
         offset += len(chunk)
-    await response.write_eof()
     return response
 
 

@@ -20,6 +20,9 @@ COMMAND_DRAIN_TIMEOUT_S: Final = 10.0
 It keeps a client that stops reading from tying up the response's memory.
 """
 
+DOWNLOAD_STALL_S: Final = 60.0
+"""Time that a client has to receive one page of the log or one chunk of a snapshot."""
+
 FILES_CHECK_EVERY_S: Final = 1.0
 """Interval between checks of the certificate, token and password files, and between retries of a failed reload."""
 

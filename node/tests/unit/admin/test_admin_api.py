@@ -11,8 +11,9 @@ from aiohttp.test_utils import TestClient
 from tests.unit.admin.admin_node import TOKEN, AdminNode, serving
 from tests.unit.admin.fake_ensemble import CLUSTER, FakeEnsemble, incarnation
 
-from raftkeeper.admin import membership_api
+from raftkeeper.admin import membership_api, snapshot_api
 from raftkeeper.admin.errors import Code
+from raftkeeper.server import limits
 
 Client = TestClient[Any, Any]
 PAGE = Path(__file__).parents[4] / "docs" / "reference" / "admin-api.md"
@@ -309,6 +310,22 @@ async def test_snapshot_download_includes_its_digest(node: AdminNode) -> None:
         await error_of(client, "GET", "/v1/snapshot/42-3", 400, headers=headers)
         for name in ("42-4", "../token", "x"):
             await error_of(client, "GET", f"/v1/snapshot/{name}", 404)
+
+
+async def test_stalled_snapshot_download_releases_its_slot(
+    node: AdminNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(snapshot_api, "DOWNLOADS_MAX", 1)
+    monkeypatch.setattr(limits, "DOWNLOAD_STALL_S", 0.1)
+    node.snapshotter.content = bytes(32 << 20)  # more than the sockets buffer
+    async with serving(node) as client, asyncio.timeout(60):
+        await done(client, "POST", "/v1/snapshot")
+        async with client.get("/v1/snapshot/newest"):
+            status = 429
+            while status == 429:
+                async with client.get("/v1/snapshot/1-1") as response:
+                    status = response.status
+    assert status == 404
 
 
 async def test_failed_snapshot_returns_500(node: AdminNode) -> None:
