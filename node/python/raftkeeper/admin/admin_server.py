@@ -32,28 +32,28 @@ BODY_BYTES_MAX = 64 * 1024
 """Maximum request body size. Valid requests are a few hundred bytes long."""
 
 
-class AdminServer:
+class AdminServer(HttpPort):
     """Serves the admin API of one node."""
 
     def __init__(self, view: NodeView) -> None:
         """Load the token and TLS files, or raise NodeError if they are unreadable or invalid."""
         authenticator = Authenticator(view)
-        self._tls = authenticator.tls
+        self.tls = authenticator.tls.newest if authenticator.tls is not None else None
         self._series = TimeSeries(view)
         self._sampling: asyncio.Task[None] | None = None
         application = build_application(view, authenticator, self._series)
-        self._port = HttpPort(view, application, "admin", view.config)
+        super().__init__(view, application, "admin", view.config)
 
     async def start(self, *sockets: socket.socket) -> None:
         """Start serving on bound sockets."""
-        await self._port.start(sockets, self._tls.newest if self._tls is not None else None)
+        await super().start(*sockets)
         self._sampling = asyncio.create_task(self._series.run())
 
     async def stop(self) -> None:
         """Close the listener and its connections."""
         if self._sampling is not None:
             self._sampling.cancel()
-        await self._port.stop()
+        await super().stop()
 
 
 def build_application(

@@ -9,13 +9,11 @@ The port is unauthenticated, so no endpoint may change state.
 """
 
 import asyncio
-import json
-import socket
 
 from aiohttp import web
 
 from raftkeeper.admin.access_policy import is_command_enabled
-from raftkeeper.admin.api_messages import sending
+from raftkeeper.admin.api_messages import json_response, sending
 from raftkeeper.admin.http_commands import COMMANDS, encode_pieces, find_command
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.admin.monitoring import can_answer, describe_mode, why_not_live
@@ -26,7 +24,7 @@ from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.view import NodeView
 
 
-class HttpApi:
+class HttpApi(HttpPort):
     """Serves the HTTP port of one node."""
 
     def __init__(self, view: NodeView, *, metrics_only: bool = False) -> None:
@@ -38,15 +36,7 @@ class HttpApi:
             application.router.add_get("/health/ready", self._ready)
             application.router.add_get("/commands", self._index)
             application.router.add_get("/commands/{name}", self._command)
-        self._port = HttpPort(view, application, "http", view.config)
-
-    async def start(self, *sockets: socket.socket) -> None:
-        """Start serving on bound sockets."""
-        await self._port.start(sockets)
-
-    async def stop(self) -> None:
-        """Close the listener and its connections."""
-        await self._port.stop()
+        super().__init__(view, application, "http", view.config)
 
     async def _metrics(self, _request: web.Request) -> web.Response:
         return web.Response(
@@ -57,7 +47,7 @@ class HttpApi:
     async def _live(self, _request: web.Request) -> web.Response:
         reason = why_not_live(self._view)
         body = {"live": not reason, "reason": reason, "version": self._view.version}
-        return _json(body, status=503 if reason else 200)
+        return json_response(body, status=503 if reason else 200)
 
     async def _ready(self, _request: web.Request) -> web.Response:
         """Report whether new clients should be routed here. An unready node may still serve existing sessions."""
@@ -73,7 +63,7 @@ class HttpApi:
             "applied_index": parts.engine.applied_index if parts is not None else 0,
             "leader_id": parts.core.leader_id if parts is not None else 0,
         }
-        return _json(body, status=200 if serving.state.is_ready else 503)
+        return json_response(body, status=200 if serving.state.is_ready else 503)
 
     async def _index(self, _request: web.Request) -> web.Response:
         links = "".join(f'<a href="/commands/{name}">{name}</a>\n<br/>\n' for name in COMMANDS)
@@ -83,7 +73,8 @@ class HttpApi:
         name = request.match_info["name"].lower()
         found = find_command(name)
         if found is None:
-            return _json({"command": name, "error": f"Unknown command: {name}"}, status=404)
+            error = f"Unknown command: {name}"
+            return json_response({"command": name, "error": error}, status=404)
         full_name, command = found
         view = self._view
         four_letter = view.config.four_letter
@@ -91,12 +82,12 @@ class HttpApi:
             view.config.http.all_commands or is_command_enabled(four_letter.whitelist, command.word)
         ):
             error = f"{full_name} is disabled: add {command.word} to four_letter.whitelist"
-            return _json({"command": full_name, "error": error}, status=403)
+            return json_response({"command": full_name, "error": error}, status=403)
         if full_name == "ruok" and four_letter.ruok_while_starting:
-            return _json({"command": full_name, "error": None})
+            return json_response({"command": full_name, "error": None})
         if view.parts is None or (command.needs_data and not can_answer(view, command.word)):
             error = "This ZooKeeper instance is not currently serving requests"
-            return _json({"command": full_name, "error": error})
+            return json_response({"command": full_name, "error": error})
         fields = command.report(view, view.parts)
         return await _send(request, {"command": full_name, "error": None, **fields})
 
@@ -113,9 +104,3 @@ async def _send(request: web.Request, body: dict[str, object]) -> web.StreamResp
         # Yield, so that the scheduler can run other work between chunks.
         await asyncio.sleep(0)
     return response
-
-
-def _json(body: dict[str, object], status: int = 200) -> web.Response:
-    return web.Response(
-        text=json.dumps(body, indent=2) + "\n", status=status, content_type="application/json"
-    )

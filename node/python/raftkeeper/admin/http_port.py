@@ -53,6 +53,8 @@ def protect(request: web.Request) -> None:
 class HttpPort:
     """Serves an aiohttp application on one port."""
 
+    tls: TlsSource | None = None
+
     def __init__(
         self, owner: PortOwner, application: web.Application, name: str, config: Config | None
     ) -> None:
@@ -83,18 +85,18 @@ class HttpPort:
         """Open connections with their idle timers, least recently used first."""
         self._accepting: asyncio.Task[None] | None = None
 
-    async def start(self, sockets: Sequence[socket.socket], tls: TlsSource | None = None) -> None:
+    async def start(self, *sockets: socket.socket) -> None:
         """Start serving on bound sockets."""
         # On a plaintext loopback listener, check the Host header to prevent DNS rebinding. With TLS, the browser's
         # certificate check already prevents it.
-        self._checks_host = tls is None and all(
+        self._checks_host = self.tls is None and all(
             is_loopback(one.getsockname()[0]) for one in sockets
         )
         await self._runner.setup()
         for sock in sockets:
             sock.listen(limits.HTTP_ACCEPT_BACKLOG)
             sock.setblocking(False)
-        self._accepting = asyncio.get_running_loop().create_task(self._accept(sockets, tls))
+        self._accepting = asyncio.get_running_loop().create_task(self._accept(sockets))
 
     async def stop(self) -> None:
         """Close the listener and its connections."""
@@ -106,7 +108,7 @@ class HttpPort:
             connection.abort()
         await self._runner.cleanup()
 
-    async def _accept(self, sockets: Sequence[socket.socket], tls: TlsSource | None) -> None:
+    async def _accept(self, sockets: Sequence[socket.socket]) -> None:
         loop = asyncio.get_running_loop()
         server = self._runner.server
         assert server is not None
@@ -121,7 +123,7 @@ class HttpPort:
                         continue
                     choose_eviction(evictable).abort()
                 connection = _Connection(self, server, self._owner.scheduler, address)
-                connection.task = loop.create_task(connection.open(accepted, tls))
+                connection.task = loop.create_task(connection.open(accepted, self.tls))
                 connection.task.add_done_callback(partial(self._on_opened, accepted, connection))
                 self._touch(connection)
                 # Wait until the input queued from this address has been parsed before accepting

@@ -102,7 +102,7 @@ async def serving(options: ConsoleOptions, announce: Callable[[str], None]) -> A
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
     url = URL.build(scheme="http", host=host, port=number, path="/")
     port = HttpPort(console, _build_app(console), "console", None)
-    await port.start(sockets)
+    await port.start(*sockets)
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGUSR1, console.sign_ins.issue_token)
     try:

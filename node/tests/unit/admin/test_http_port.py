@@ -73,7 +73,7 @@ async def served(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Served]:
     """Yield a listener that is limited to three connections."""
     monkeypatch.setattr(limits, "HTTP_CONNECTIONS_MAX", 3)
     served = Served()
-    await served.port.start([served.sock])
+    await served.port.start(served.sock)
     yield served
     await served.stop()
 
@@ -114,7 +114,7 @@ async def test_unauthenticated_port_evicts_a_busy_connection_when_full(
 ) -> None:
     monkeypatch.setattr(limits, "HTTP_CONNECTIONS_MAX", 3)
     served = Served(requires_auth=False)
-    await served.port.start([served.sock])
+    await served.port.start(served.sock)
     busy = []
     for _ in range(3):
         busy.append(await served.connect(SLOW))
@@ -142,7 +142,8 @@ async def test_connection_limit_includes_pending_tls_handshakes(
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)
     served = Served()
-    await served.port.start([served.sock], lambda: tls)
+    served.port.tls = lambda: tls
+    await served.port.start(served.sock)
     idle = [await served.connect() for _ in range(4)]
     assert await receive(idle[0]) == b""
     client = build_client_context(certificate)
@@ -218,7 +219,7 @@ async def test_wildcard_listener_accepts_any_host() -> None:
     served, sock = Served(), socket.create_server(("", 0))
     served.sock.close()
     served.address = ("127.0.0.1", sock.getsockname()[1])
-    await served.port.start([sock])
+    await served.port.start(sock)
     assert await receive(await served.connect(QUICK.replace(b"localhost", b"keeper.svc"))) == b"ok"
     await served.stop()
 
