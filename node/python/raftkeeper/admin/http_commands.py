@@ -189,11 +189,12 @@ def _zab_state(view: NodeView, parts: NodeParts) -> Fields:
         return {"voting": False, "zabstate": ""}
     zxid, membership = parts.engine.last_zxid, parts.core.membership
     me = membership.member(view.member_id)
+    addresses = [me.address] if me is not None and me.address else []
     return {
         "myid": view.member_id,
         "is_leader": mode == "leader",
-        "quorum_address": {"all_addresses": [me.address] if me is not None else []},
-        "election_address": {"all_addresses": [election_address(me.address)] if me else []},
+        "quorum_address": {"all_addresses": addresses},
+        "election_address": {"all_addresses": list(map(election_address, addresses))},
         "client_address": me.client_address if me is not None else "",
         "voting": view.member_id in membership.voters,
         "last_zxid": f"0x{zxid:x}",

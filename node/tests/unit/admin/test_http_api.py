@@ -49,6 +49,13 @@ async def test_readiness_fails_with_a_reason_while_stopping(served: tuple[NodeVi
     assert (status, body["ready"], body["reason"]) == (503, False, "stopping")
 
 
+async def test_zabstate_needs_no_peer_address(served: tuple[NodeView, str]) -> None:
+    view, address = served
+    view.stopping = "stopping"
+    status, body = await fetch(f"{address}/commands/zabstate")
+    assert (status, body["election_address"]) == (200, {"all_addresses": []})
+
+
 async def test_liveness_passes_while_data_is_loading(served: tuple[NodeView, str]) -> None:
     view, address = served
     view.parts = None
