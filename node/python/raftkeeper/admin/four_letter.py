@@ -267,9 +267,9 @@ def _lgif(_view: NodeView, parts: NodeParts) -> str:
     core = parts.core
     values = {
         "first_log_idx": core.first_index,
-        "first_log_term": _term(parts, core.first_index),
+        "first_log_term": core.term_at(core.first_index) or 0,
         "last_log_idx": core.last_index,
-        "last_log_term": _term(parts, core.last_index),
+        "last_log_term": core.term_at(core.last_index) or 0,
         "last_committed_log_idx": core.commit_index,
         "leader_committed_log_idx": core.commit_index,
         "target_committed_log_idx": core.commit_index,
@@ -299,7 +299,12 @@ def _clrs(_view: NodeView, _parts: NodeParts) -> str:
 
 def _ydld(_view: NodeView, parts: NodeParts) -> str:
     """Transfer leadership if possible. As in ClickHouse Keeper, the output does not depend on whether that succeeds."""
-    _yield_leadership(parts)
+    try:
+        parts.core.transfer()
+    except (NotLeader, TransferRejected) as error:
+        log.info("leadership.transfer_skipped", reason=str(error))
+    else:
+        parts.driver.runner.schedule()
     return "Sent yield leadership request.\n"
 
 
@@ -342,17 +347,6 @@ def _request_leadership(parts: NodeParts) -> bool:
     return True
 
 
-def _yield_leadership(parts: NodeParts) -> bool:
-    """Start a leadership transfer. Return False if this member is not the leader or no member can take over."""
-    try:
-        parts.core.transfer()
-    except (NotLeader, TransferRejected) as error:
-        log.info("leadership.transfer_skipped", reason=str(error))
-        return False
-    parts.driver.runner.schedule()
-    return True
-
-
 def _format_number(value: object) -> str:
     """Format a value, rounding floats to at most four decimals: `0.0`, `0.1234`."""
     return str(round(value, 4)) if isinstance(value, float) else str(value)
@@ -361,10 +355,6 @@ def _format_number(value: object) -> str:
 def _date(wall_ms: int) -> str:
     """Format a timestamp like Java's `Date.toString`, in UTC."""
     return strftime("%a %b %d %H:%M:%S UTC %Y", gmtime(wall_ms // 1000))
-
-
-def _term(parts: NodeParts, index: int) -> int:
-    return parts.core.term_at(index) or 0
 
 
 COMMANDS: dict[str, Report] = {

@@ -147,19 +147,8 @@ def _leader(view: NodeView, parts: NodeParts) -> Fields:
     }
 
 
-def _trace_mask(_view: NodeView, _parts: NodeParts) -> Fields:
-    """Report a trace mask of 0, because request tracing is not supported."""
-    return {"tracemask": 0}
-
-
-def _hash(_view: NodeView, _parts: NodeParts) -> Fields:
-    """Return an empty digest list, because RaftKeeper's state digests are not comparable with ZooKeeper's."""
-    return {"digests": []}
-
-
-def _initial_configuration(_view: NodeView, _parts: NodeParts) -> Fields:
-    """Report the initial configuration as null, because there is no dynamic configuration file."""
-    return {"initial_configuration": None}
+def _constant(**fields: object) -> Report:
+    return lambda _view, _parts: fields
 
 
 def _observers(_view: NodeView, parts: NodeParts) -> Fields:
@@ -219,14 +208,6 @@ def _voting_view(_view: NodeView, parts: NodeParts) -> Fields:
     return {"current_config": servers}
 
 
-def _monitor(view: NodeView, parts: NodeParts) -> Fields:
-    return dict(node_metrics.monitor(view, parts))
-
-
-def _ruok(_view: NodeView, _parts: NodeParts) -> Fields:
-    return {}
-
-
 def _server_stats(view: NodeView, parts: NodeParts) -> Fields:
     stats = monitoring.server_stats(view, parts)
     metrics = monitoring.read_metrics(parts)
@@ -268,17 +249,20 @@ COMMANDS: dict[str, HttpCommand] = {
     "dirs": HttpCommand("dirs", (), _directories, needs_data=False),
     "dump": HttpCommand("dump", (), _dump, needs_data=True),
     "environment": HttpCommand("envi", ("env", "envi"), _environment, needs_data=False),
-    "get_trace_mask": HttpCommand("conf", ("gtmk",), _trace_mask, needs_data=False),
-    "hash": HttpCommand("srvr", (), _hash, needs_data=False),
+    # Request tracing is not supported.
+    "get_trace_mask": HttpCommand("conf", ("gtmk",), _constant(tracemask=0), needs_data=False),
+    # RaftKeeper's state digests are not comparable with ZooKeeper's.
+    "hash": HttpCommand("srvr", (), _constant(digests=[]), needs_data=False),
+    # There is no dynamic configuration file.
     "initial_configuration": HttpCommand(
-        "conf", ("icfg",), _initial_configuration, needs_data=False
+        "conf", ("icfg",), _constant(initial_configuration=None), needs_data=False
     ),
     "is_read_only": HttpCommand("isro", ("isro",), _read_only, needs_data=True),
     "last_snapshot": HttpCommand("srvr", ("lsnp",), _last_snapshot, needs_data=False),
     "leader": HttpCommand("srvr", ("lead",), _leader, needs_data=True),
-    "monitor": HttpCommand("mntr", ("mntr",), _monitor, needs_data=True),
+    "monitor": HttpCommand("mntr", ("mntr",), node_metrics.monitor, needs_data=True),
     "observers": HttpCommand("conf", ("obsr",), _observers, needs_data=True),
-    "ruok": HttpCommand("ruok", (), _ruok, needs_data=False),
+    "ruok": HttpCommand("ruok", (), _constant(), needs_data=False),
     "server_stats": HttpCommand("srvr", ("srvr",), _server_stats, needs_data=True),
     "stats": HttpCommand("stat", ("stat",), _stats, needs_data=True),
     "system_properties": HttpCommand("envi", ("sysp",), _system_properties, needs_data=False),
