@@ -17,6 +17,7 @@ from raftkeeper.admin.monitoring import Value, describe_mode, describe_version, 
 from raftkeeper.admin.problems import grant_age_ms
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import limiter
+from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.view import NodeParts, NodeView
 
 US_PER_MS = 1000
@@ -65,6 +66,7 @@ ALWAYS_EMPTY = (
 
 WATCH_EVENTS = ("created", "deleted", "changed", "children")
 
+PERCENTILES = {"p50": 0.5, "p95": 0.95, "p99": 0.99, "p999": 0.999}
 LATENCY_NAMES = {"latency_read_us": "readlatency", "latency_write_us": "updatelatency"}
 
 _PEER_STATES = {
@@ -92,17 +94,18 @@ def monitor(view: NodeView, parts: NodeParts) -> dict[str, Value]:
     summaries = read_summaries(view, parts, metrics)
     values.update(read_numbers(view, parts, metrics, summaries))
     for name, (histogram, divisor) in summaries.items():
-        values.update(summary(name, histogram, divisor))
+        values |= {
+            f"avg_{name}": round(histogram.average / divisor, 4),
+            f"min_{name}": histogram.minimum // divisor,
+            f"max_{name}": histogram.maximum // divisor,
+            f"cnt_{name}": histogram.count,
+            f"sum_{name}": histogram.total // divisor,
+        }
     for name in LATENCY_NAMES.values():
-        values.update(percentiles(name, *summaries[name]))
+        histogram, divisor = summaries[name]
+        for label, rank in PERCENTILES.items():
+            values[f"{label}_{name}"] = histogram.quantile(rank) // divisor
     return values
-
-
-def read_summaries(view: NodeView, parts: NodeParts, metrics: dict[str, Any]) -> dict[str, Summary]:
-    """Return ZooKeeper's summaries by name, given the engine's `metrics`."""
-    parts.driver.count_fsyncs()
-    reads, writes = (engine_histogram(metrics, name) for name in LATENCY_NAMES)
-    return read_zookeeper_summaries(view, parts, metrics, reads, writes)
 
 
 def read_numbers(
@@ -110,19 +113,14 @@ def read_numbers(
 ) -> dict[str, int | float]:
     """Return all gauges and counters, except those whose names are in `summaries`."""
     numbers = read_zookeeper_numbers(view, parts, metrics)
-    numbers |= plain_metrics(metrics) | process_metrics(view, parts)
+    for name, value in metrics.items():
+        # The other values are histogram data.
+        if isinstance(value, (int, float)) and not name.startswith("latency_"):
+            numbers[name] = value
+    numbers |= process_metrics(view, parts)
     for name in summaries:
         numbers.pop(name, None)
     return numbers
-
-
-def plain_metrics(metrics: dict[str, Any]) -> dict[str, int | float]:
-    """Return the scalar engine metrics, omitting histogram data."""
-    return {
-        name: value
-        for name, value in metrics.items()
-        if isinstance(value, (int, float)) and not name.startswith("latency_")
-    }
 
 
 def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
@@ -190,29 +188,6 @@ def engine_histogram(metrics: dict[str, Any], name: str) -> Histogram:
     return histogram
 
 
-def summary(name: str, histogram: Histogram, divisor: int) -> dict[str, Value]:
-    """Return the average, minimum, maximum, count and sum that `mntr` reports for a summary metric.
-
-    All except the count are divided by `divisor`.
-    """
-    return {
-        f"avg_{name}": round(histogram.average / divisor, 4),
-        f"min_{name}": histogram.minimum // divisor,
-        f"max_{name}": histogram.maximum // divisor,
-        f"cnt_{name}": histogram.count,
-        f"sum_{name}": histogram.total // divisor,
-    }
-
-
-def percentiles(name: str, histogram: Histogram, divisor: int) -> dict[str, Value]:
-    """Return the `mntr` percentiles of a latency histogram, divided by `divisor`."""
-    quantiles = (("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999))
-    return {
-        f"{label}_{name}": histogram.quantile(quantile_rank) // divisor
-        for label, quantile_rank in quantiles
-    }
-
-
 def ensemble_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | str]:
     """Return ZooKeeper's ensemble metrics. Only the leader reports follower counts."""
     if not parts.core.members:
@@ -233,16 +208,6 @@ def ensemble_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | str]:
         "pending_syncs": 0,
     }
     return metrics
-
-
-def member_progress(parts: NodeParts) -> list[tuple[int, int, int]]:
-    """Return (member ID, match index, lag in entries) for each other member. The list is empty except on the leader."""
-    commit = parts.core.commit_index
-    return [
-        (member.id, member.match_index, max(0, commit - member.match_index))
-        for member in parts.driver.members()
-        if member.match_index is not None and member.id != parts.core.config.member_id
-    ]
 
 
 def read_proc_metrics() -> dict[str, int]:
@@ -274,6 +239,10 @@ def read_zookeeper_numbers(
     """Return the ZooKeeper counters and gauges that are not among the `engine` metrics."""
     driver, elections = parts.driver.metrics, parts.driver.peering.elections
     writes = sum(engine.get("latency_write_us", ()))
+    links = parts.links.metrics if parts.links is not None else PeerMetrics()
+    received = 0
+    if parts.core.members:
+        received = max(driver.entry_bytes.count + driver.replayed - driver.commit.count, 0)
     numbers: dict[str, int | float] = dict.fromkeys(ALWAYS_ZERO, 0) | {
         "digest_mismatches_count": parts.driver.consistency.mismatches,
         "looking_count": elections.begun,
@@ -281,23 +250,13 @@ def read_zookeeper_numbers(
         "revalidate_count": engine.get("connection_revalidate_count", 0),
         "sessionless_connections_expired": parts.clients.metrics()["idle_timeouts"],
         "sync_processor_request_queued": writes,
+        "learner_commit_received_count": received,
+        "learner_proposal_received_count": received,
+        "snap_count": links.snapshots_sent,
+        "diff_count": max(0, links.links_established - links.snapshots_sent),
+        "ensemble_auth_success": links.links_established,
+        "ensemble_auth_fail": links.handshakes_failed,
     }
-    numbers |= dict.fromkeys(
-        ("learner_commit_received_count", "learner_proposal_received_count"), 0
-    )
-    numbers |= dict.fromkeys(
-        ("snap_count", "diff_count", "ensemble_auth_success", "ensemble_auth_fail"), 0
-    )
-    if parts.core.members:
-        received = max(driver.entry_bytes.count + driver.replayed - driver.commit.count, 0)
-        numbers["learner_commit_received_count"] = received
-        numbers["learner_proposal_received_count"] = received
-    if parts.links is not None:
-        links = parts.links.metrics
-        numbers["snap_count"] = links.snapshots_sent
-        numbers["diff_count"] = max(0, links.links_established - links.snapshots_sent)
-        numbers["ensemble_auth_success"] = links.links_established
-        numbers["ensemble_auth_fail"] = links.handshakes_failed
     if describe_mode(view) == "leader":
         numbers["leader_uptime"] = parts.driver.leader_placement.leader_age_ms
         numbers["last_proposal_size"] = driver.entry_bytes.last
@@ -306,10 +265,10 @@ def read_zookeeper_numbers(
     return numbers
 
 
-def read_zookeeper_summaries(
-    view: NodeView, parts: NodeParts, engine: dict[str, Any], reads: Histogram, writes: Histogram
-) -> dict[str, Summary]:
-    """Return ZooKeeper's summaries by name. `reads` and `writes` are request latencies."""
+def read_summaries(view: NodeView, parts: NodeParts, engine: dict[str, Any]) -> dict[str, Summary]:
+    """Return ZooKeeper's summaries by name, given the `engine` metrics."""
+    parts.driver.count_fsyncs()
+    reads, writes = (engine_histogram(engine, name) for name in LATENCY_NAMES)
     driver = parts.driver.metrics
     summaries = {name: Summary(Histogram(())) for name in ALWAYS_EMPTY}
     times = {

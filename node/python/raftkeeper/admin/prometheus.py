@@ -17,7 +17,7 @@ from prometheus_client.registry import Collector
 from raftkeeper._engine import Histogram
 from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.monitoring import describe_mode
-from raftkeeper.admin.node_metrics import ensemble_metrics, member_progress
+from raftkeeper.admin.node_metrics import ensemble_metrics
 from raftkeeper.admin.problems import validity
 from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.server.reloading_files import watched
@@ -82,47 +82,41 @@ FAMILIES_PER_STEP = 16
 US_PER_S = 1_000_000
 
 
-class NodeCollector(Collector):
-    """Collects the metrics of one node. It must be used on the event loop's thread."""
-
-    def __init__(self, view: NodeView) -> None:
-        self._view = view
-
-    def collect(self) -> Iterator[Metric]:
-        """Yield the metric families. All scalar values are read together, so they are consistent with each other."""
-        view, parts = self._view, self._view.parts
-        state = assess_serving(view).state
-        yield _scalar("serving", int(state.is_serving))
-        yield _labeled("member_state", "state", {one: one is state for one in ServingState})
-        yield _scalar("info", 1, version=view.version, mode=describe_mode(view))
-        yield _scalar("connection_limit_info", 1, source=view.connection_limit.source)
-        yield from _credential_files(view)
-        if parts is None:
-            return
-        metrics = monitoring.read_metrics(parts)
-        summaries = node_metrics.read_summaries(view, parts, metrics)
-        numbers = node_metrics.read_numbers(view, parts, metrics, summaries)
-        progress = _replication_progress(parts)
-        for name, value in {**numbers, **ensemble_metrics(view, parts)}.items():
-            if not isinstance(value, str):
-                yield _scalar(name, value)
-        yield _scalar("sequence_usage_ratio", read_counter_usage(parts.engine))
-        for name, source in PROCESS_ALIASES.items():
-            if source in numbers:
-                yield _scalar(name, numbers[source])
-        yield from progress
-        yield from _quotas(parts)
-        for name, summary in summaries.items():
-            yield _summary(name, *summary)
-        for key, name in DURATIONS.items():
-            yield _histogram(name, summaries[key].values)
-        yield _histogram("snapshot_slice_seconds", parts.snapshotter.slice_times)
+def _collect(view: NodeView) -> Iterator[Metric]:
+    """Yield the metric families. All scalar values are read together, so they are consistent with each other."""
+    parts = view.parts
+    state = assess_serving(view).state
+    yield _scalar("serving", int(state.is_serving))
+    yield _labeled("member_state", "state", {one: one is state for one in ServingState})
+    yield _scalar("info", 1, version=view.version, mode=describe_mode(view))
+    yield _scalar("connection_limit_info", 1, source=view.connection_limit.source)
+    yield from _credential_files(view)
+    if parts is None:
+        return
+    metrics = monitoring.read_metrics(parts)
+    summaries = node_metrics.read_summaries(view, parts, metrics)
+    numbers = node_metrics.read_numbers(view, parts, metrics, summaries)
+    progress = _replication_progress(parts)
+    for name, value in {**numbers, **ensemble_metrics(view, parts)}.items():
+        if not isinstance(value, str):
+            yield _scalar(name, value)
+    yield _scalar("sequence_usage_ratio", read_counter_usage(parts.engine))
+    for name, source in PROCESS_ALIASES.items():
+        if source in numbers:
+            yield _scalar(name, numbers[source])
+    yield from progress
+    yield from _quotas(parts)
+    for name, summary in summaries.items():
+        yield _summary(name, *summary)
+    for key, name in DURATIONS.items():
+        yield _histogram(name, summaries[key].values)
+    yield _histogram("snapshot_slice_seconds", parts.snapshotter.slice_times)
 
 
 async def render_metrics(view: NodeView) -> bytes:
     """Return the body of /metrics, yielding to the event loop every few metric families."""
     chunks = []
-    for count, family in enumerate(NodeCollector(view).collect(), 1):
+    for count, family in enumerate(_collect(view), 1):
         chunk = generate_latest(_SingleFamily(family))
         if family.name in node_metrics.COUNTERS:
             # ZooKeeper's counter names have no `_total` suffix, but prometheus_client adds one in the HELP and TYPE
@@ -205,14 +199,14 @@ def _quotas(parts: NodeParts) -> Iterator[Metric]:
 
 def _replication_progress(parts: NodeParts) -> list[Metric]:
     """Return gauges of each member's match index and lag, or an empty list if this member is not the leader."""
-    match, lag = (
-        GaugeMetricFamily(exported_name(name), _help(name), labels=["member"])
-        for name in ("raft_member_match_index", "raft_member_lag_entries")
-    )
-    for member, match_index, lag_entries in member_progress(parts):
-        match.add_metric([str(member)], match_index)
-        lag.add_metric([str(member)], lag_entries)
-    return [match, lag] if match.samples else []
+    match = {
+        str(member.id): member.match_index
+        for member in parts.driver.members()
+        if member.match_index is not None and member.id != parts.core.config.member_id
+    }
+    lag = {member: max(0, parts.core.commit_index - index) for member, index in match.items()}
+    gauges = {"raft_member_match_index": match, "raft_member_lag_entries": lag}
+    return [_labeled(key, "member", values) for key, values in gauges.items() if values]
 
 
 def _summary(name: str, values: Histogram, divisor: int) -> Metric:
