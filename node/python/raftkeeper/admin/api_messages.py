@@ -47,23 +47,12 @@ async def errors_as_json(request: web.Request, handler: Handler) -> web.StreamRe
         return await handler(request)
     except AdminApiError as error:
         return error_response(error)
-    except web.HTTPNotFound:
-        return error_response(
-            AdminApiError(
-                Code.NOT_FOUND,
-                f"unknown endpoint: {request.method} {request.path}",
-                "see docs/reference/admin-api.md",
-            )
-        )
-    except web.HTTPMethodNotAllowed as error:
-        allowed = ", ".join(sorted(error.allowed_methods))
-        return error_response(
-            AdminApiError(
-                Code.NOT_FOUND,
-                f"unknown endpoint: {request.method} {request.path}",
-                f"allowed methods for this path: {allowed}",
-            )
-        )
+    except (web.HTTPNotFound, web.HTTPMethodNotAllowed) as error:
+        hint = "see docs/reference/admin-api.md"
+        if isinstance(error, web.HTTPMethodNotAllowed):
+            hint = f"allowed methods for this path: {', '.join(sorted(error.allowed_methods))}"
+        message = f"unknown endpoint: {request.method} {request.path}"
+        return error_response(AdminApiError(Code.NOT_FOUND, message, hint))
     except web.HTTPException:
         raise
     except Exception as error:

@@ -132,7 +132,8 @@ class MembershipChanges:
             self._check_quorum(voters, force=force)
         await self._commit_change(Remove(member), config_index, timeout_s)
         self._check_committed(committed=not self._role(member))
-        return self._done("remove", member, leads=member != status.member_id)
+        note = "the leader removed itself; the remaining members will elect a new leader"
+        return self._done("remove", member, note if member == status.member_id else "")
 
     async def replace(
         self,
@@ -188,13 +189,7 @@ class MembershipChanges:
         for name, check in CHECKS.items():
             if wanted[name] != known[name]:
                 check(wanted[name])
-        change = Update(
-            member,
-            wanted["address"],
-            wanted["zone"],
-            wanted["priority"],
-            details.get("client_address"),
-        )
+        change = Update(member, **{**wanted, "client_address": details.get("client_address")})
         await self._commit_change(change, config_index, timeout_s)
         after = self._member(member)
         self._check_committed(committed=after is not None and _details(after) == wanted)
@@ -222,8 +217,8 @@ class MembershipChanges:
         if reason:
             raise _refuse_disruption(member.id, reason, removal=removal)
         if is_repeated or not votes:
-            note = {} if is_repeated else {"note": f"no grant is needed: {verdict.reason}"}
-            return await self._already_done("grant", member.id, timeout_s) | note
+            note = "" if is_repeated else f"no grant is needed: {verdict.reason}"
+            return await self._already_done("grant", member.id, timeout_s, note)
         await self._commit_change(SetGrant(grant), config_index, timeout_s)
         self._check_committed(committed=self._views.status().grant == grant)
         await self._prove_grant(grant, removal=removal, timeout_s=timeout_s / 2)
@@ -267,9 +262,7 @@ class MembershipChanges:
         level = level or max(supported.values())
         if level <= status.level_in_use:
             note = f"feature level {status.level_in_use} is already in use"
-            return await self._already_done("finalize", status.member_id, timeout_s) | {
-                "note": note
-            }
+            return await self._already_done("finalize", status.member_id, timeout_s, note)
         if reason := why_not_raise(level, supported):
             raise AdminApiError(
                 Code.FEATURE_LEVEL_TOO_LOW,
@@ -278,9 +271,7 @@ class MembershipChanges:
             )
         await self._commit_change(RaiseLevel(level), config_index, timeout_s)
         self._check_committed(committed=self._views.status().level_in_use >= level)
-        return self._done("finalize", status.member_id) | {
-            "note": f"feature level {level} is now in use"
-        }
+        return self._done("finalize", status.member_id, f"feature level {level} is now in use")
 
     async def transfer(self, to: MemberId, *, leaving: MemberId, timeout_s: float) -> Result:
         """Transfer leadership to member `to`, or to the best candidate if `to` is 0.
@@ -443,29 +434,20 @@ class MembershipChanges:
         if not committed:
             raise not_leader(self._views.status().leader_id)
 
-    async def _already_done(self, operation: str, member: MemberId, timeout_s: float) -> Result:
+    async def _already_done(
+        self, operation: str, member: MemberId, timeout_s: float, note: str = ""
+    ) -> Result:
         """Report success for a change that is already in effect, after confirming leadership."""
         try:
             await self._operations.barrier(timeout_s=timeout_s)
         except (NotLeader, TimeoutError) as error:
             raise not_leader(0) from error
-        return self._done(operation, member, changed=False)
+        return self._done(operation, member, note) | {"changed": False}
 
-    def _done(
-        self, operation: str, member: MemberId, *, changed: bool = True, leads: bool = True
-    ) -> Result:
-        status = self._views.status()
-        result: Result = {
-            "operation": operation,
-            "member_id": member,
-            "config_index": status.config_index,
-            "changed": changed,
-        }
-        if not leads:
-            result["note"] = (
-                "the leader removed itself; the remaining members will elect a new leader"
-            )
-        return result
+    def _done(self, operation: str, member: MemberId, note: str = "") -> Result:
+        index = self._views.status().config_index
+        done = {"operation": operation, "member_id": member, "config_index": index, "changed": True}
+        return {**done, "note": note} if note else done
 
     def _member(self, member: MemberId) -> MemberStatus | None:
         return next((m for m in self._views.members() if m.id == member), None)

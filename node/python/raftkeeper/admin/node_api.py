@@ -1,6 +1,6 @@
 """HTTP handlers for a node's status and for moving its clients to other members."""
 
-import os
+import shutil
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -68,10 +68,7 @@ class NodeApi:
         leadership, timeout_s = call.params.leadership, call.params.timeout_ms / 1000
         operations = self._node.operations()
         kept = await self._transfer_leadership(timeout_s) if leadership else ""
-        try:
-            clients_left = await operations.drain(leadership=leadership, timeout_s=timeout_s)
-        except TimeoutError:
-            clients_left = self._node.parts().clients.connected
+        clients_left = await operations.drain(leadership=leadership, timeout_s=timeout_s)
         result = models.DrainResult(
             operation="drain",
             leadership=kept,
@@ -237,7 +234,6 @@ def _disk(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
 
 def _free_bytes(path: Path) -> int:
     try:
-        usage = os.statvfs(path)
+        return shutil.disk_usage(path).free
     except OSError:
         return -1
-    return usage.f_bavail * usage.f_frsize
