@@ -16,20 +16,15 @@ from raftkeeper.server.ensemble.reconfig_requests import ReconfigRequests
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.memory.alarm import MemoryAlarm
 from raftkeeper.server.memory.non_voter import NonVoterMemory
+from raftkeeper.server.peers import PeerSettings, PeerTransport
+from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
 from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.barriers import Barriers
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
 from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
-from raftkeeper.server.write_path.interfaces import (
-    Clients,
-    Loop,
-    NoLinks,
-    PeerLinks,
-    RandInt,
-    Snapshots,
-)
+from raftkeeper.server.write_path.interfaces import Clients, Loop, PeerLinks, RandInt, Snapshots
 from raftkeeper.server.write_path.serving_gate import ServingGate
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.server.write_path.storage_health import StorageHealth
@@ -73,7 +68,8 @@ def build_driver(
         A driver that is idle until a `Ticker` starts it.
     """
     settings = settings or EnsembleSettings()
-    links = links or NoLinks()
+    # A transport that is never started has no links, and discards every message.
+    links = links or PeerTransport(PeerSettings(), clock=clock, scheduler=Scheduler(clock))
     randint = randint or random.SystemRandom().randint
     runner = StepRunner(loop, on_fatal)
     metrics = DriverMetrics()

@@ -10,7 +10,8 @@ from harness.memory_nodes import FakeClock
 from raftkeeper.raft import NO_MEMBER, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
-from raftkeeper.server.write_path.interfaces import NoLinks
+from raftkeeper.server.peers import PeerSettings, PeerTransport
+from raftkeeper.server.scheduler import Scheduler
 
 PAUSE_US = int(limits.TRANSFER_PAUSE_S * 1_000_000)
 
@@ -60,7 +61,9 @@ def make_leader() -> tuple[LeaderPlacement, RaftCore, ClusterScenario]:
     scenario.do("tick 1 2")
     scenario.do("settle")
     core = core_of(scenario, 1)
-    return LeaderPlacement(core, FakeClock(), NoLinks()), core, scenario
+    clock = FakeClock()
+    links = PeerTransport(PeerSettings(), clock=clock, scheduler=Scheduler(clock))
+    return LeaderPlacement(core, clock, links), core, scenario
 
 
 def test_ineligible_leader_transfers_leadership() -> None:
