@@ -17,7 +17,13 @@ from raftkeeper._engine import frame_body
 from raftkeeper.raft import Entry
 from raftkeeper.raft.messages import Append, Heartbeat
 from raftkeeper.server.peers import link_limits
+from raftkeeper.server.peers.link_table import LinkTable
 from raftkeeper.server.write_path.interfaces import Digest, Eligibility, ForwardedBatch, Touches
+
+
+def link_table(node: PeerNode) -> LinkTable:
+    assert node.transport._link_table is not None
+    return node.transport._link_table
 
 
 @on_uvloop
@@ -40,9 +46,9 @@ async def test_one_connection_carries_messages_in_both_directions() -> None:
             (2, Eligibility(3, "no space")),
             (2, Digest(5, 6, (1 << 64) - 1)),
         ]
-        (view,) = one.transport.views()
-        (back,) = two.transport.views()
-        assert view.dialed_by_us is not back.dialed_by_us
+        (link,) = link_table(one).links.values()
+        (back,) = link_table(two).links.values()
+        assert link.dialed_by_us is not back.dialed_by_us
 
 
 @on_uvloop
@@ -190,7 +196,7 @@ async def test_removed_member_is_disconnected() -> None:
         two.set_peers()
         one.set_peers()
         await async_wait_until(lambda: not one.is_up(two) and not two.is_up(one))
-        assert one.transport.views() == ()
+        assert link_table(one)._by_id == {}
 
 
 @on_uvloop
@@ -389,8 +395,8 @@ async def test_send_queue_stays_bounded_when_the_receiver_stalls() -> None:
             sent += 1
             assert sent < 200
             await asyncio.sleep(0)
-        (view,) = one.transport.views()
-        assert view.unsent_bytes <= link_limits.MESSAGE_QUEUE_BYTES_MAX + (2 << 20)
+        (link,) = link_table(one).links.values()
+        assert link.unsent_bytes <= link_limits.MESSAGE_QUEUE_BYTES_MAX + (2 << 20)
         for number in range(1, 20):
             one.transport.send_batch(2, ForwardedBatch(1, number, payload))
         assert metrics.links_reset_full == 1

@@ -4,7 +4,7 @@ It decides whom to dial, which of two competing connections to keep, and when to
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
@@ -35,7 +35,7 @@ from raftkeeper.server.peers.peer_connection import (
     DialFailed,
     PeerConnection,
 )
-from raftkeeper.server.peers.peer_metrics import PeerError, PeerMetrics, PeerView
+from raftkeeper.server.peers.peer_metrics import PeerError, PeerMetrics
 from raftkeeper.server.write_path.interfaces import PeerHandler
 
 log = get_logger(__name__)
@@ -140,15 +140,9 @@ class LinkTable:
         member = self._members.get(member_id)
         return member.incarnation if member else b""
 
-    def views(self) -> Iterator[PeerView]:
-        """Yield the status of each link, ordered by member ID."""
-        for _, entry in sorted(self._by_id.items()):
-            link = entry.link
-            yield PeerView(
-                dialed_by_us=link is not None and link.dialed_by_us,
-                unsent_bytes=link.unsent_bytes if link else 0,
-                last_error=entry.last_error,
-            )
+    def errors(self) -> tuple[PeerError, ...]:
+        """Return why each peer without a link has none, ordered by member ID."""
+        return tuple(one.last_error for _, one in sorted(self._by_id.items()) if one.last_error)
 
     def _update_dialers(self) -> None:
         for member_id, member in self._members.items():

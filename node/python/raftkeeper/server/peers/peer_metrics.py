@@ -50,13 +50,3 @@ class PeerError:
         is_dns = isinstance(error, NameNotResolved)
         is_vacant = isinstance(error, DialFailed) and error.is_vacant
         return cls(str(error) or default_message, "dns" if is_dns else "connection", is_vacant)
-
-
-@dataclass(frozen=True, slots=True)
-class PeerView:
-    """The current status of the link to one member."""
-
-    dialed_by_us: bool
-    unsent_bytes: int
-    last_error: PeerError | None
-    """Why there is no link, or None if there is one."""

@@ -52,7 +52,7 @@ from raftkeeper.server.peers.peer_connection import (
     PeerConnection,
     dial_peer,
 )
-from raftkeeper.server.peers.peer_metrics import PeerError, PeerMetrics, PeerView
+from raftkeeper.server.peers.peer_metrics import PeerError, PeerMetrics
 from raftkeeper.server.peers.peer_snapshots import (
     MakeExecutor,
     SnapshotFetcher,
@@ -292,10 +292,6 @@ class PeerTransport:
             self.metrics.links_reset_malformed += 1
             link.end(reason)
 
-    def views(self) -> tuple[PeerView, ...]:
-        """Return the status of the link to each peer."""
-        return tuple(self._link_table.views()) if self._link_table is not None else ()
-
     def errors(self) -> tuple[PeerError, ...]:
         """Return the connection errors for unreachable members.
 
@@ -305,7 +301,7 @@ class PeerTransport:
             return tuple(error for _, error in sorted(self._discovery_errors.items()) if error)
         if why_copy := self._link_table.locator.why_copy:
             return (PeerError(why_copy),)
-        return tuple(view.last_error for view in self.views() if view.last_error)
+        return self._link_table.errors()
 
     async def discover(self, address: str, timeout_s: float) -> Hello | None:
         """Ask the node at an address for its identity.
@@ -315,11 +311,11 @@ class PeerTransport:
             fails. A node that is waiting to be added has zero member and cluster IDs.
         """
         response = await self._probe(address, timeout_s)
-        if isinstance(response, PeerError):
-            self._note_discovery(address, response)
-            return None
-        self._note_discovery(address, None)
-        return response
+        # Record errors only before bootstrap. At that stage only the configured members are queried, so
+        # `_discovery_errors` cannot grow without bound.
+        if self._link_table is None:
+            self._discovery_errors[address] = response if isinstance(response, PeerError) else None
+        return response if isinstance(response, Hello) else None
 
     async def _probe(self, address: str, timeout_s: float) -> Hello | PeerError:
         local = self._local or self._local_member(NO_CLUSTER, NO_MEMBER, NO_CLUSTER)
@@ -410,12 +406,6 @@ class PeerTransport:
         except BaseException:
             connection.abort()
             raise
-
-    def _note_discovery(self, address: str, error: PeerError | None) -> None:
-        # Record errors only before bootstrap. At that stage only the configured members are queried, so
-        # `_discovery_errors` cannot grow without bound.
-        if self._link_table is None:
-            self._discovery_errors[address] = error
 
     async def _connect_for_snapshot(self, member: MemberId, attempt: int) -> PeerConnection:
         link_table, local = self._link_table, self._local
