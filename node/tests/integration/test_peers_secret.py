@@ -39,7 +39,7 @@ def hello(purpose: Purpose) -> bytes:
 
     Anyone can forge this message, because it contains no proof of the secret.
     """
-    impostor = LocalMember(CLUSTER, 2, disk(2), 7, "127.0.0.1:1", "impostor")
+    impostor = LocalMember(CLUSTER, 2, disk(2), 7, address="127.0.0.1:1", software="impostor")
     return encode_hello(Hello.of(impostor, purpose, 1, disk(1)))
 
 

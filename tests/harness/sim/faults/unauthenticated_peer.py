@@ -152,7 +152,7 @@ class Attacker:
 
 
 def _local_member(member: int, incarnation: bytes) -> LocalMember:
-    return LocalMember(CLUSTER_ID, member, incarnation, 1, "", "")
+    return LocalMember(CLUSTER_ID, member, incarnation, 1, address="", software="")
 
 
 def _finish(handshake: Coroutine[Any, Any, T]) -> T | None:

@@ -66,8 +66,34 @@ class RejectionCause(Enum):
         }
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Announcement:
+    """The settings that a node tells its peers."""
+
+    address: str = ""
+    """The host:port advertised to other members."""
+    software: str = ""
+    """Name and version of this release, for logs and status output."""
+    zone: str = ""
+    priority: int = 1
+    """The configured leader priority, recorded when the node is added."""
+    client_address: str = ""
+    """The host:port advertised to clients."""
+    admin_address: str = ""
+    """The host:port of the admin API. Peers pass it on, so that tools can discover every member from any one."""
+    feature_level: int = FEATURE_LEVEL
+    zones_checksum: int = 0
+    """A checksum of `ensemble.preferred_zones`, which may be too long for a hello."""
+    capacity_bytes: int = 0
+    """The largest state size that this node can hold."""
+    client_endpoint: str = ""
+    """The host:port of the client port, which peers pass on to tools."""
+    listed: tuple[str, ...] = ()
+    """The addresses in `ensemble.members` or else `peer.address`, at which members that have moved are looked for."""
+
+
 @dataclass(frozen=True, slots=True)
-class LocalMember:
+class LocalMember(Announcement):
     """This node's identity. A node that is waiting to be added has no cluster ID or member ID."""
 
     cluster_id: bytes
@@ -75,21 +101,6 @@ class LocalMember:
     incarnation: bytes
     run: int
     """A random number chosen at process start, which lets peers detect a restart."""
-    address: str
-    """The advertised peer address, for peers whose membership does not include this node yet."""
-    software: str
-    zone: str = ""
-    priority: int = 1
-    """The configured leader priority, recorded when the node is added."""
-    client_address: str = ""
-    """The host:port advertised to clients."""
-    feature_level: int = FEATURE_LEVEL
-    admin_address: str = ""
-    zones_checksum: int = 0
-    capacity_bytes: int = 0
-    client_endpoint: str = ""
-    listed: tuple[str, ...] = ()
-    """The addresses in `ensemble.members`, or else `peer.address`."""
 
 
 class MemberRecord(NamedTuple):

@@ -14,13 +14,12 @@ import secrets
 import socket
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from functools import partial
 from pathlib import Path
 
 from raftkeeper.raft import BASE_LEVEL, NO_MEMBER, Member, MemberId, Membership, Message
 from raftkeeper.server.clock import Clock
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import (
@@ -33,6 +32,7 @@ from raftkeeper.server.peers.authentication import (
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (
     NO_CLUSTER,
+    Announcement,
     Hello,
     JoinRole,
     LocalMember,
@@ -73,7 +73,7 @@ log = get_logger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class PeerSettings:
+class PeerSettings(Announcement):
     """Configuration of the peer transport."""
 
     snapshot_bytes_per_s: int = 0
@@ -81,26 +81,6 @@ class PeerSettings:
     tls: PeerTlsSettings | None = None
     secret_file: Path | None = None
     tickets: Tickets | None = None
-    address: str = ""
-    """The host:port advertised to other members."""
-    software: str = ""
-    """Name and version of this release, for logs and status output."""
-    zone: str = ""
-    priority: int = 1
-    """The configured leader priority, recorded when the node is added."""
-    client_address: str = ""
-    """The host:port advertised to clients."""
-    admin_address: str = ""
-    """The host:port of the admin API. Peers pass it on, so that tools can discover every member from any one."""
-    feature_level: int = FEATURE_LEVEL
-    zones_checksum: int = 0
-    """A checksum of `ensemble.preferred_zones`, which may be too long for a hello."""
-    capacity_bytes: int = 0
-    """The largest state size that this node can hold."""
-    client_endpoint: str = ""
-    """The host:port of the client port, which peers pass on to tools."""
-    listed: tuple[str, ...] = ()
-    """The addresses in `ensemble.members` or else `peer.address`, at which members that have moved are looked for."""
 
 
 class PeerTransport:
@@ -426,20 +406,5 @@ class PeerTransport:
         return connection
 
     def _local_member(self, cluster_id: bytes, member_id: int, incarnation: bytes) -> LocalMember:
-        return LocalMember(
-            cluster_id=cluster_id,
-            member_id=member_id,
-            incarnation=incarnation,
-            run=self._run,
-            address=self._settings.address,
-            software=self._settings.software,
-            zone=self._settings.zone,
-            priority=self._settings.priority,
-            client_address=self._settings.client_address,
-            admin_address=self._settings.admin_address,
-            feature_level=self._settings.feature_level,
-            zones_checksum=self._settings.zones_checksum,
-            capacity_bytes=self._settings.capacity_bytes,
-            client_endpoint=self._settings.client_endpoint,
-            listed=self._settings.listed,
-        )
+        announced = {one.name: getattr(self._settings, one.name) for one in fields(Announcement)}
+        return LocalMember(cluster_id, member_id, incarnation, self._run, **announced)

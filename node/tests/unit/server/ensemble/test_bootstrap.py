@@ -54,16 +54,16 @@ class Network:
         who = self.identities.get(address)
         if who is None:
             return None
-        details = self.details.get(address, ("", 1))
+        zone, priority = self.details.get(address, ("", 1))
         level = self.levels.get(address, 2)
         local = LocalMember(
             who.cluster_id,
             who.member_id,
             who.incarnation,
             1,
-            address,
-            "",
-            *details,
+            address=address,
+            zone=zone,
+            priority=priority,
             feature_level=level,
         )
         return Hello.of(local, Purpose.DISCOVERY)

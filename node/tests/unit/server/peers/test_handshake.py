@@ -52,7 +52,7 @@ DISKS = {1: b"1" * 16, 2: b"2" * 16}
 
 
 def member(member_id: int) -> LocalMember:
-    return LocalMember(CLUSTER, member_id, DISKS[member_id], 7, "host:1", "test")
+    return LocalMember(CLUSTER, member_id, DISKS[member_id], 7, address="host:1", software="test")
 
 
 def hello(**changes: object) -> Hello:

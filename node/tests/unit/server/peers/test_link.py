@@ -22,7 +22,7 @@ from raftkeeper.server.write_path.interfaces import (
 )
 
 frame = MESSAGE_CODEC.frame
-PEER = LocalMember(b"c" * 16, 2, b"2" * 16, 7, "host:1", "test")
+PEER = LocalMember(b"c" * 16, 2, b"2" * 16, 7, address="host:1", software="test")
 
 
 class Handler:

@@ -19,7 +19,9 @@ ALL_NEW = "new1 new2 new3"
 
 
 def local(address: str) -> LocalMember:
-    return LocalMember(bytes(16), int(address[-1]), b"", checksum(address), address, "")
+    return LocalMember(
+        bytes(16), int(address[-1]), b"", checksum(address), address=address, software=""
+    )
 
 
 def judge(running: str, listed: str = "", vacant: str = "", **records: MemberRecord) -> str:

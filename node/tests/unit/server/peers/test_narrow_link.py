@@ -52,7 +52,7 @@ class End:
         context = LinkContext(
             member, fake, PeerMetrics(), lambda: path.loop.now_us, lambda *_: None
         )
-        other = LocalMember(b"c" * 16, 3 - member, b"i" * 16, 7, "host:1", "test")
+        other = LocalMember(b"c" * 16, 3 - member, b"i" * 16, 7, address="host:1", software="test")
         self.link = Link(
             context, fake, Hello.of(other, Purpose.MESSAGES, member), dialed_by_us=True
         )
