@@ -15,7 +15,6 @@ from raftkeeper.protocol.admin_models import sessions as models
 from raftkeeper.protocol.admin_models.fields import SESSION_ID_PATTERN
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.wire import format_hex
-from raftkeeper.server.ensemble.operations import wait_until
 
 if TYPE_CHECKING:
     from raftkeeper import _engine
@@ -100,7 +99,7 @@ class SessionsApi:
                 "closing a session is a write, which needs a quorum; retry, or use another member",
             ) from error
         try:
-            await wait_until(self._node.parts().driver, is_closed, call.params.timeout_ms / 1000)
+            await self._node.operations().wait(is_closed, call.params.timeout_ms / 1000)
         except TimeoutError as error:
             raise AdminApiError(
                 Code.OUTCOME_UNKNOWN,

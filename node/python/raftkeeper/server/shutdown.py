@@ -6,15 +6,14 @@ shutdown only reduces disruption for clients. Every wait has a deadline.
 
 import asyncio
 import signal
+from collections.abc import Callable
 from typing import Any, TypeVar
 
 from raftkeeper.raft import NO_MEMBER, Role
 from raftkeeper.raft.quorum import has_quorum
 from raftkeeper.server import limits
-from raftkeeper.server.ensemble.operations import wait_until
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.view import NodeParts
-from raftkeeper.server.write_path.driver import Driver
 
 log = get_logger(__name__)
 
@@ -62,13 +61,7 @@ class StopRequest:
 
     async def wait_unless(self, ready: asyncio.Event) -> bool:
         """Wait for `ready`, and return False if a stop is requested first."""
-        waits = {
-            asyncio.ensure_future(ready.wait()),
-            asyncio.ensure_future(self._event.wait()),
-        }
-        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-        for wait in waits:
-            wait.cancel()
+        await self.unless_stopped(asyncio.ensure_future(ready.wait()))
         return not self._event.is_set()
 
 
@@ -81,14 +74,7 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
     await _transfer_leadership(parts)
     parts.clients.stop_reading()
     driver = parts.driver
-    try:
-        await wait_until(
-            driver,
-            lambda: driver.is_idle or not is_quorum_connected(driver),
-            limits.DRAIN_TIMEOUT_S,
-        )
-    except TimeoutError:
-        pass
+    await _wait(parts, lambda: driver.is_idle, limits.DRAIN_TIMEOUT_S)
     if not driver.is_idle:
         log.warning("node.drain_timeout", effect="unfinished writes were not acknowledged")
     await _release_clients(parts)
@@ -104,13 +90,8 @@ async def _release_clients(parts: NodeParts) -> None:
     await parts.clients.close_all()
     if not (is_committing and driver.peering.may_serve):
         return
-    try:
-        await wait_until(
-            driver,
-            lambda: (not engine.drain(0) and driver.is_idle) or not is_quorum_connected(driver),
-            limits.ABANDONED_SESSIONS_TIMEOUT_S,
-        )
-    except TimeoutError:
+    timeout_s = limits.ABANDONED_SESSIONS_TIMEOUT_S
+    if not await _wait(parts, lambda: not engine.drain(0) and driver.is_idle, timeout_s):
         log.warning("node.drain_timeout", effect="ClickHouse's sessions remain until they expire")
 
 
@@ -120,24 +101,26 @@ async def _transfer_leadership(parts: NodeParts) -> None:
     if core.role is not Role.LEADER or not core.members:
         return
     driver.leave()
-    try:
-        await wait_until(
-            driver,
-            lambda: (
-                (core.role is not Role.LEADER and core.leader_id != NO_MEMBER)
-                or not is_quorum_connected(driver)
-            ),
-            limits.LEADER_TRANSFER_TIMEOUT_S,
-        )
-    except TimeoutError:
+    if not await _wait(
+        parts,
+        lambda: core.role is not Role.LEADER and core.leader_id != NO_MEMBER,
+        limits.LEADER_TRANSFER_TIMEOUT_S,
+    ):
         log.warning(
             "node.leader_transfer_timeout", effect="the remaining members will hold an election"
         )
 
 
-def is_quorum_connected(driver: Driver) -> bool:
-    """Return whether this member is connected to a quorum. If not, shutdown skips its waits."""
-    core, links = driver.core, driver.links
-    me = core.config.member_id
-    present = [member for member in core.members if links.is_up(member)]
-    return has_quorum(core.membership, [me, *present])
+async def _wait(parts: NodeParts, done: Callable[[], bool], timeout_s: float) -> bool:
+    """Wait until `done` returns True or this member is not connected to a quorum. Return False on timeout."""
+    core, links = parts.core, parts.driver.links
+
+    def is_over() -> bool:
+        present = [core.config.member_id, *filter(links.is_up, core.members)]
+        return done() or not has_quorum(core.membership, present)
+
+    try:
+        await parts.operations.wait(is_over, timeout_s)
+    except TimeoutError:
+        return False
+    return True

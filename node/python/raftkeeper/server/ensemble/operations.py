@@ -155,19 +155,14 @@ class Operations:
         return [replace(done, age_ms=(now_us - at_us) // 1000) for at_us, done in self._shed_rounds]
 
     async def wait(self, done: Callable[[], bool], timeout_s: float) -> None:
-        """Wait until `done` returns True. Raise TimeoutError on timeout."""
-        await wait_until(self._driver, done, timeout_s)
+        """Wait until `done` returns True, checking whenever Raft makes progress. Raise TimeoutError on timeout."""
+        future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
+        def finish() -> None:
+            if not future.done():
+                future.set_result(None)
 
-async def wait_until(driver: Driver, done: Callable[[], bool], timeout_s: float) -> None:
-    """Wait until `done` returns True, checking whenever Raft makes progress. Raise TimeoutError on timeout."""
-    future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-
-    def finish() -> None:
-        if not future.done():
-            future.set_result(None)
-
-    driver.waiters.add(lambda: future.done() or done(), finish)
-    driver.runner.schedule()
-    async with asyncio.timeout(timeout_s):
-        await future
+        self._driver.waiters.add(lambda: future.done() or done(), finish)
+        self._driver.runner.schedule()
+        async with asyncio.timeout(timeout_s):
+            await future
