@@ -110,27 +110,16 @@ def run(config: Config, surfaces: Surfaces, reload: Callable[[], Config] | None 
     Returns:
         The process exit code.
     """
+    import uvloop  # imported lazily, because only a running node needs uvloop
+
     config = config.model_copy(deep=True)  # a reload must not change the shared default sections
     set_up_logging(config.log.level, config.log.format)
     try:
         with open_audit_log(config.log.audit_file) as audit:
-            return _run_loop(Node(config, surfaces, audit).run(reload))
+            return uvloop.run(Node(config, surfaces, audit).run(reload))
     except NodeError as error:
         log.error("node.failed", reason=str(error))
         return EXIT_FAILED
-
-
-def _run_loop(main: Awaitable[int]) -> int:
-    import uvloop  # imported lazily, because only a running node needs uvloop
-
-    async def body() -> int:
-        reporting = asyncio.create_task(report_suppressed())
-        try:
-            return await main
-        finally:
-            reporting.cancel()
-
-    return uvloop.run(body())
 
 
 class Node:
@@ -153,11 +142,13 @@ class Node:
         self._view.config_reload_failed = lambda: reloader.has_failed
         reloading = asyncio.create_task(reloader.run())
         watching = asyncio.create_task(watch_files())
+        reporting = asyncio.create_task(report_suppressed())
         try:
             return await self._run()
         finally:
             reloading.cancel()
             watching.cancel()
+            reporting.cancel()
 
     def _apply_reloadable_settings(self) -> None:
         """Apply the reloadable settings to the components that use them."""
@@ -211,7 +202,9 @@ class Node:
             if transport is not None:
                 await transport.start(*peer_sockets)
             view.memory.log_budget()
-            data = await self._load_data(directory, transport, stop)
+            # Loading includes the wait to join an ensemble, which has no deadline.
+            loading = asyncio.ensure_future(open_data(config, directory, transport, self._clock))
+            data = await stop.unless_stopped(loading)
             if data is None:
                 return EXIT_OK
             parts = self._build(directory, data, clients, stop, transport)
@@ -266,16 +259,6 @@ class Node:
         return bound
 
     # Starting the node
-
-    async def _load_data(
-        self, directory: DataDirectory, transport: PeerTransport | None, stop: StopRequest
-    ) -> OpenData | None:
-        """Load the data, first waiting to join an ensemble if necessary.
-
-        Return None if the node is stopped while it waits.
-        """
-        reading = asyncio.ensure_future(open_data(self._config, directory, transport, self._clock))
-        return await stop.unless_stopped(reading)
 
     def _build(
         self,

@@ -20,18 +20,17 @@ from raftkeeper.server.log_limiter import LogLimiter, truncate
 
 # structlog imports the rich package if available, which costs 4 MB of memory. Hide rich during the
 # import, so that structlog falls back to plain tracebacks.
-_hidden = {name: sys.modules.get(name) for name in ("rich",)}
+_rich = sys.modules.get("rich")
 sys.modules["rich"] = None  # type: ignore[assignment]
 try:
     import structlog
 finally:
-    for _name, _module in _hidden.items():
-        if _module is None:
-            del sys.modules[_name]
-        else:
-            sys.modules[_name] = _module
+    del sys.modules["rich"]
+    if _rich is not None:
+        sys.modules["rich"] = _rich
 
-Processor = Callable[[Any, str, MutableMapping[str, Any]], Any]
+Fields = MutableMapping[str, Any]
+Processor = Callable[[Any, str, Fields], Any]
 
 limiter = LogLimiter(SystemClock.now_us)
 """The rate limiter shared by all loggers in the process."""
@@ -99,16 +98,12 @@ async def report_suppressed() -> None:
                 get_logger(__name__).warning("log.suppressed", counts=counts)
 
 
-def _record_event(
-    _logger: object, level: str, fields: MutableMapping[str, Any]
-) -> MutableMapping[str, Any]:
+def _record_event(_logger: object, level: str, fields: Fields) -> Fields:
     history.record(level, fields)
     return fields
 
 
-def _limit_event(
-    _logger: object, level: str, fields: MutableMapping[str, Any]
-) -> MutableMapping[str, Any]:
+def _limit_event(_logger: object, level: str, fields: Fields) -> Fields:
     """Apply the rate limit to a RaftKeeper log event, before any time is spent on formatting it."""
     if not limiter.allows(f"{level}:{fields.get('event')}"):
         raise structlog.DropEvent
@@ -145,9 +140,7 @@ def format_without_message(error: BaseException) -> str:
     return "".join(traceback.format_tb(error.__traceback__)) + type(error).__name__
 
 
-def _truncate_fields(
-    _logger: object, _level: str, fields: MutableMapping[str, Any]
-) -> MutableMapping[str, Any]:
+def _truncate_fields(_logger: object, _level: str, fields: Fields) -> Fields:
     for name, value in fields.items():
         text = str(value)
         if name == "exception":

@@ -18,8 +18,9 @@ from pathlib import Path
 from typing import Final
 
 from raftkeeper._engine import Engine
+from raftkeeper.private_files import create_private
 from raftkeeper.server.logs import get_logger
-from raftkeeper.storage.layout import SUPERUSER_TOKEN, TEMPORARY_SUFFIX
+from raftkeeper.storage.layout import SUPERUSER_TOKEN, temporary_path
 
 log = get_logger(__name__)
 
@@ -81,13 +82,11 @@ class SuperuserToken:
     def _write_file(self) -> None:
         # Skip the fsync, which would block the event loop. A restarted node generates a new token, so the file does
         # not need to survive a crash.
-        temporary = self._path.with_name(SUPERUSER_TOKEN + TEMPORARY_SUFFIX)
-        temporary.unlink(missing_ok=True)
+        temporary = temporary_path(self._path)
+        content = {"listeners": self._listeners, "token": self._token.hex()}
         try:
-            with open(
-                temporary, "x", opener=lambda name, flags: os.open(name, flags, 0o600)
-            ) as file:
-                json.dump({"listeners": self._listeners, "token": self._token.hex()}, file)
+            with create_private(temporary) as file:
+                file.write(json.dumps(content).encode())
             temporary.replace(self._path)
         finally:
             temporary.unlink(missing_ok=True)
