@@ -222,39 +222,30 @@ def check_certificate_dates(file: Path, setting: str, now_ms: int | None = None)
     Invalid dates do not prevent startup, because the cause may only be a wrong clock. Refusing to start would cost
     the ensemble a voter and close the node's plaintext ports too.
     """
+    file_log = log.bind(setting=setting, file=str(file))
     try:
         since, until = _dates_in(file)
     except (OSError, ValueError) as error:
-        log.warning("certificate.dates_unknown", setting=setting, file=str(file), reason=str(error))
+        file_log.warning("certificate.dates_unknown", reason=str(error))
         return
     wall_ms = SystemClock.wall_ms() if now_ms is None else now_ms
     now = datetime.fromtimestamp(wall_ms / 1000, UTC)
     if until < now:
-        log.warning(
+        file_log.warning(
             "certificate.expired",
-            setting=setting,
-            file=str(file),
             expired=until.isoformat(),
             effect=_INVALID_EFFECT,
             hint=_RENEW_HINT,
         )
     elif since > now:
-        log.warning(
+        file_log.warning(
             "certificate.not_yet_valid",
-            setting=setting,
-            file=str(file),
             valid_from=since.isoformat(),
             effect=_INVALID_EFFECT,
             hint=f"if this machine's clock is correct, {_RENEW_HINT}",
         )
     elif until - now < timedelta(days=limits.CERTIFICATE_EXPIRY_WARNING_DAYS):
-        log.warning(
-            "certificate.expires_soon",
-            setting=setting,
-            file=str(file),
-            expires=until.isoformat(),
-            hint=_RENEW_HINT,
-        )
+        file_log.warning("certificate.expires_soon", expires=until.isoformat(), hint=_RENEW_HINT)
 
 
 def dates_of(certificate: bytes) -> tuple[datetime, datetime]:
