@@ -71,7 +71,18 @@ _INTEGER_ERRORS = {
     "finite_number",
     "whole_number",  # a custom error type, raised by `Section`
 }
-_LIST_ERRORS = {"tuple_type", "list_type"}
+_PROBLEMS = {
+    **dict.fromkeys(("tuple_type", "list_type"), 'must be a list such as ["a", "b"]'),
+    **dict.fromkeys(("bool_type", "bool_parsing"), "must be true or false"),
+    "greater_than_equal": "must be at least {ge}",
+    "less_than_equal": "must be at most {le}",
+    "multiple_of": "must be a multiple of {multiple_of}",
+    "literal_error": "must be one of {allowed}",
+    "string_type": "must be a quoted string",
+    "string_too_long": "must be at most {max_length} characters long",
+    "path_type": "must be a quoted path",
+}
+"""Our wording of pydantic's errors, by type. The placeholders other than `allowed` come from the error's context."""
 
 
 def describe_value(model: type[Section], section: str, key: str, item: Mapping[str, Any]) -> str:
@@ -109,27 +120,9 @@ def _describe_problem(model: type[Section], key: str, item: Mapping[str, Any]) -
     if kind in _INTEGER_ERRORS:
         unit = "".join(f" of {text}" for end, (_, text) in _UNITS.items() if key.endswith(end))
         return f"must be a whole number{unit}"
-    if kind in _LIST_ERRORS:
-        return 'must be a list such as ["a", "b"]'
-    if kind in {"bool_type", "bool_parsing"}:
-        return "must be true or false"
-    match kind:
-        case "greater_than_equal":
-            return f"must be at least {bounds['ge']}"
-        case "less_than_equal":
-            return f"must be at most {bounds['le']}"
-        case "multiple_of":
-            return f"must be a multiple of {bounds['multiple_of']}"
-        case "literal_error":
-            return f"must be one of {allowed_range(model, key)}"
-        case "string_type":
-            return "must be a quoted string"
-        case "string_too_long":
-            return f"must be at most {bounds['max_length']} characters long"
-        case "path_type":
-            return "must be a quoted path"
-        case _:
-            return message_of(item)
+    if kind in _PROBLEMS:
+        return _PROBLEMS[kind].format(allowed=allowed_range(model, key), **bounds)
+    return message_of(item)
 
 
 def _format_value(value: object) -> str:

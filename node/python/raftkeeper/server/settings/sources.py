@@ -7,7 +7,7 @@ Loading has no side effects.
 import difflib
 import re
 import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -61,8 +61,10 @@ def load_config(
     settings: list[Setting] = []
     if file is not None:
         settings += _from_file(file, problems)
-    settings += _from_environment(environment, problems)
-    settings += _from_flags(flags, problems)
+    names = sorted(name for name in environment if name.startswith(ENVIRONMENT_PREFIX))
+    variables = {name: environment[name] for name in names}
+    settings += _from_names("environment variable", variable_name, variables, problems)
+    settings += _from_names("flag", flag_name, flags, problems)
     values: dict[str, dict[str, object]] = {}
     origins: dict[tuple[str, str], str] = {}
     for setting in settings:
@@ -146,7 +148,7 @@ def _from_file(file: Path, problems: list[str]) -> list[Setting]:
     for section, content in document.items():
         origin = f"{file}:{lines.get((section, ''), lines.get(('', section), 1))}"
         if section not in models:
-            problems.append(_unknown(origin, "section", section, list(models), _all_keys()))
+            problems.append(_unknown(origin, "section", section, list(models)))
         elif not isinstance(content, dict):
             problems.append(
                 f"{origin}: {section} is a section: put its keys under a [{section}] header"
@@ -158,32 +160,23 @@ def _from_file(file: Path, problems: list[str]) -> list[Setting]:
                     settings.append(Setting(section, key, value, at))
                 else:
                     known = list(models[section].model_fields)
-                    problems.append(_unknown(at, "key", f"{section}.{key}", known, _all_keys()))
+                    problems.append(_unknown(at, "key", f"{section}.{key}", known))
     return settings
 
 
-def _from_environment(environment: Mapping[str, str], problems: list[str]) -> list[Setting]:
-    known = {variable_name(*origin): origin for origin in settings_by_flag().values()}
+def _from_names(
+    kind: str, name_of: Callable[[str, str], str], values: Mapping[str, str], problems: list[str]
+) -> list[Setting]:
+    """Read flags or environment variables. `name_of` returns the name for a section and a key."""
+    known = {name_of(*setting): setting for setting in settings_by_flag().values()}
     settings: list[Setting] = []
-    for name, value in sorted(environment.items()):
-        if not name.startswith(ENVIRONMENT_PREFIX):
-            continue
+    for name, value in values.items():
         if name in known:
-            settings.append(Setting(*known[name], value, f"environment variable {name}"))
+            settings.append(Setting(*known[name], value, f"{kind} {name}"))
         else:
-            near = _nearest(name, list(known))
-            problems.append(f"environment variable {name} is unknown{near}")
-    return settings
-
-
-def _from_flags(flags: Mapping[str, str], problems: list[str]) -> list[Setting]:
-    known = settings_by_flag()
-    settings: list[Setting] = []
-    for name, value in flags.items():
-        if name in known:
-            settings.append(Setting(*known[name], value, f"flag {name}"))
-        else:
-            problems.append(f"flag {name} is unknown{_nearest(name, list(known))}")
+            match = difflib.get_close_matches(name, known, n=1, cutoff=0.5)
+            hint = f"; did you mean {match[0]}?" if match else ""
+            problems.append(f"{kind} {name} is unknown{hint}")
     return settings
 
 
@@ -223,24 +216,16 @@ def _describe(item: Mapping[str, Any], origins: dict[tuple[str, str], str]) -> s
     return f"{origin}: {describe_value(section_models()[section], section, key, item)}"
 
 
-def _all_keys() -> list[str]:
-    return [f"{section}.{key}" for section, key in settings_by_flag().values()]
-
-
-def _unknown(origin: str, what: str, name: str, near: list[str], everywhere: list[str]) -> str:
+def _unknown(origin: str, what: str, name: str, near: list[str]) -> str:
     """Format the error for an unknown name. Suggest a close match, preferably from the same section."""
     section, _, key = name.rpartition(".")
     match = difflib.get_close_matches(key, near, n=1, cutoff=0.6)
     if match:
         best = f"{section}.{match[0]}" if section else match[0]
     else:
+        everywhere = list(map(".".join, settings_by_flag().values()))
         same = [known for known in everywhere if known.rpartition(".")[2] == key]
         close = same or difflib.get_close_matches(name, everywhere, n=1, cutoff=0.5)
         best = close[0] if close else ""
     hint = f"; did you mean {best}?" if best else f"; expected one of: {', '.join(near)}"
     return f"{origin}: unknown {what} {name}{hint}"
-
-
-def _nearest(name: str, known: list[str]) -> str:
-    match = difflib.get_close_matches(name, known, n=1, cutoff=0.5)
-    return f"; did you mean {match[0]}?" if match else ""
