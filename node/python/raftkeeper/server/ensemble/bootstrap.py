@@ -198,8 +198,8 @@ async def _wait_for_members(
         responses = await asyncio.gather(
             *(transport.discover(listed[member], limits.DISCOVERY_TIMEOUT_S) for member in others)
         )
-        found = dict(zip(others, responses, strict=True))
-        joined = {member: node for member, node in found.items() if node and node.member_id}
+        found = {member: node for member, node in zip(others, responses, strict=True) if node}
+        joined = {member: node for member, node in found.items() if node.member_id}
         if joined:
             member, node = next(iter(joined.items()))
             log.error(
@@ -209,28 +209,14 @@ async def _wait_for_members(
                 effect="this node does not bootstrap and waits to be added as a new member",
             )
             return None
-        missing = tuple(listed[member] for member, node in found.items() if node is None)
+        missing = tuple(listed[member] for member in others if member not in found)
         if not missing:
-            own = Identity(bytes(16), me, incarnation)
-            levels = (node.feature_level for node in responses if node)
-            return Membership.initial(
-                [
-                    describe_self(config, own),
-                    *(
-                        Member(
-                            member,
-                            node.incarnation,
-                            listed[member],
-                            node.zone,
-                            node.priority,
-                            node.client_address,
-                        )
-                        for member, node in found.items()
-                        if node
-                    ),
-                ],
-                min((FEATURE_LEVEL, *levels)),
-            )
+            members = [describe_self(config, Identity(bytes(16), me, incarnation))]
+            for member, node in found.items():
+                announced = node.zone, node.priority, node.client_address
+                members.append(Member(member, node.incarnation, listed[member], *announced))
+            levels = (node.feature_level for node in found.values())
+            return Membership.initial(members, min((FEATURE_LEVEL, *levels)))
         reporter.report(missing, asyncio.get_running_loop().time())
         await asyncio.wait({adopted}, timeout=limits.DISCOVERY_EVERY_S)
     return None
