@@ -8,7 +8,7 @@ message's sender ID is authentic and that the sender belongs to this cluster.
 
 from dataclasses import dataclass
 from enum import Enum, IntEnum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias, get_args
 
 # These are plain aliases because a NewType would need a cast after every arithmetic operation.
 Index: TypeAlias = int
@@ -255,25 +255,10 @@ Message: TypeAlias = (
     | Removed
     | CommitOffer
 )
-"""Any Raft message that one member can send to another."""
+"""Any Raft message. A type's position in this union is its tag on the wire, so only append to it."""
 
-MESSAGES: tuple[type[Message], ...] = (
-    PreVoteRequest,
-    PreVoteReply,
-    VoteRequest,
-    VoteReply,
-    Append,
-    AppendReply,
-    Heartbeat,
-    HeartbeatReply,
-    SnapshotOffer,
-    TimeoutNow,
-    ReadRequest,
-    ReadReply,
-    Removed,
-    CommitOffer,
-)
-"""All Raft message types. A type's position in this tuple is its tag on the wire, so only append to it."""
+MESSAGES: tuple[type[Message], ...] = get_args(Message)
+"""All Raft message types, ordered by their tag on the wire."""
 
 
 class DiskRead(NamedTuple):
