@@ -31,7 +31,7 @@ from raftkeeper.storage.recovery import (
 )
 from raftkeeper.storage.segments import SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import StorageError, corruption_error
 from raftkeeper.storage.storage_options import StorageOptions
 from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 from raftkeeper.storage.wal import Record, read_entries
@@ -310,7 +310,7 @@ def check_not_corrupt(files: Files, path: Path, identity: Identity) -> None:
     """Raise StorageError if an earlier run marked this directory as corrupt."""
     fault = read_fault(files, path / CORRUPT_MARKER, identity.incarnation)
     if fault is not None:
-        raise StorageError(path / LOG, fault.reason, CORRUPTION_HINT)
+        raise corruption_error(path / LOG, fault.reason)
 
 
 def read_diverged(files: Files, path: Path, identity: Identity | None) -> DataFault | None:
@@ -338,8 +338,6 @@ def _check_untouched(files: Files, path: Path) -> None:
     data_files = [name for name in files.names(path) if name == HARD_STATE]
     data_files += [name for name in files.names(path / LOG) if segment_sequence(name)]
     if data_files:
-        raise StorageError(
-            path / IDENTITY,
-            f"the identity file is missing, but {data_files[0]} exists",
-            CORRUPTION_HINT,
+        raise corruption_error(
+            path / IDENTITY, f"the identity file is missing, but {data_files[0]} exists"
         )

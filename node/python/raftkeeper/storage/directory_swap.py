@@ -44,7 +44,7 @@ from raftkeeper.storage.layout import (
 )
 from raftkeeper.storage.segments import SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import StorageError, corruption_error
 from raftkeeper.storage.storage_options import StorageOptions
 
 _log = logging.getLogger("raftkeeper.storage")
@@ -205,8 +205,8 @@ def _move_in(
     staging = root / STAGING
     identity = read_identity(files, staging / IDENTITY) or read_identity(files, root / IDENTITY)
     if identity is None:
-        raise StorageError(
-            staging / IDENTITY, "the identity file of the staged data is missing", CORRUPTION_HINT
+        raise corruption_error(
+            staging / IDENTITY, "the identity file of the staged data is missing"
         )
     has_segments = any(segment_sequence(name) for name in files.names(root / LOG))
     if not identity.is_waiting and not has_segments:
@@ -271,17 +271,16 @@ def _read_stage(files: Files, root: Path) -> tuple[str, str]:
         value = json.loads(read_whole(files, path))
         old_dir, stage = value["old_dir"], value["stage"]
     except (ValueError, KeyError, TypeError) as error:
-        raise StorageError(
-            path, "the marker file of an unfinished data replacement is malformed", CORRUPTION_HINT
+        raise corruption_error(
+            path, "the marker file of an unfinished data replacement is malformed"
         ) from error
     if not (old_dir.startswith(DISCARDED) or (not old_dir and stage == _IN)) or stage not in {
         _OUT,
         _IN,
     }:
-        raise StorageError(
+        raise corruption_error(
             path,
             f"the marker file of an unfinished data replacement has an invalid stage "
             f"{stage!r} or directory {old_dir!r}",
-            CORRUPTION_HINT,
         )
     return old_dir, stage

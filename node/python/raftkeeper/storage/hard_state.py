@@ -40,7 +40,7 @@ from raftkeeper import _engine
 from raftkeeper._engine import crc32c, encode_mark
 from raftkeeper.storage.files import Files, replace_file
 from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import corruption_error
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -154,9 +154,7 @@ class HardStateFile:
         state = max((slot for slot in slots if slot is not None), default=None)
         if state is None:
             files.close(fd)
-            raise StorageError(
-                path, "both copies of the term and vote are corrupt", CORRUPTION_HINT
-            )
+            raise corruption_error(path, "both copies of the term and vote are corrupt")
         for offset, slot in zip(SLOT_OFFSETS, slots, strict=True):
             if slot != state:
                 _log.warning("%s: repairing the copy of the term and vote at byte %d", path, offset)

@@ -11,7 +11,10 @@ from pathlib import Path
 from raftkeeper._engine import crc32c
 from raftkeeper.storage.files import Files, read_whole, replace_file
 from raftkeeper.storage.layout import FORMAT_VERSION
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import (
+    corruption_error,
+    version_error,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,15 +83,10 @@ def read_identity(files: Files, path: Path) -> Identity | None:
         return None
     body, _, checksum = data.partition(b"\n")
     if checksum != f"crc32c {crc32c(body):08x}\n".encode():
-        raise StorageError(path, "checksum mismatch in the identity file", CORRUPTION_HINT)
+        raise corruption_error(path, "checksum mismatch in the identity file")
     value = json.loads(body)
     if value["version"] != FORMAT_VERSION:
-        raise StorageError(
-            path,
-            f"the data directory has format version {value['version']}, but this node supports "
-            f"{FORMAT_VERSION}",
-            "Start the version of RaftKeeper that wrote it",
-        )
+        raise version_error(path, "the data directory", value["version"])
     return Identity(
         cluster_id=bytes.fromhex(value["cluster_id"]),
         member_id=value["member_id"],

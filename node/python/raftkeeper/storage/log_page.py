@@ -13,7 +13,7 @@ from pathlib import Path
 
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.log_index import Extent
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import corruption_error
 from raftkeeper.storage.wal import Record, decode_blocks
 
 _HEADER = struct.Struct("<QQQI")
@@ -33,7 +33,7 @@ def decode_page(page: bytes, source: Path) -> Iterator[Record]:
     offset = 0
     while offset < len(page):
         if len(page) - offset < _HEADER.size:
-            raise StorageError(source, "the downloaded log entries are truncated", CORRUPTION_HINT)
+            raise corruption_error(source, "the downloaded log entries are truncated")
         first, last, salt, length = _HEADER.unpack_from(page, offset)
         start = offset + _HEADER.size
         offset = start + length

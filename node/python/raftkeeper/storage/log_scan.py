@@ -28,7 +28,7 @@ from raftkeeper.storage.layout import (
 )
 from raftkeeper.storage.log_index import LogIndex
 from raftkeeper.storage.segments import HEADER_BYTES, Segment, open_segment
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, TRUNCATED_LOG_HINT, StorageError
+from raftkeeper.storage.storage_errors import TRUNCATED_LOG_HINT, StorageError, corruption_error
 from raftkeeper.storage.storage_options import EXTENT_BYTES, SCAN_READ_BYTES
 
 _log = logging.getLogger("raftkeeper.storage")
@@ -147,10 +147,8 @@ class LogScan:
                 self._files.remove(self._directory / name)
         for expected, sequence in enumerate(sequences, start=sequences[0] if sequences else 0):
             if sequence != expected:
-                raise StorageError(
-                    self._directory / segment_name(expected),
-                    "log segment is missing",
-                    CORRUPTION_HINT,
+                raise corruption_error(
+                    self._directory / segment_name(expected), "log segment is missing"
                 )
         for sequence in sequences:
             path = self._directory / segment_name(sequence)
@@ -169,10 +167,8 @@ class LogScan:
         first = image.segments[0]
         is_end_missing = self._durable_end > LogEnd(first.sequence, first.sector_bytes)
         if first.sequence > 1 and not is_end_missing:
-            raise StorageError(
-                first.path.with_name(segment_name(first.sequence - 1)),
-                "log segment is missing",
-                CORRUPTION_HINT,
+            raise corruption_error(
+                first.path.with_name(segment_name(first.sequence - 1)), "log segment is missing"
             )
 
     def _scan_segment(self, segment: Segment) -> bool:
@@ -326,4 +322,4 @@ def zero_torn_block(files: Files, image: LogImage) -> None:
 
 
 def _corruption(segment: Segment, offset: int, problem: str) -> StorageError:
-    return StorageError(segment.path, problem, CORRUPTION_HINT, offset=offset)
+    return corruption_error(segment.path, problem, offset=offset)

@@ -22,7 +22,7 @@ from raftkeeper.storage.log_scan import LogImage, LogScan, zero_torn_block
 from raftkeeper.storage.segments import Segment, SegmentAllocator, remove_segments
 from raftkeeper.storage.snapshot_file import SnapshotMeta
 from raftkeeper.storage.snapshots import SnapshotStore
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import StorageError, corruption_error
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -93,7 +93,7 @@ def recover(
         hard_state = _make_hard_state(files, root, is_new=not image.segments and snapshot is None)
     if not image.segments:
         if skipped is None and (snapshot is not None or hard_state.state.term > 0):
-            raise StorageError(root / LOG, "the log is missing", CORRUPTION_HINT)
+            raise corruption_error(root / LOG, "the log is missing")
         image.segments.append(allocator.make(max(1, begin.segment)))
     if corruption is not None:
         _check_log_covers_snapshot(corruption, image, snapshot_index)
@@ -219,7 +219,7 @@ def _find_hard_state(files: Files, root: Path) -> HardStateFile | None:
 def _make_hard_state(files: Files, root: Path, *, is_new: bool) -> HardStateFile:
     path = root / HARD_STATE
     if not is_new:
-        raise StorageError(path, "the file with the term and vote is missing", CORRUPTION_HINT)
+        raise corruption_error(path, "the file with the term and vote is missing")
     HardStateFile.create(files, path)
     return HardStateFile.open(files, path)
 
@@ -237,10 +237,9 @@ def _check_log_covers_snapshot(
             if snapshot_index
             else "there is no older snapshot"
         )
-        raise StorageError(
+        raise corruption_error(
             corruption.path,
             f"the snapshot is corrupt, {older}, and the log begins at entry {begins}",
-            CORRUPTION_HINT,
             offset=corruption.offset,
         ) from corruption
     _log.warning(
@@ -289,26 +288,22 @@ def _check_consistency(
         # The log was restarted after a snapshot from the leader, but that snapshot is now missing. Refuse to start,
         # because this member has already acknowledged the entries that the snapshot covers.
         problem = f"the snapshot covering entry {image.restart_index} is missing"
-        raise StorageError(root / SNAPSHOTS, problem, CORRUPTION_HINT)
+        raise corruption_error(root / SNAPSHOTS, problem)
     if index.is_empty:
         if snapshot is not None and not (snapshot.installed or is_short):
-            raise StorageError(
-                root / LOG, f"the log up to entry {snapshot.index} is missing", CORRUPTION_HINT
-            )
+            raise corruption_error(root / LOG, f"the log up to entry {snapshot.index} is missing")
         return image.restart_index == snapshot_index
     last_term = index.term_at(index.last_index)
     if last_term is not None and last_term > term:
-        raise StorageError(
+        raise corruption_error(
             root / HARD_STATE,
             f"the stored term {term} is older than the log's last term {last_term}",
-            CORRUPTION_HINT,
         )
     if index.first_index > snapshot_index + 1:
-        raise StorageError(
+        raise corruption_error(
             root / LOG,
             f"entries {snapshot_index + 1} to {index.first_index - 1} are neither in a snapshot"
             " nor in the log",
-            CORRUPTION_HINT,
         )
     if snapshot is None:
         return True
@@ -319,10 +314,9 @@ def _check_consistency(
         image.configs.clear()
         return False
     if ends_before or differs:
-        raise StorageError(
+        raise corruption_error(
             root / LOG,
             f"the log does not contain the snapshot's last entry (index {snapshot.index}, term "
             f"{snapshot.term})",
-            CORRUPTION_HINT,
         )
     return True

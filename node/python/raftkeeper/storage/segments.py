@@ -20,7 +20,11 @@ from pathlib import Path
 from raftkeeper._engine import SECTOR_BYTES_MAX, crc32c
 from raftkeeper.storage.files import NO_DESCRIPTOR, Files, opened
 from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, segment_name, temporary_path
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import (
+    StorageError,
+    corruption_error,
+    version_error,
+)
 from raftkeeper.storage.storage_options import ZERO_CHUNK_BYTES
 
 HEADER_BYTES = SECTOR_BYTES
@@ -167,14 +171,10 @@ def open_segment(files: Files, path: Path, sequence: int, cluster_id: bytes) -> 
 def _read_header(files: Files, fd: int, path: Path, sequence: int, cluster_id: bytes) -> Segment:
     header = files.read(fd, HEADER_BYTES, 0)
     if len(header) != HEADER_BYTES or crc32c(header[:-4]) != int.from_bytes(header[-4:], "little"):
-        raise StorageError(path, "the segment header is corrupt", CORRUPTION_HINT, offset=0)
+        raise corruption_error(path, "the segment header is corrupt", offset=0)
     magic, version, named, salt, size, cluster, shift = _HEADER.unpack_from(header)
     if (magic, version) != (_MAGIC, FORMAT_VERSION):
-        raise StorageError(
-            path,
-            f"the log has format version {version}, but this node supports {FORMAT_VERSION}",
-            "Start the version of RaftKeeper that wrote it",
-        )
+        raise version_error(path, "the log", version)
     if cluster != cluster_id:
         raise StorageError(
             path,
@@ -182,10 +182,9 @@ def _read_header(files: Files, fd: int, path: Path, sequence: int, cluster_id: b
             "Restore this member's own files; never mix files from different data directories",
         )
     if named != sequence or files.size(fd) != size:
-        raise StorageError(
+        raise corruption_error(
             path,
             f"the segment's file name or size does not match its header (sequence {named}, {size} bytes)",
-            CORRUPTION_HINT,
             offset=0,
         )
     sector_bytes = SECTOR_BYTES << shift

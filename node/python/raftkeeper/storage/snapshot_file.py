@@ -20,7 +20,10 @@ import zstandard
 from raftkeeper._engine import crc32c
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import FORMAT_VERSION
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import (
+    corruption_error,
+    version_error,
+)
 from raftkeeper.storage.storage_options import ENTRY_BYTES_MAX
 
 _HEADER = struct.Struct("<4sIII")
@@ -108,7 +111,7 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
     def take(length: int) -> bytes:
         data = files.read(fd, length, summary.file_bytes)
         if len(data) != length:
-            raise _corruption(path, summary.file_bytes, "the snapshot is truncated")
+            raise corruption_error(path, "the snapshot is truncated", offset=summary.file_bytes)
         summary.add(data)
         return data
 
@@ -120,21 +123,21 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
         if not length:
             break
         if max(length, raw_length) > ENTRY_BYTES_MAX:
-            raise _corruption(
+            raise corruption_error(
                 path,
-                offset,
                 f"a snapshot chunk has an invalid length of {max(length, raw_length)} bytes",
+                offset=offset,
             )
         data = take(_CHUNK.size + length)[_CHUNK.size :]
         if crc32c(data, crc32c(header[:8])) != crc:
-            raise _corruption(path, offset, "checksum mismatch in a snapshot chunk")
+            raise corruption_error(path, "checksum mismatch in a snapshot chunk", offset=offset)
         summary.chunks += 1
         summary.raw_bytes += raw_length
         yield data, raw_length
     trailer = files.read(fd, TRAILER_BYTES + 1, summary.file_bytes)
     if trailer != summary.trailer():
-        raise _corruption(
-            path, summary.file_bytes, "the snapshot trailer does not match the contents"
+        raise corruption_error(
+            path, "the snapshot trailer does not match the contents", offset=summary.file_bytes
         )
 
 
@@ -154,8 +157,8 @@ def read_contents(files: Files, fd: int, path: Path) -> tuple[SnapshotMeta, Iter
             try:
                 yield decompress_frame(*part)
             except zstandard.ZstdError as error:
-                raise StorageError(
-                    path, f"cannot decompress a snapshot chunk: {error}", CORRUPTION_HINT
+                raise corruption_error(
+                    path, f"cannot decompress a snapshot chunk: {error}"
                 ) from error
 
     return meta, chunks()
@@ -176,23 +179,23 @@ def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
 def _read_header(path: Path, header: bytes, take: Callable[[int], bytes]) -> SnapshotMeta:
     magic, version, length, crc = _HEADER.unpack(header)
     if magic != _MAGIC:
-        raise _corruption(path, 0, "the file is not a RaftKeeper snapshot")
+        raise corruption_error(path, "the file is not a RaftKeeper snapshot", offset=0)
     if version != FORMAT_VERSION:
-        raise StorageError(
-            path,
-            f"the snapshot has format version {version}, but this node supports {FORMAT_VERSION}",
-            "Start the version of RaftKeeper that wrote it",
-        )
+        raise version_error(path, "the snapshot", version)
     if length > ENTRY_BYTES_MAX:
-        raise _corruption(path, 0, f"the snapshot header has an invalid length of {length} bytes")
+        raise corruption_error(
+            path, f"the snapshot header has an invalid length of {length} bytes", offset=0
+        )
     body = take(length)
     if crc32c(body) != crc:
-        raise _corruption(path, 0, "checksum mismatch in the snapshot header")
+        raise corruption_error(path, "checksum mismatch in the snapshot header", offset=0)
     try:
         return _decode_meta(body)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
-        raise _corruption(
-            path, 0, "the snapshot's metadata is invalid: it is malformed or lacks a required field"
+        raise corruption_error(
+            path,
+            "the snapshot's metadata is invalid: it is malformed or lacks a required field",
+            offset=0,
         ) from error
 
 
@@ -216,7 +219,3 @@ def _decode_meta(body: bytes) -> SnapshotMeta:
     if not meta.subtree.startswith("/"):
         raise ValueError("the subtree is not a path")
     return meta
-
-
-def _corruption(path: Path, offset: int, problem: str) -> StorageError:
-    return StorageError(path, problem, CORRUPTION_HINT, offset=offset)

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from raftkeeper.storage.files import Files, translate_os_errors
 from raftkeeper.storage.snapshot_file import SnapshotMeta
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import corruption_error
 from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES
 
 
@@ -63,10 +63,8 @@ class IncomingSnapshot:
             StorageError: The data exceeds the announced size, or the write failed.
         """
         if self._fd is None or self.offset + len(data) > self._size:
-            raise StorageError(
-                self._path,
-                f"the snapshot is larger than the announced {self._size} bytes",
-                CORRUPTION_HINT,
+            raise corruption_error(
+                self._path, f"the snapshot is larger than the announced {self._size} bytes"
             )
         with translate_os_errors(self._path, "receiving a snapshot"):
             self._files.write(self._fd, data, self.offset)
@@ -82,10 +80,9 @@ class IncomingSnapshot:
                 `abandon` next.
         """
         if self._fd is None or self.offset != self._size:
-            raise StorageError(
+            raise corruption_error(
                 self._path,
                 f"the snapshot is truncated: received {self.offset} of {self._size} bytes",
-                CORRUPTION_HINT,
             )
         with translate_os_errors(self._path, "storing a received snapshot"):
             self._sync(self._fd)

@@ -34,7 +34,7 @@ from raftkeeper.storage.snapshot_file import (
     read_contents,
 )
 from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import StorageError, corruption_error
 from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES
 
 _log = logging.getLogger("raftkeeper.storage")
@@ -231,10 +231,9 @@ class SnapshotStore:
         """Verify a received file and rename it into place. Called by `IncomingSnapshot.finish`."""
         meta = check_snapshot(self._files, part)
         if (meta.index, meta.term, meta.cluster_id) != (index, term, self.cluster_id):
-            raise StorageError(
+            raise corruption_error(
                 part,
                 "the received snapshot's index, term or cluster ID differs from what was announced",
-                CORRUPTION_HINT,
             )
         name = snapshot_name(index, term, installed=True)
         with self._lock:
@@ -291,8 +290,8 @@ class SnapshotStore:
     def _check(self, position: _Position) -> SnapshotMeta:
         meta = check_snapshot(self._files, position.path)
         if (meta.index, meta.term) != (position.index, position.term):
-            raise StorageError(
-                position.path, "the snapshot's file name does not match its header", CORRUPTION_HINT
+            raise corruption_error(
+                position.path, "the snapshot's file name does not match its header"
             )
         return replace(meta, installed=meta.installed or position.installed)
 

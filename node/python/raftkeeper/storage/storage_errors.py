@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+from raftkeeper.storage.layout import FORMAT_VERSION
+
 
 class StorageError(Exception):
     """The data directory is unusable in its current state, so the node must not start or must stop."""
@@ -41,3 +43,14 @@ TRUNCATED_LOG_HINT = (
     "continue without the missing writes"
 )
 """The hint for a truncated log on a standalone node."""
+
+
+def corruption_error(path: Path, problem: str, offset: int | None = None) -> StorageError:
+    """Return the error for a file that is corrupt, missing or inconsistent with the others."""
+    return StorageError(path, problem, CORRUPTION_HINT, offset=offset)
+
+
+def version_error(path: Path, what: str, version: int) -> StorageError:
+    """Return the error for a file that has an unsupported format version."""
+    problem = f"{what} has format version {version}, but this node supports {FORMAT_VERSION}"
+    return StorageError(path, problem, "Start the version of RaftKeeper that wrote it")

@@ -14,7 +14,7 @@ from raftkeeper.storage.files import Files, translate_os_errors
 from raftkeeper.storage.log_index import Extent, LogIndex
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import CLOSED, Segment
-from raftkeeper.storage.storage_errors import CORRUPTION_HINT, StorageError
+from raftkeeper.storage.storage_errors import corruption_error
 
 Record = tuple[int, int, int, bytes]
 """A log record: (index, term, kind, payload). The Raft core's `Entry` has the same shape."""
@@ -174,9 +174,7 @@ def decode_blocks(
     while not records or records[-1][0] < wanted.stop - 1:
         block = scan_block(data, offset, salt)
         if block is None:
-            raise StorageError(
-                path, "a log block is corrupt", CORRUPTION_HINT, offset=file_offset + offset
-            )
+            raise corruption_error(path, "a log block is corrupt", offset=file_offset + offset)
         locations, offset, _, _ = block
         records += [
             (number, term, kind, data[at : at + length])
