@@ -255,7 +255,6 @@ class Inspector:
                 cluster_id=cluster_id,
                 snapshots=self._store,
                 allocator=maker,
-                config_kind=EntryKind.CONFIG,
             )
         except StorageError as error:
             found.errors.append(str(error))
@@ -287,7 +286,6 @@ class Inspector:
             self.files,
             self._path / LOG,
             cluster_id=cluster_id,
-            collect_kind=EntryKind.CONFIG,
             durable_end=found.durable_end,
         )
         try:

@@ -39,9 +39,6 @@ from raftkeeper.storage.writer import Disk, Wakeup, Writer
 
 _log = logging.getLogger("raftkeeper.storage")
 
-_CONFIG_KIND = 3
-"""The record kind of membership entries. Duplicates `EntryKind.CONFIG`, because storage does not import raft."""
-
 
 class DataDirectory:
     """A data directory, locked by this process. Call `open`, then `create` if it has no identity, then `recover`."""
@@ -185,7 +182,6 @@ class DataDirectory:
                 cluster_id=identity.cluster_id,
                 snapshots=self.snapshots,
                 allocator=self._allocator(),
-                config_kind=_CONFIG_KIND,
             )
         return self._recovered
 

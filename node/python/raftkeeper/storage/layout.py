@@ -44,6 +44,9 @@ RESTART = 0
 It is not a Raft entry.
 """
 
+CONFIG = 3
+"""The record kind of membership entries. Duplicates `EntryKind.CONFIG`, because storage does not import raft."""
+
 SECTOR_BYTES = 512
 """The smallest unit that disks write atomically. Segment headers and hard state slots fit in one."""
 

@@ -20,6 +20,7 @@ from raftkeeper._engine import block_overlap, scan_block, scan_run
 from raftkeeper.storage.files import Files, read_whole
 from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd
 from raftkeeper.storage.layout import (
+    CONFIG,
     RESTART,
     SECTOR_BYTES,
     is_unfinished,
@@ -55,7 +56,7 @@ class LogImage:
     ends_early: StorageError | None = None
     """The error to report if the log ends before the position recorded as durable, or None."""
     configs: list[tuple[int, bytes]] = field(default_factory=list)
-    """The (index, payload) of each membership entry (each record of kind `collect_kind`) in the log."""
+    """The (index, payload) of each membership entry in the log."""
 
 
 class LogScan:
@@ -67,7 +68,6 @@ class LogScan:
         directory: Path,
         *,
         cluster_id: bytes,
-        collect_kind: int,
         durable_end: LogEnd = UNKNOWN_END,
         begin: LogEnd = UNKNOWN_END,
     ) -> None:
@@ -75,7 +75,6 @@ class LogScan:
         self._files = files
         self._directory = directory
         self._cluster_id = cluster_id
-        self._collect_kind = collect_kind
         self._durable_end = durable_end
         self._begin = begin
         self._opened: list[Segment] = []
@@ -222,7 +221,7 @@ class LogScan:
             (segment.end - start, image.last_crc, index.last_index, index.last_term),
             max(0, index.extents[-1].start + EXTENT_BYTES - start),
             segment.salt,
-            bytes((RESTART, self._collect_kind)),
+            bytes((RESTART, CONFIG)),
         )
         segment.end = start + end
         index.extend_last_extent(segment.end, last)
@@ -276,7 +275,7 @@ class LogScan:
         image.configs += [
             (index, data[at : at + length])
             for index, _, kind, at, length in locations
-            if kind == self._collect_kind
+            if kind == CONFIG
         ]
         image.index.add_block(segment, offset, after, locations)
 

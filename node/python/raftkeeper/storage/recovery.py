@@ -69,7 +69,6 @@ def recover(
     cluster_id: bytes,
     snapshots: SnapshotStore,
     allocator: SegmentAllocator,
-    config_kind: int,
 ) -> Recovered:
     """Return the durable state of the directory `root`. Raise StorageError if it is corrupt or inconsistent."""
     snapshots.remove_unfinished()
@@ -79,14 +78,7 @@ def recover(
     mark = hard_state.mark if hard_state else LogMark()
 
     def scan_from(begin: LogEnd) -> LogScan:
-        return LogScan(
-            files,
-            root / LOG,
-            cluster_id=cluster_id,
-            collect_kind=config_kind,
-            durable_end=mark.end,
-            begin=begin,
-        )
+        return LogScan(files, root / LOG, cluster_id=cluster_id, durable_end=mark.end, begin=begin)
 
     image, skipped, begin = read_needed(scan_from, snapshot_index, mark)
     if hard_state is None:

@@ -49,9 +49,7 @@ class LogFixture:
         self.wal = self.open()
 
     def scan(self, *, cluster_id: bytes = CLUSTER, durable_end: LogEnd = UNKNOWN_END) -> LogImage:
-        return LogScan(
-            self.files, LOG, cluster_id=cluster_id, collect_kind=3, durable_end=durable_end
-        ).run()
+        return LogScan(self.files, LOG, cluster_id=cluster_id, durable_end=durable_end).run()
 
     def open(self) -> Wal:
         image = self.scan()
