@@ -88,7 +88,7 @@ class HistoryApi:
                 "applied index)"
             )
         with self._downloads:
-            extents = parts.writer.locate(first, last, PAGE_BYTES)
+            extents = parts.writer.wal.locate(first, last, PAGE_BYTES)
             if not extents:
                 raise _not_retained(first)
             try:

@@ -50,6 +50,7 @@ class Wal:
 
     @property
     def has_full_segment(self) -> bool:
+        """Whether a segment precedes the active one, so that a snapshot could free space."""
         self.follow()
         return len(self._segments) > 1
 

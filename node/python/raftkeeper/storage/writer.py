@@ -21,7 +21,6 @@ from raftkeeper._engine import LogWriter
 from raftkeeper.storage.files import NO_DESCRIPTOR, DiskWrite, Files, is_shortage
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile
 from raftkeeper.storage.layout import LOG
-from raftkeeper.storage.log_index import Extent
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import Segment, SegmentAllocator, remove_segments
 from raftkeeper.storage.storage_errors import StorageFailed
@@ -128,7 +127,8 @@ class Writer(LogWriter):
     ) -> None:
         self._files = files
         self._directory = directory
-        self._wal = Wal(files, log, self)
+        self.wal = Wal(files, log, self)
+        """The open log. Others may query it, but only the writer changes it."""
         self._hard_state = hard_state
         self._allocator = allocator
         self._disk = disk
@@ -171,61 +171,45 @@ class Writer(LogWriter):
         self._make_spare()
         self._remove()
         self._update_expectation()
-        self._wal.follow()
+        self.wal.follow()
         self._ticks += 1
         if self._mark_ticks and self._ticks % self._mark_ticks == 0:
             self.sync_mark()
 
     def read(self, first: int, last: int) -> Iterator[Record]:
         """Iterate over the durable entries from `first` to `last`, inclusive. See `read_entries` for errors."""
-        return self._wal.read(first, last)
+        return self.wal.read(first, last)
 
     def read_later(self, first: int, last: int, bytes_max: int) -> "Future[list[Record]]":
         """Read about `bytes_max` of the durable entries from `first` to `last` in the background, one call at a time.
 
         The result is empty if `first` is not in the log. The read fails if the entries are purged meanwhile.
         """
-        return self._executor.submit(read_extents, self._files, self.locate(first, last, bytes_max))
-
-    @property
-    def has_full_segment(self) -> bool:
-        """Whether a segment precedes the active one, so that a snapshot could free space."""
-        return self._wal.has_full_segment
+        extents = self.wal.locate(first, last, bytes_max)
+        return self._executor.submit(read_extents, self._files, extents)
 
     @property
     def is_removing(self) -> bool:
         return bool(self._to_remove)
 
-    def bytes_after(self, index: int) -> int:
-        """Return the approximate disk space of the entries after `index`, with their headers and padding."""
-        return self._wal.bytes_after(index)
-
     def release_spare(self) -> None:
         """Remove the preallocated segment in the background. It is allocated again as soon as `space` allows."""
         if not self._to_remove and self._making is None:
-            self._to_remove = self._wal.detach_spare()
+            self._to_remove = self.wal.detach_spare()
             self._remove()
 
     @property
     def first_index(self) -> int:
         """The index of the first entry on disk, or 0 if the log is empty."""
-        return self._wal.first_index
+        return self.wal.first_index
 
     def indexes_until(self, last: int) -> range:
         """Return the range of indexes on disk, up to `last`. If the log is empty, the range starts at `last + 1`."""
         return range(self.first_index or last + 1, last + 1)
 
-    def locate(self, first: int, last: int, bytes_max: int) -> list[Extent]:
-        """Return where durable entries are stored, for reading them on another thread. See `LogIndex.locate`."""
-        return self._wal.locate(first, last, bytes_max)
-
     def bytes_until(self, index: int) -> int:
         """Return the disk space that `purge(index)` would free."""
-        return sum(segment.size for segment in self._wal.purgeable(index))
-
-    def first_index_after_purge(self, index: int) -> int:
-        """Return the log's first index as it would be after `purge(index)`, or 0 if the log would be empty."""
-        return self._wal.first_index_after_purge(index)
+        return sum(segment.size for segment in self.wal.purgeable(index))
 
     def purge(self, index: int) -> int:
         """Remove, in the background, the segments whose entries are all at or below `index`.
@@ -234,13 +218,13 @@ class Writer(LogWriter):
             The first remaining index, or 0 if the log is empty.
         """
         if not self._to_remove:
-            self._to_remove = self._wal.detach_purgeable(index)
+            self._to_remove = self.wal.detach_purgeable(index)
             self._remove()
-        return self._wal.first_index
+        return self.wal.first_index
 
     def before_tail(self, last: int) -> int:
         """Return the highest index that can be purged while keeping enough entries for lagging followers."""
-        by_bytes = self._wal.before_tail(last, self._tail_bytes)
+        by_bytes = self.wal.before_tail(last, self._tail_bytes)
         return max(by_bytes, last - self._tail_entries, 0)
 
     def collect_fsyncs(self) -> list[Fsync]:
@@ -257,17 +241,17 @@ class Writer(LogWriter):
         self._executor.shutdown(wait=True)
         if self._making is not None and self._making.exception() is None:
             self._making.result().close(self._files)
-        self._wal.close()
+        self.wal.close()
         self._files.close(self._hard_state.fd)
 
     def _make_spare(self) -> None:
         # Wait for removals, which free space and may include a file of the same name.
         if self._making or self._to_remove or self._failure or not self.needed_segment_bytes:
             return
-        self._wal.follow()  # closes any segment that has filled up
+        self.wal.follow()  # closes any segment that has filled up
         reserved_bytes = self.space.reserved_bytes() if self.space else 0
         self._making = self._submit(
-            self._allocate, self._wal.next_sequence, self.needed_segment_bytes, reserved_bytes
+            self._allocate, self.wal.next_sequence, self.needed_segment_bytes, reserved_bytes
         )
 
     def _allocate(self, sequence: int, size: int, reserved_bytes: int) -> Segment:
@@ -329,7 +313,7 @@ class Writer(LogWriter):
         elif error is not None:
             self._fail_on(error, "creating the next log segment failed")
         else:
-            self._wal.add_spare(making.result())
+            self.wal.add_spare(making.result())
             if self.allocation_error and not self.expects_space:
                 _log.warning("%s: created the next log segment; writes can resume", self._directory)
             self.allocation_error, self.expects_space = "", False

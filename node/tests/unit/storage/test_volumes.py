@@ -53,7 +53,7 @@ def test_no_sector_is_written_twice_when_the_log_moves_between_volumes(
         member = Member(files)
         for length in ([10] * 8 + [SEGMENT_BYTES])[:count]:
             member.append(length=length)
-            extent = member.writer.locate(member.last, member.last, 1)[0]
+            extent = member.writer.wal.locate(member.last, member.last, 1)[0]
             assert (extent.start % unit, extent.end % unit) == (0, 0)
             assert len(extent.segment.write_fds) == (4 if sector else 1)
     member = Member(killed(files))
@@ -90,7 +90,7 @@ def test_torn_tail_is_zeroed_again_if_the_first_attempt_failed(sector: int) -> N
 def test_log_is_measured_with_its_padding() -> None:
     member = Member(FaultyFiles(sector_bytes=4096))
     member.append(11)
-    assert [member.writer.bytes_after(index) // 4096 for index in (0, 9, 11)] == [11, 2, 0]
+    assert [member.writer.wal.bytes_after(index) // 4096 for index in (0, 9, 11)] == [11, 2, 0]
 
 
 @dataclass

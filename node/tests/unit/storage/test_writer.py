@@ -234,7 +234,7 @@ def test_end_of_log_marker_is_updated_after_each_block() -> None:
     assert fixture.files.steps == before + 3
     files = fixture.files.after_crash(Survival.KILLED, random.Random(0))
     mark = HardStateFile.open(files, Path("/data/hard_state")).mark
-    assert mark == (end_of(fixture.writer._wal), (2, 4), EMPTY_LOG, False)
+    assert mark == (end_of(fixture.writer.wal), (2, 4), EMPTY_LOG, False)
 
 
 def test_end_of_log_marker_excludes_blocks_in_flight() -> None:
@@ -268,7 +268,7 @@ def test_end_of_log_marker_is_fsynced_on_segment_rollover() -> None:
     for index in range(1, 12):
         fixture.writer.write(index, None, [(index, 1, 2, bytes(1500))])
         fixture.writer.poll()
-    assert mark_on_disk(fixture).end.segment == end_of(fixture.writer._wal).segment > 2
+    assert mark_on_disk(fixture).end.segment == end_of(fixture.writer.wal).segment > 2
 
 
 def test_close_fsyncs_the_end_of_log_marker() -> None:
@@ -276,7 +276,7 @@ def test_close_fsyncs_the_end_of_log_marker() -> None:
     for index in (1, 2):
         fixture.writer.write(index, None, [(index, 1, 2, b"x")])
         fixture.writer.poll()
-    end = end_of(fixture.writer._wal)
+    end = end_of(fixture.writer.wal)
     fixture.writer.close()
     assert mark_on_disk(fixture) == (end, (1, 2), EMPTY_LOG, True)
 

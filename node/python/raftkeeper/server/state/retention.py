@@ -101,7 +101,7 @@ class Retention:
         return self._volumes[0].share(0, self._unwritten_bytes()) if self._volumes else 0
 
     def is_reclaiming(self) -> bool:
-        return self._writer.has_full_segment and self._snapshotter.is_available
+        return self._writer.wal.has_full_segment and self._snapshotter.is_available
 
     def check_soon(self) -> None:
         self._is_outdated = True
@@ -168,7 +168,7 @@ class Retention:
         writer, config = self._writer, self._config
         index, needed = writer.before_tail(bases[-1].index), self._core.first_needed_index - 1
         lag_bytes_max = limits.FOLLOWER_LOG_FACTOR * config.snapshot.every_log_bytes
-        if writer.bytes_after(needed) < lag_bytes_max:
+        if writer.wal.bytes_after(needed) < lag_bytes_max:
             index = min(index, needed)
         shortfalls = [(volume, self._shortfall(volume, 0, 0)) for volume in self._volumes]
         return disk_budget.plan_retention(
@@ -188,7 +188,7 @@ class Retention:
             log.warning("history.released_early", limit=plan.limited_by, first_index=first.index)
         self._first_index, self._oldest_ms = first.index, first.time_ms
         self.history_bytes = plan.history_bytes
-        if first_index := self._writer.first_index_after_purge(plan.compact_index):
+        if first_index := self._writer.wal.first_index_after_purge(plan.compact_index):
             self._core.compact(min(first_index - 1, self._core.applied_index))
         self._writer.purge(plan.purge_index)
 
@@ -213,7 +213,7 @@ class Retention:
 
     def _next_snapshot_bytes(self) -> int:
         """Estimate the next snapshot from above. It is compressed, and only the log can have added to the state."""
-        grown = self._snapshot_bytes + self._writer.bytes_after(self._snapshotter.last_index)
+        grown = self._snapshot_bytes + self._writer.wal.bytes_after(self._snapshotter.last_index)
         return min(grown, self._driver.engine.state_size()[0]) + limits.SNAPSHOT_PIECE_BYTES
 
     def _unwritten_bytes(self) -> int:

@@ -94,7 +94,7 @@ class Snapshotter:
         core, member = self._core, self._core.config.member_id
         entries, logged = (
             core.applied_index - self.last_index,
-            self._writer.bytes_after(self.last_index),
+            self._writer.wal.bytes_after(self.last_index),
         )
         if entries <= 0:
             return

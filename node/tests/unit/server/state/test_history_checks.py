@@ -28,8 +28,8 @@ async def test_writes_alone_do_not_cause_snapshot_headers_to_be_reread(
     writer = Mock(
         indexes_until=lambda last: range(11, last + 1), is_removing=False, needed_segment_bytes=0
     )
-    for name in ("bytes_until", "bytes_after", "before_tail", "first_index_after_purge"):
-        getattr(writer, name).return_value = 0
+    writer.bytes_until.return_value = writer.before_tail.return_value = 0
+    writer.wal.bytes_after.return_value = writer.wal.first_index_after_purge.return_value = 0
     driver = Mock(core=core, writer=writer, clock=clock, engine=Mock(state_size=lambda: (0, 0)))
     driver.installer.is_busy = False
     config = Config.model_validate({"history": {"retention_ms": retention_ms}})

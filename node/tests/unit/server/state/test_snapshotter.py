@@ -46,7 +46,8 @@ class Fixture:
         )
         self.core: Any = core
         core.applied_index = self.applied_index
-        writer: Any = SimpleNamespace(bytes_after=lambda index: 512 * (self.applied_index - index))
+        wal = SimpleNamespace(bytes_after=lambda index: 512 * (self.applied_index - index))
+        writer: Any = SimpleNamespace(wal=wal)
         data: Any = SimpleNamespace(snapshots=self)
         engine: Any = self
         self.snapshotter = Snapshotter(
