@@ -9,9 +9,8 @@ from typing import Final, NamedTuple
 
 from raftkeeper.client.errors import ClientError, ConnectionLost, ZnodeError
 from raftkeeper.client.session import Reply, Server, Session, connected
-from raftkeeper.console.acls import decode_acl, encode_acl
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.admin_models.tree import AclEntry
+from raftkeeper.protocol.wire import AclEntry, decode_acl, encode_acl
 from raftkeeper.transfer.walk import Walk
 
 Identities = tuple[tuple[str, str], ...]
@@ -127,7 +126,7 @@ class Znodes:
 
     async def read_acl(self, path: str) -> tuple[list[AclEntry], wire.Stat]:
         body = await self._call(wire.path_request(wire.GET_ACL, path))
-        return decode_acl(wire.parse_acl(body)), wire.parse_stat(body)
+        return decode_acl(wire.parse_acl(body), "surrogateescape"), wire.parse_stat(body)
 
     async def count_descendants(self, path: str) -> int:
         body = await self._call(wire.path_request(wire.GET_ALL_CHILDREN_NUMBER, path))

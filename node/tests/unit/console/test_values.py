@@ -6,9 +6,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftkeeper.console import formats
-from raftkeeper.console.acls import decode_acl, encode_acl, format_acl, parse_acl
+from raftkeeper.console.acls import format_acl, parse_acl
 from raftkeeper.console.values import SHOWN_BYTES_MAX, from_editable, show_value, to_editable
-from raftkeeper.protocol.admin_models.tree import AclEntry
+from raftkeeper.protocol.wire import AclEntry, decode_acl, encode_acl
 
 
 @pytest.mark.parametrize(
@@ -63,12 +63,12 @@ def test_saving_an_unedited_value_preserves_its_bytes(data: bytes) -> None:
 
 
 def test_acl_with_an_unknown_scheme_survives_editing() -> None:
-    acl = [AclEntry(scheme="custom", id="a:b, c", permissions="cr")]
+    acl = [AclEntry(5, "custom", "a:b, c")]
     assert parse_acl(format_acl(decode_acl(encode_acl(acl))) or "") == acl
 
 
 def test_acl_with_a_newline_in_an_id_is_not_editable() -> None:
-    assert format_acl([AclEntry(scheme="x", id="a:r\nworld:anyone", permissions="a")]) is None
+    assert format_acl([AclEntry(16, "x", "a:r\nworld:anyone")]) is None
 
 
 @pytest.mark.parametrize("text", ["", "world:anyone", "world:anyone:x", ":anyone:r"])
