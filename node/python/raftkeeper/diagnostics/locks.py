@@ -21,9 +21,9 @@ from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import Members, merge_failures
 from raftkeeper.diagnostics.reports import Contender, LockReport, Recipe
 from raftkeeper.diagnostics.sessions import find_sessions
-from raftkeeper.diagnostics.znodes import collect_children, collect_znode
+from raftkeeper.diagnostics.znodes import collect_children, collect_znode, find_watches
 from raftkeeper.protocol.admin_models.fields import PAGE_ROWS_MAX
-from raftkeeper.protocol.admin_models.tree import Child, ChildrenQuery, Stat, Watch, Znode
+from raftkeeper.protocol.admin_models.tree import Child, ChildrenQuery, Stat, Znode
 from raftkeeper.wording import count
 
 PAGES_MAX = 10
@@ -65,7 +65,7 @@ def collect_lock(members: Members, path: str, limit: int) -> LockReport:
         children, total = _list_children(members, path)
         queue = _find_semaphore(members, path, children) or queue_of_children(path, children, total)
         for contender in (*queue.holders, *queue.waiters)[:WATCH_CHECKS_MAX]:
-            watches += _find_watches(members, contender.path or path)
+            watches += find_watches(members, contender.path or path) or ()
     holders, waiters = queue.holders[:limit], queue.waiters[:limit]
     ids = [one.session_id for one in (*holders, *waiters) if one.session_id]
     sessions, failures = find_sessions(members, ids)
@@ -164,9 +164,8 @@ def _find_semaphore(members: Members, path: str, children: Sequence[Child]) -> Q
         try:
             queue = queue_of_children(parent, *_list_children(members, parent))
         except AdminError as error:
-            if (
-                error.code != "NO_NODE"
-            ):  # Curator's parents are containers, which are deleted when empty
+            # Curator's parents are containers, which are deleted when empty.
+            if error.code != "NO_NODE":
                 raise
             return ()
         return queue.holders + queue.waiters
@@ -215,14 +214,3 @@ def _list_children(members: Members, path: str) -> tuple[list[Child], int]:
             return list(children.values()), len(children)
         query = replace(query, cursor=page.cursor)
     return list(children.values()), page.total
-
-
-def _find_watches(members: Members, path: str) -> tuple[Watch, ...]:
-    try:
-        return collect_znode(members, path).znode.watches
-    except AdminError as error:
-        # The znode was deleted after it was listed, or its ACL denies access. Report no watches for
-        # it.
-        if error.code not in {"NO_NODE", "NO_AUTH"}:
-            raise
-        return ()

@@ -10,8 +10,20 @@ from typing import Literal
 
 from raftkeeper.client.health import Health
 from raftkeeper.protocol.admin_models.member import EventKind, LogLevel, Sample, Summary
-from raftkeeper.protocol.admin_models.sessions import EndedSession, Session, SlowRequest
-from raftkeeper.protocol.admin_models.tree import Child, SubtreeUsage, Watch, Znode
+from raftkeeper.protocol.admin_models.sessions import (
+    EndedSession,
+    Session,
+    Sessions,
+    SlowRequest,
+    Throttle,
+)
+from raftkeeper.protocol.admin_models.tree import (
+    ChildListUsage,
+    Children,
+    SubtreeUsage,
+    Watch,
+    Znode,
+)
 from raftkeeper.protocol.problems import Problem
 from raftkeeper.protocol.serving_state import ServingState
 
@@ -125,13 +137,8 @@ class ZnodeReport(Report):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ChildrenReport(Report):
+class ChildrenReport(Children, Report):
     """One page of a znode's children, in creation order. A short or empty page is not necessarily the last."""
-
-    path: str
-    children: tuple[Child, ...]
-    total: int
-    cursor: str | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -174,12 +181,8 @@ class LockReport(Report):
 
 
 @dataclass(frozen=True, kw_only=True)
-class SessionsReport(Report):
+class SessionsReport(Sessions, Report):
     """A page of sessions, including the details of their connections."""
-
-    sessions: tuple[Session, ...]
-    total: int
-    cursor: str | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -281,12 +284,9 @@ class MemberSlowRequest(SlowRequest):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ActiveThrottle:
+class ActiveThrottle(Throttle):
     """A throttle that is in effect for a session or an IP address. Each member enforces it separately."""
 
-    target: str
-    requests_per_second: int
-    remaining_ms: int
     member_ids: tuple[int, ...]
 
 
@@ -307,12 +307,9 @@ class ActivityReport(Report):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ChildList:
+class ChildList(ChildListUsage):
     """The size of a znode's list of children, compared with the default response size limit of Java clients."""
 
-    path: str
-    children: int
-    response_bytes: int
     limit_fraction: float
     """`response_bytes` divided by `UsageReport.child_list_limit_bytes`."""
     level: Literal["ok", "warning", "exceeded"]

@@ -19,7 +19,7 @@ from raftkeeper.diagnostics.reports import (
     SessionsReport,
 )
 from raftkeeper.diagnostics.session_end import explain_end
-from raftkeeper.diagnostics.znodes import collect_znode
+from raftkeeper.diagnostics.znodes import find_watches
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.sessions import (
     Connection,
@@ -184,11 +184,8 @@ def preview_close(members: Members, session_id: str) -> ClosePreview:
 
 
 def _find_watchers(members: Members, path: str, owner: str) -> tuple[str, ...] | None:
-    try:
-        watches = collect_znode(members, path).znode.watches
-    except AdminError as error:
-        if error.code not in {"NO_NODE", "NO_AUTH"}:
-            raise
+    watches = find_watches(members, path)
+    if watches is None:
         return None
     return tuple(dict.fromkeys(watch.session for watch in watches if watch.session != owner))
 

@@ -6,6 +6,7 @@ Every member has the whole tree, but knows only the watches of its own clients.
 from dataclasses import replace
 from typing import Literal
 
+from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import Members
 from raftkeeper.diagnostics.reports import (
     ChildList,
@@ -19,6 +20,7 @@ from raftkeeper.protocol.admin_models.tree import (
     ChildListUsage,
     ChildrenQuery,
     UsageQuery,
+    Watch,
     ZnodeQuery,
 )
 from raftkeeper.protocol.problems import CHILD_LIST_LIMIT_BYTES, CHILD_LIST_WARNING_FRACTION
@@ -40,17 +42,21 @@ def collect_znode(members: Members, path: str) -> ZnodeReport:
     )
 
 
+def find_watches(members: Members, path: str) -> tuple[Watch, ...] | None:
+    """Return all watches on a znode, or None if it was deleted after it was listed or its ACL denies access."""
+    try:
+        return collect_znode(members, path).znode.watches
+    except AdminError as error:
+        if error.code not in {"NO_NODE", "NO_AUTH"}:
+            raise
+        return None
+
+
 def collect_children(members: Members, query: ChildrenQuery) -> ChildrenReport:
     """Return a page of children from the most up-to-date member."""
     responses = members.ask_one(routes.CHILDREN, query)
-    page = responses.best()
     return ChildrenReport(
-        collected_ms=responses.collected_ms,
-        failures=responses.failures,
-        path=page.path,
-        children=page.children,
-        total=page.total,
-        cursor=page.cursor,
+        collected_ms=responses.collected_ms, failures=responses.failures, **vars(responses.best())
     )
 
 
@@ -82,10 +88,4 @@ def rate_child_list(usage: ChildListUsage) -> ChildList:
     level: Literal["ok", "warning", "exceeded"] = "ok"
     if fraction >= CHILD_LIST_WARNING_FRACTION:
         level = "exceeded" if fraction > 1 else "warning"
-    return ChildList(
-        path=usage.path,
-        children=usage.children,
-        response_bytes=usage.response_bytes,
-        limit_fraction=round(fraction, 4),
-        level=level,
-    )
+    return ChildList(**vars(usage), limit_fraction=round(fraction, 4), level=level)
