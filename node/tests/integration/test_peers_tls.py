@@ -3,6 +3,9 @@
 import asyncio
 import os
 import shutil
+import socket
+import ssl
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -12,6 +15,7 @@ from harness.cluster.certificates import CertificateAuthority
 from harness.polling import async_wait_until
 from raftkeeper.raft.messages import Heartbeat
 from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.peers.peer_connection import dial_peer
 from raftkeeper.server.tls import PeerTls, PeerTlsSettings
 from raftkeeper.server.write_path.interfaces import ForwardedBatch
 
@@ -92,3 +96,32 @@ def test_invalid_tls_key_fails_startup_but_is_ignored_on_reload(tmp_path: Path) 
     assert contexts.client() is not before
     assert contexts.files.reloads == 1
     asyncio.set_event_loop(None)
+
+
+@on_uvloop
+async def test_dial_that_is_canceled_as_the_handshake_ends_logs_no_error(tmp_path: Path) -> None:
+    settings = Authority(tmp_path / "ca").sign("node-1")
+    peer, tls = await PeerNode(1, tls=settings).serve(), PeerTls(settings)
+    loop, errors = asyncio.get_running_loop(), []
+    loop.set_exception_handler(lambda _, context: errors.append(context["message"]))
+    begun, canceled = asyncio.Event(), asyncio.Event()
+
+    def cancel() -> None:
+        with suppress(asyncio.CancelledError):
+            dial.throw(asyncio.CancelledError())
+        canceled.set()
+
+    class Session(ssl.SSLObject):
+        def do_handshake(self) -> None:
+            begun.set()
+            super().do_handshake()
+            loop.call_soon(cancel)
+
+    tls.client().sslobject_class = Session
+    # Step through the dial by hand, so that the whole handshake passes before it resumes, as on a busy machine.
+    dial = dial_peer(peer.address, 0, tls=tls, open_socket=socket.socket)
+    while not begun.is_set():
+        await asyncio.wait([dial.send(None)])
+    await async_wait_until(canceled.is_set)
+    await stop(peer)
+    assert errors == []

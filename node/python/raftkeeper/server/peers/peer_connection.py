@@ -223,9 +223,14 @@ async def dial_peer(
                 happy_eyeballs_delay=NEXT_ADDRESS_DELAY_S,
                 socket_factory=open_prepared,
             )
+        connection = PeerConnection()
         try:
-            return await _open(sock, host, tls)
+            await _open(connection, sock, host, tls)
+            return connection
         except BaseException:
+            # If the dial is canceled as the TLS handshake ends, uvloop closes only the TCP transport. Its TLS layer
+            # would then write to that, and log a fatal error.
+            connection.abort()
             sock.close()
             raise
     except OSError as error:  # includes TLS errors
@@ -234,9 +239,10 @@ async def dial_peer(
         raise DialFailed(f"{address}: {str(error) or 'timed out'}", refused=refused) from error
 
 
-async def _open(sock: socket.socket, host: str, tls: PeerTls | None) -> PeerConnection:
+async def _open(
+    connection: PeerConnection, sock: socket.socket, host: str, tls: PeerTls | None
+) -> None:
     loop = asyncio.get_running_loop()
-    connection = PeerConnection()
     if tls is None:
         await loop.create_connection(lambda: connection, sock=sock)
     else:
@@ -247,7 +253,6 @@ async def _open(sock: socket.socket, host: str, tls: PeerTls | None) -> PeerConn
             server_hostname=host,
             ssl_handshake_timeout=link_limits.HANDSHAKE_TIMEOUT_S,
         )
-    return connection
 
 
 class Dialer:
