@@ -14,7 +14,7 @@ from pathlib import Path
 from raftkeeper._engine import Engine, EngineError, describe_entry
 from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.protocol.wire import format_hex
-from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, MembershipTooNew, RaftConfig
+from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, RaftConfig
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.state.recovered_state import build_core, load_state
 from raftkeeper.storage import (
@@ -76,6 +76,8 @@ class Inspection:
     """Why this member's state diverged from the rest of the ensemble, or '' if it has not diverged."""
     recovered: Recovered | None = None
     """The result of running startup recovery, or None if the directory has no data or recovery failed."""
+    membership: tuple[int, Membership] | None = None
+    """The log index and value of the latest membership, whether committed or not."""
 
     @property
     def newest(self) -> SnapshotFile | None:
@@ -102,16 +104,6 @@ class Inspection:
         if not index.is_empty:
             return index.last_term
         return self.newest.meta.term if self.newest and self.newest.meta else 0
-
-    @property
-    def membership(self) -> tuple[int, Membership] | None:
-        """The log index and value of the latest membership, whether committed or not."""
-        for index, payload in reversed(self.image.configs):
-            return index, Membership.decode(payload)
-        if self.newest is not None and self.newest.meta is not None:
-            meta = self.newest.meta
-            return meta.config_index or meta.index, Membership.decode(meta.membership)
-        return None
 
 
 class _ReadOnlySegmentMaker(SegmentAllocator):
@@ -165,6 +157,7 @@ class Inspector:
         has_started = found.hard_state is not None and found.hard_state.term > 0
         if has_started or self._has_log() or found.snapshots:
             self._recover(found, found.identity)
+        self._read_membership(found)
         # Some files are read twice, so the same repair or error can be listed twice. Remove the duplicates.
         found.errors = list(dict.fromkeys(found.errors))
         found.repairs = list(dict.fromkeys(self.files.repairs))
@@ -269,7 +262,18 @@ class Inspector:
             if recovered.lost is not None:
                 repair = f"{recovered.lost.finding}: the missing entries will be replicated from the other members"
                 self.files.repairs.append(repair)
-        except (StorageError, MembershipTooNew) as error:
+        except (StorageError, ValueError) as error:  # a membership may be malformed or too new
+            found.errors.append(str(error))
+
+    def _read_membership(self, found: Inspection) -> None:
+        try:
+            if found.image.configs:
+                index, payload = found.image.configs[-1]
+                found.membership = index, Membership.decode(payload)
+            elif found.newest and (meta := found.newest.meta):
+                index = meta.config_index or meta.index
+                found.membership = index, Membership.decode(meta.membership)
+        except ValueError as error:
             found.errors.append(str(error))
 
     def _read_hard_state(self, found: Inspection) -> None:
@@ -298,13 +302,13 @@ class Inspector:
 def describe_record(record: Record) -> tuple[int, list[str]]:
     """Return an entry's wall-clock time in milliseconds (0 if it has none) and one line per request."""
     _, _, kind, payload = record
-    if kind == EntryKind.CONFIG:
-        return 0, [describe_membership(Membership.decode(payload))]
-    if kind == EntryKind.NOOP or not payload:
-        return 0, ["no-op entry of a new leader"]
     try:
+        if kind == EntryKind.CONFIG:
+            return 0, [describe_membership(Membership.decode(payload))]
+        if kind == EntryKind.NOOP or not payload:
+            return 0, ["no-op entry of a new leader"]
         entry = describe_entry(payload)
-    except EngineError as error:
+    except (EngineError, ValueError) as error:
         return 0, [f"cannot decode the entry: {error}"]
     lines = []
     for batch in entry["batches"]:
