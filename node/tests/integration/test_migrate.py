@@ -368,3 +368,17 @@ def test_source_and_target_can_use_different_certificate_authorities(tmp_path: P
             with MigrationProcess(*ends, *options) as migration:
                 assert migration.process.wait(100) == code, migration.stderr()
                 assert ("cannot verify the certificate" in migration.stderr()) == (code == 1)
+
+
+@pytest.mark.slow
+def test_resume_needs_no_source_after_a_complete_migration(standalone: tuple[Node, Node]) -> None:
+    source, target = map(address, standalone)
+    stopped = "127.0.0.1:1"
+    with MigrationProcess(source, target) as migration:
+        migration.follow()
+    with MigrationProcess(stopped, target, "--resume") as unfinished:
+        assert unfinished.process.wait(DEADLINE_S) == 1
+        assert f"cannot reach {stopped}" in unfinished.stderr()
+    for addresses in (source, stopped):
+        with MigrationProcess(addresses, target, "--resume", "--cut-over") as migration:
+            assert migration.report(0)["done"]

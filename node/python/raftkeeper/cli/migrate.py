@@ -20,7 +20,7 @@ from raftkeeper.cli.durations import duration_option
 from raftkeeper.cli.output import print_result, terminal_safe, write_result_file
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.session import Server
+from raftkeeper.client.session import CannotReach, Server
 from raftkeeper.migration.learner.control import ShellControl
 from raftkeeper.migration.learner.fence import Aborted
 from raftkeeper.migration.learner.handover import ClientsMissing, Handover, why_no_learner
@@ -31,7 +31,7 @@ from raftkeeper.migration.learner.source_ensemble import (
 )
 from raftkeeper.migration.live import supervised
 from raftkeeper.migration.live.migration import Migration, MigrationOptions
-from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, AlreadyComplete
+from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, AlreadyComplete, is_complete
 from raftkeeper.migration.live.preflight import CONFIRMATION, Preflight
 from raftkeeper.migration.live.shadow import Shadow
 from raftkeeper.protocol.addresses import PORT_MAX, format_address
@@ -316,7 +316,13 @@ def migrate(
         new_shadow = partial(Shadow, verify_digest=not ignore_digest)
         handover = Handover(learner(old, source_config), preflight, log, new_shadow)
         _migrate_as_learner(handover, options, cut_over_file, result_file, as_json=as_json)
-    reason = "you selected it" if client_protocol else asyncio.run(why_no_learner(old, path))
+    try:
+        reason = "you selected it" if client_protocol else asyncio.run(why_no_learner(old, path))
+    except CannotReach:
+        if not (resume and asyncio.run(is_complete(new, path))):
+            raise
+        print_result({"done": True, "message": ALREADY_COMPLETE}, ALREADY_COMPLETE, as_json=as_json)
+        _finish(result_file, EXIT_OK, ALREADY_COMPLETE)
     if not reason:
         raise ClientError(
             f"{old.addresses} is a ZooKeeper ensemble, whose applications can keep running. For a takeover, pass"

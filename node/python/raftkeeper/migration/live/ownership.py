@@ -13,11 +13,12 @@ subtree that is empty on the target. The request that completes the record also 
 import secrets
 import socket
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
-from raftkeeper.client.session import CONNECT_S, RequestSender, Server, SingleSession
+from raftkeeper.client.session import CONNECT_S, CannotReach, RequestSender, Server, SingleSession
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.import_record import ImportRecord, Phase
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
@@ -195,6 +196,15 @@ async def read_record(session: RequestSender) -> tuple[ImportRecord | None, int]
         why = wire.describe_error(error) if error else "it is not an import record"
         raise ClientError(f"cannot read {IMPORT_RECORD} on the target: {why}")
     return record, wire.parse_stat(body).version
+
+
+async def is_complete(target: Server, root: str) -> bool:
+    """Return whether the target is reachable, and has completed an import of `root` with no clients missing."""
+    with suppress(CannotReach):
+        async with connected_as_superuser(target, CONNECT_S) as session:
+            record, _ = await read_record(session)
+        return record is not None and (record.path, record.phase) == (root, "complete")
+    return False
 
 
 async def _write(session: RequestSender, record: ImportRecord, version: int) -> None:
