@@ -269,6 +269,7 @@ def restore_member(
     cluster_id: str = "",
     sha256: str = "",
     dry_run: bool = False,
+    work_dir: Path | None = None,
     progress: Progress = no_progress,
 ) -> dict[str, Any]:
     """Restore a backup into an empty data directory, as the first member of a new ensemble.
@@ -279,7 +280,8 @@ def restore_member(
         skip_if_used: Do nothing, instead of failing, if the directory already belongs to a member.
         cluster_id: The ensemble whose newest backup to use, if the repository has several.
         sha256: The checksum that the backup must have, or ''.
-        dry_run: Only select the backup.
+        dry_run: Only select the backup, and check its cluster ID and checksum.
+        work_dir: Where a dry run reads a backup that has no metadata record.
         progress: Receives progress reports.
 
     Returns:
@@ -294,17 +296,24 @@ def restore_member(
     check_unused(target.data_dir)
     repository, name = find_backup(source, cluster_id=cluster_id)
     selected = {"name": name, "location": f"{repository.url}/{name}.snap"}
+
+    def check_origin(found: str, znodes: int) -> dict[str, Any]:
+        if not found.startswith(cluster_id.lower()):
+            raise BackupError(f"backup {name} is of ensemble {found}, not {cluster_id}")
+        return {"from_cluster_id": found, "znodes": znodes}
+
     if dry_run:
-        record = repository.record(name)
-        if record is not None:
+        if (record := repository.record(name)) and repository.has_snapshot(name):
             _check_sha256(selected["location"], record.sha256, sha256)
-        origin = {"from_cluster_id": record.cluster_id, "znodes": record.znodes} if record else {}
+            origin = check_origin(record.cluster_id, record.znodes)
+        else:
+            with _temporary_snapshot(work_dir) as file:
+                snapshot = fetch_backup(repository, name, file, progress, sha256)
+            origin = check_origin(snapshot.meta.cluster_id.hex(), snapshot.znodes)
         return {"restored": False, **selected, **origin, "reason": "dry run"}
     with _work_directory(target.data_dir) as work:
-        file = Path(work) / "snapshot"
-        snapshot = fetch_backup(repository, name, file, progress, sha256)
-        if not (found := snapshot.meta.cluster_id.hex()).startswith(cluster_id.lower()):
-            raise BackupError(f"backup {name} is of ensemble {found}, not {cluster_id}")
+        snapshot = fetch_backup(repository, name, Path(work) / "snapshot", progress, sha256)
+        check_origin(snapshot.meta.cluster_id.hex(), snapshot.znodes)
         created = create_member(target, snapshot) | {"path": snapshot.meta.subtree}
     return {"restored": True, **selected, **created}
 

@@ -245,6 +245,7 @@ def restore(
                     cluster_id=cluster_id,
                     sha256=sha256,
                     dry_run=dry_run,
+                    work_dir=work_dir,
                     progress=progress,
                 )
             else:

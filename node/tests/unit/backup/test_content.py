@@ -1,6 +1,7 @@
 """Tests of what a backup's file contains, and of restoring a file that is not the expected one."""
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -83,3 +84,20 @@ def test_invalid_header_is_reported(tmp_path: Path, header: dict[str, Any]) -> N
         file.write_bytes(encode_header(replace(SnapshotMeta(1, 1, 0, b"{}", bytes(16)), **header)))
     with pytest.raises(BackupError, match=r"membership|metadata is invalid"):
         restore_member(RestoreTarget(tmp_path / "data", ""), str(file))
+
+
+@pytest.mark.parametrize("has_record", [True, False])
+def test_dry_run_rejects_what_the_restore_would(tmp_path: Path, has_record: bool) -> None:
+    file, record = prepare_backup(snapshot(tmp_path), "/", "b")
+    if has_record:
+        file.with_suffix(".snap.json").write_bytes(record.encode())
+    dry_run = partial(restore_member, RestoreTarget(tmp_path / "data", ""), str(file), dry_run=True)
+    with pytest.raises(BackupError, match="is of ensemble 00"):
+        dry_run(cluster_id="ab")
+    with pytest.raises(BackupError, match="was replaced"):
+        dry_run(sha256="ab" * 32)
+    assert dry_run(cluster_id="00", sha256=record.sha256)["znodes"] == record.znodes
+    file.unlink()
+    with pytest.raises(BackupError, match="No such file"):
+        dry_run()
+    assert not (tmp_path / "data").exists()
