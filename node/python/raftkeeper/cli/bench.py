@@ -204,8 +204,7 @@ def bench(
                 as_json=as_json,
             )
             sys.stdout.flush()
-        with progress_bar() as show:
-            show("Cleaning up", 0, 0)
+        with progress_bar("Cleaning up"):
             cleanup.close()
     if is_interrupted or result.failures:
         raise typer.Exit(EXIT_INTERRUPTED if is_interrupted else EXIT_FAILED)

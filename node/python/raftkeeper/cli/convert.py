@@ -138,8 +138,7 @@ def export(
     resumed there. The others expire normally.
     """
     check_empty(to)
-    with progress_bar() as progress:
-        progress("Reading", 0, 0)
+    with progress_bar("Reading") as progress:
         if len(sources) > 1 or not sources[0].is_file():
             engine, selected, positions, risk = _read_own_members(sources)
             if risk and not acknowledge_data_loss:

@@ -291,8 +291,7 @@ def create_snapshot(*, as_json: JsonOption = False, client: Admin) -> None:
 
     Acts on the first address in --endpoints.
     """
-    with progress_bar() as progress:
-        progress("Taking snapshot", 0, 0)
+    with progress_bar("Taking snapshot"):
         snapshot = client.take_snapshot(client.access.endpoints[0])
     _print(snapshot, as_json=as_json)
 

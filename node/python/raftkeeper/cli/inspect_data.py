@@ -62,8 +62,7 @@ def inspect(
     The directory is not modified. Exits with 1 if a node could not start from it.
     """
     inspector = Inspector(directory)
-    with progress_bar() as progress:
-        progress("Verifying files", 0, 0)
+    with progress_bar("Verifying files") as progress:
         found = inspector.run()
         if not (log or snapshot):
             progress("Replaying the log", 0, 0)

@@ -118,7 +118,7 @@ def format_time(time_ms: int) -> str:
 
 
 @contextmanager
-def progress_bar() -> Iterator[Callable[[str, int, int], None]]:
+def progress_bar(first_stage: str = "") -> Iterator[Callable[[str, int, int], None]]:
     """Show a progress bar, and yield a callback that updates it with a stage, bytes done and total bytes.
 
     A total of 0 means unknown. The bar is drawn only if standard error is a terminal, and is erased
@@ -142,4 +142,6 @@ def progress_bar() -> Iterator[Callable[[str, int, int], None]]:
                 current = stage, bar.add_task(stage, total=total or None)
             bar.update(current[1], completed=done)
 
+        if first_stage:
+            update(first_stage, 0, 0)
         yield update

@@ -79,8 +79,7 @@ def recover(
         parse_recovery(f"{survivor.epoch}@{survivor.address}")
     except ValueError as error:
         raise ConfigError([f"--epoch and --address: {error}"]) from error
-    with progress_bar() as progress:
-        progress("Recovering", 0, 0)
+    with progress_bar("Recovering"):
         result = _recover(settings, survivor)
     print_result(result, format_fields(result), as_json=as_json, result_file=result_file)
 

@@ -314,8 +314,7 @@ def _restore_live(
             )
         if not dry_run:
             approve(planned.plan, yes=live.yes, digest=live.digest)
-            with progress_bar() as progress:
-                progress("Writing znodes", 0, 0)
+            with progress_bar("Writing znodes"):
                 planned.execute()
     report, plan = planned.report, planned.plan
     text = format_subtree_restore(report)

@@ -66,8 +66,7 @@ def usage(
     Warns about child lists that approach 1 MiB, the largest response that Java clients accept by
     default. The scan runs incrementally on one member, preferably a follower, which keeps serving clients.
     """
-    with progress_bar() as progress:
-        progress("Scanning", 0, 0)
+    with progress_bar("Scanning"):
         report = connect(client, auth).usage(path, depth=depth, limit=limit)
     print_report(report, format_usage(report), as_json=as_json)
 
