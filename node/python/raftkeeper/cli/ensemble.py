@@ -6,6 +6,7 @@ With --json, the API's response is validated and printed.
 import socket
 import sys
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Annotated, Any
 
 import typer
@@ -14,14 +15,14 @@ from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
 from raftkeeper.cli.connection import AdminFiles, AdminFilesGroup, EndpointsOption, TimeoutOption
 from raftkeeper.cli.ensemble_tables import format_members, format_statuses
 from raftkeeper.cli.output import format_fields, paragraph, print_result, progress_bar
-from raftkeeper.client.admin import Access, AdminError, split_endpoint
+from raftkeeper.client.admin import Access, AdminError, OperationT, split_endpoint
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.diagnostics.fanout import Fanout, no_response, to_failure
 from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import DEFAULT_ENDPOINT
 from raftkeeper.protocol.admin_models import ensemble as models
-from raftkeeper.protocol.admin_models.route import NoParameters
+from raftkeeper.protocol.admin_models.route import NoParameters, Route
 
 
 def open_admin_client(endpoints: str, files: AdminFiles, timeout_s: float) -> LeaderClient:
@@ -58,17 +59,31 @@ ForceOption = Annotated[
         "--force", help="Proceed even if a majority of the resulting voters is not reachable."
     ),
 ]
-ConfigIndexOption = Annotated[
-    int | None,
-    typer.Option(
-        help="Fail unless the current config index (shown by `member list`) equals this value.",
-        min=0,
-    ),
-]
 ZoneOption = Annotated[str | None, typer.Option(help="Availability zone of the member.")]
 PriorityOption = Annotated[
     int | None, typer.Option(help="Leadership priority. Members with higher values are preferred.")
 ]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChangeOptions:
+    """The options that all membership changes share."""
+
+    config_index: Annotated[
+        int | None,
+        typer.Option(
+            help="Fail unless the current config index (shown by `member list`) equals this value.",
+            min=0,
+        ),
+    ] = None
+    as_json: JsonOption = False
+    client: Admin
+
+    def submit(self, route: Route[OperationT, Any], request: OperationT) -> None:
+        _print(self.client.change(route, request, self.config_index), as_json=self.as_json)
+
+
+Change = Annotated[ChangeOptions, OptionGroup(ChangeOptions)]
 
 commands = Commands(errors=(AdminError,))
 
@@ -109,9 +124,7 @@ def add(
     ] = None,
     zone: ZoneOption = None,
     priority: PriorityOption = None,
-    config_index: ConfigIndexOption = None,
-    as_json: JsonOption = False,
-    client: Admin,
+    change: Change,
 ) -> None:
     """Add a node as a learner, which replicates but does not vote.
 
@@ -122,35 +135,19 @@ def add(
     request = models.AddMember(
         address=address, incarnation=incarnation or "", zone=zone, priority=priority
     )
-    _print(client.change(routes.ADD_MEMBER, request, config_index), as_json=as_json)
+    change.submit(routes.ADD_MEMBER, request)
 
 
 @commands.add("member promote", "4")
-def promote(
-    member: MemberArgument,
-    *,
-    force: ForceOption = False,
-    config_index: ConfigIndexOption = None,
-    as_json: JsonOption = False,
-    client: Admin,
-) -> None:
+def promote(member: MemberArgument, *, force: ForceOption = False, change: Change) -> None:
     """Make a learner a voter. The learner must have caught up with the leader."""
-    request = models.ChangeMember(id=member, force=force)
-    _print(client.change(routes.PROMOTE_MEMBER, request, config_index), as_json=as_json)
+    change.submit(routes.PROMOTE_MEMBER, models.ChangeMember(id=member, force=force))
 
 
 @commands.add("member remove", "2")
-def remove(
-    member: MemberArgument,
-    *,
-    force: ForceOption = False,
-    config_index: ConfigIndexOption = None,
-    as_json: JsonOption = False,
-    client: Admin,
-) -> None:
+def remove(member: MemberArgument, *, force: ForceOption = False, change: Change) -> None:
     """Remove a member permanently."""
-    request = models.ChangeMember(id=member, force=force)
-    _print(client.change(routes.REMOVE_MEMBER, request, config_index), as_json=as_json)
+    change.submit(routes.REMOVE_MEMBER, models.ChangeMember(id=member, force=force))
 
 
 @commands.add("member replace", "2 4")
@@ -159,13 +156,10 @@ def replace(
     new: Annotated[int, typer.Argument(help="ID of the learner to promote.", min=1)],
     *,
     force: ForceOption = False,
-    config_index: ConfigIndexOption = None,
-    as_json: JsonOption = False,
-    client: Admin,
+    change: Change,
 ) -> None:
     """Atomically replace a voter with a caught-up learner."""
-    request = models.ReplaceMember(old=old, new=new, force=force)
-    _print(client.change(routes.REPLACE_MEMBER, request, config_index), as_json=as_json)
+    change.submit(routes.REPLACE_MEMBER, models.ReplaceMember(old=old, new=new, force=force))
 
 
 @commands.add("member update", "3 --zone eu-west-1b --priority 2")
@@ -175,13 +169,11 @@ def update(
     address: Annotated[str | None, typer.Option(help="New peer address (host:port).")] = None,
     zone: ZoneOption = None,
     priority: PriorityOption = None,
-    config_index: ConfigIndexOption = None,
-    as_json: JsonOption = False,
-    client: Admin,
+    change: Change,
 ) -> None:
     """Change the address, zone or priority of a member."""
     request = models.UpdateMember(id=member, address=address or None, zone=zone, priority=priority)
-    _print(client.change(routes.UPDATE_MEMBER, request, config_index), as_json=as_json)
+    change.submit(routes.UPDATE_MEMBER, request)
 
 
 @commands.add("member drain", "2")
