@@ -4,7 +4,6 @@ import os
 import signal
 import sys
 from contextlib import ExitStack
-from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
@@ -227,7 +226,7 @@ def _bench_disk(directory: Path, seconds: float, *, as_json: bool) -> None:
         for one in results
     ]
     table = format_table([("QUEUE DEPTH", "P50", "P99", "FSYNCS PER SECOND"), *rows])
-    print_result({"fsync": [asdict(one) for one in results]}, table, as_json=as_json)
+    print_result({"fsync": results}, table, as_json=as_json)
 
 
 def _interrupt_on_termination() -> None:

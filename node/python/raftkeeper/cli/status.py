@@ -1,7 +1,6 @@
 """The `status` command."""
 
 from collections.abc import Sequence
-from dataclasses import asdict
 from datetime import timedelta
 from typing import Annotated
 
@@ -76,8 +75,7 @@ def status(
     if as_json:
         fields = ("id", "address", "role", "state", "error", "metrics")
         members = [{name: getattr(report, name) for name in fields} for report in reports]
-        found = list(map(asdict, problems))
-        print_json({"health": health, "reason": reason, "problems": found, "members": members})
+        print_json({"health": health, "reason": reason, "problems": problems, "members": members})
     else:
         color = {Health.HEALTHY: "green", Health.DEGRADED: "yellow"}.get(health, "red")
         word, _, rest = "\n".join(format_health(health, reason, problems)).partition(":")

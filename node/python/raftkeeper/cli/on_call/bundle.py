@@ -3,7 +3,6 @@
 import os
 import sys
 import zipfile
-from dataclasses import asdict
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
@@ -11,7 +10,7 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption
-from raftkeeper.cli.on_call.options import Admin, connect
+from raftkeeper.cli.on_call.options import Ensemble
 from raftkeeper.cli.output import fail, paragraph, print_result
 from raftkeeper.client.admin import AdminError
 from raftkeeper.wording import count
@@ -30,7 +29,7 @@ def support_bundle(
     ] = None,
     *,
     as_json: JsonOption = False,
-    client: Admin,
+    diagnostics: Ensemble,
 ) -> None:
     """Collect settings, status, metrics and events from every member.
 
@@ -41,7 +40,7 @@ def support_bundle(
     is_stdout = str(file) == "-"
     if is_stdout and sys.stdout.isatty():
         raise typer.BadParameter("standard output is a terminal; redirect it to a file")
-    files, missing = connect(client).support_bundle()
+    files, missing = diagnostics.support_bundle()
     try:
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
         fd = os.dup(sys.stdout.fileno()) if is_stdout else os.open(file, flags, 0o600)
@@ -61,7 +60,7 @@ def support_bundle(
         )
     if not is_stdout:
         nodes = {name.partition("/")[0] for name in files if "/" in name}
-        result = {"file": str(file), "files": list(files), "failures": [*map(asdict, missing)]}
+        result = {"file": str(file), "files": list(files), "failures": missing}
         print_result(
             result, f"Wrote {file} with data from {count(len(nodes), 'node')}", as_json=as_json
         )

@@ -1,6 +1,5 @@
 """The `member can-stop`, `events` and `log-level` commands."""
 
-from dataclasses import asdict
 from typing import Annotated
 
 import typer
@@ -8,13 +7,7 @@ import typer
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.durations import parse_duration_ms
 from raftkeeper.cli.ensemble import MemberArgument
-from raftkeeper.cli.on_call.options import (
-    Admin,
-    LimitOption,
-    connect,
-    parse_period_ms,
-    print_report,
-)
+from raftkeeper.cli.on_call.options import Ensemble, LimitOption, parse_period_ms, print_report
 from raftkeeper.cli.on_call.text import Rows, bullets, format_timeline
 from raftkeeper.cli.output import format_table, paragraph, print_result
 from raftkeeper.client.admin import AdminError
@@ -28,19 +21,19 @@ commands = Commands(errors=(AdminError,))
 
 
 @commands.add("member can-stop", "2 --endpoints zk-1:8081")
-def can_stop(member: MemberArgument, *, as_json: JsonOption = False, client: Admin) -> None:
+def can_stop(member: MemberArgument, *, as_json: JsonOption = False, diagnostics: Ensemble) -> None:
     """Check whether a member can be stopped without an outage.
 
     All other voters must be healthy and form a quorum, and another member must accept clients.
     Exits with 0 if the member can be stopped now, and with 1 if it cannot or if that is uncertain.
     The check reserves nothing; `grant request` does.
     """
-    check = connect(client).can_stop(member)
+    check = diagnostics.can_stop(member)
     verdict = (
         f"Yes, member {member} can be stopped" if check.safe else f"No, do not stop member {member}"
     )
     sections = paragraph(f"{verdict}: {check.reason}."), bullets(check.effects)
-    print_result(asdict(check), "\n\n".join(filter(None, sections)), as_json=as_json)
+    print_result(check, "\n\n".join(filter(None, sections)), as_json=as_json)
     if not check.safe:
         raise typer.Exit(EXIT_FAILED)
 
@@ -64,7 +57,7 @@ def events(
     ] = None,
     limit: LimitOption = 50,
     as_json: JsonOption = False,
-    client: Admin,
+    diagnostics: Ensemble,
 ) -> None:
     """Show elections, disk stalls and expired sessions on one timeline.
 
@@ -73,7 +66,7 @@ def events(
     only if --kind selects them.
     """
     since_ms = max(0, now_ms() - parse_duration_ms(since, "--since")) if since else 0
-    report = connect(client).events(since_ms=since_ms, kind=kind, limit=limit)
+    report = diagnostics.events(since_ms=since_ms, kind=kind, limit=limit)
     print_report(report, [format_timeline(report.entries) or "No events."], as_json=as_json)
 
 
@@ -97,13 +90,13 @@ def log_level(
         ),
     ] = None,
     as_json: JsonOption = False,
-    client: Admin,
+    diagnostics: Ensemble,
 ) -> None:
     """Show or change the log level of running members."""
     if period and level is None:
         raise typer.BadParameter("requires a log level, such as debug", param_hint="--for")
     duration_ms = parse_period_ms(period) if period else 0
-    report = connect(client).log_level(level, member_id=member, duration_ms=duration_ms)
+    report = diagnostics.log_level(level, member_id=member, duration_ms=duration_ms)
     rows: Rows = [("MEMBER", "LEVEL", "CONFIGURED", "REVERTS IN")]
     rows += [
         (

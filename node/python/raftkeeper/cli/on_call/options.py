@@ -2,11 +2,11 @@
 
 import sys
 from collections.abc import Iterable
-from dataclasses import asdict
 from typing import Annotated
 
 import typer
 
+from raftkeeper.cli.commands import OptionGroup
 from raftkeeper.cli.connection import parse_credentials
 from raftkeeper.cli.durations import parse_duration_ms
 from raftkeeper.cli.ensemble import admin_options
@@ -17,7 +17,6 @@ from raftkeeper.diagnostics.reports import Report
 from raftkeeper.protocol.admin_models.fields import DURATION_MS_MAX, PAGE_ROWS_MAX
 from raftkeeper.protocol.wire import SASL_SCHEME
 
-Admin = Annotated[AdminClient, admin_options(5.0)]
 AclAuthOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -33,12 +32,15 @@ LimitOption = Annotated[
 ]
 
 
-def connect(client: AdminClient, auth: list[str] | None = None) -> Diagnostics:
-    """Return an uncached `Diagnostics` client for the ensemble.
+def _connect(client: Annotated[AdminClient, admin_options(5.0)]) -> Diagnostics:
+    return Diagnostics(client.access, refresh_s=0.0)
 
-    If --auth credentials are given, ACLs are checked against them.
-    """
-    diagnostics = Diagnostics(client.access, refresh_s=0.0)
+
+Ensemble = Annotated[Diagnostics, OptionGroup(_connect)]
+"""An uncached client for the ensemble."""
+
+
+def _authenticate(*, auth: AclAuthOption = None, diagnostics: Ensemble) -> Diagnostics:
     # RAFTKEEPER_AUTH also holds the SASL password for the client port, which the admin API does not accept.
     credentials = [pair for pair in parse_credentials(auth) if pair[0] != SASL_SCHEME]
     for scheme, _ in credentials:
@@ -48,6 +50,10 @@ def connect(client: AdminClient, auth: list[str] | None = None) -> Diagnostics:
             )
     secrets = [secret for _, secret in credentials]
     return diagnostics.with_credentials(secrets) if secrets else diagnostics
+
+
+EnsembleWithAuth = Annotated[Diagnostics, OptionGroup(_authenticate)]
+"""The same client, which checks ACLs against the --auth credentials if any are given."""
 
 
 def parse_period_ms(text: str) -> int:
@@ -61,7 +67,7 @@ def parse_period_ms(text: str) -> int:
 def print_report(report: Report, sections: Iterable[str], *, as_json: bool) -> None:
     """Print a report as JSON, or print the text `sections`. Warn about members that did not respond."""
     if as_json:
-        print_json(asdict(report))
+        print_json(report)
     else:
         print("\n\n".join(filter(None, sections)), flush=True)
     for failure in report.failures:

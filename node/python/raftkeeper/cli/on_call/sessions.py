@@ -2,7 +2,6 @@
 
 import ipaddress
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict
 from typing import Annotated
 
 import typer
@@ -10,10 +9,9 @@ import typer
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.on_call import text
 from raftkeeper.cli.on_call.options import (
-    AclAuthOption,
-    Admin,
+    Ensemble,
+    EnsembleWithAuth,
     LimitOption,
-    connect,
     parse_period_ms,
     print_report,
 )
@@ -66,7 +64,7 @@ def list_sessions(
     ] = False,
     limit: LimitOption = 20,
     as_json: JsonOption = False,
-    client: Admin,
+    diagnostics: Ensemble,
 ) -> None:
     """List the sessions of all members, busiest first."""
     if ended:
@@ -74,7 +72,7 @@ def list_sessions(
             raise typer.BadParameter(
                 "cannot be combined with --address or --cursor", param_hint="--ended"
             )
-        history = connect(client).ended_sessions(limit=limit)
+        history = diagnostics.ended_sessions(limit=limit)
         table = section(
             "Recently ended sessions",
             _ended_rows(history.sessions),
@@ -82,7 +80,7 @@ def list_sessions(
         )
         print_report(history, [table], as_json=as_json)
         return
-    report = connect(client).sessions(order=sort, address=address, cursor=cursor, limit=limit)
+    report = diagnostics.sessions(order=sort, address=address, cursor=cursor, limit=limit)
     title = f"{len(report.sessions):,} of {count(report.total, 'session')}"
     more = f"To continue, pass --cursor {report.cursor}" if report.cursor else ""
     table = section(title, text.session_rows(report.sessions), "No sessions match.")
@@ -95,15 +93,14 @@ def show_session(
     *,
     limit: LimitOption = 20,
     as_json: JsonOption = False,
-    auth: AclAuthOption = None,
-    client: Admin,
+    diagnostics: EnsembleWithAuth,
 ) -> None:
     """Describe a session, or explain why it ended.
 
     Shows the client, its ephemeral znodes and watches, and a timeline that combines its disconnects
     with the ensemble's elections, membership changes and disk stalls.
     """
-    report = connect(client, auth).session(session, limit=limit)
+    report = diagnostics.session(session, limit=limit)
     print_report(report, format_session(report), as_json=as_json)
 
 
@@ -114,21 +111,20 @@ def close_session(
     dry_run: DryRunOption = False,
     yes: YesOption = False,
     as_json: JsonOption = False,
-    client: Admin,
+    diagnostics: Ensemble,
 ) -> None:
     """Close a session and delete its ephemeral znodes.
 
     This releases the session's locks and cannot be undone. The command shows the effect and asks for
     confirmation first. It requires a quorum.
     """
-    diagnostics = connect(client)
     preview = diagnostics.preview_close(session)
     if dry_run:
         print_report(preview, format_preview(preview), as_json=as_json)
         return
     confirm("\n\n".join(filter(None, format_preview(preview))), "Close this session?", yes=yes)
     closed = diagnostics.close_session(session)
-    print_result({"closed": asdict(closed)}, f"Closed session {closed.id}.", as_json=as_json)
+    print_result({"closed": closed}, f"Closed session {closed.id}.", as_json=as_json)
 
 
 @commands.add("session throttle", "0x1000a3f20004 100", "10.0.3.7 500 --for 1h")
@@ -144,7 +140,7 @@ def throttle(
     ] = "10m",
     yes: YesOption = False,
     as_json: JsonOption = False,
-    client: Admin,
+    diagnostics: Ensemble,
 ) -> None:
     """Limit the request rate of a session or an IP address.
 
@@ -153,7 +149,7 @@ def throttle(
     confirmation first.
     """
     duration_ms = parse_period_ms(period)
-    diagnostics, target = connect(client), _normalize_target(target)
+    target = _normalize_target(target)
     if target.startswith("0x"):
         live = diagnostics.session(target, limit=1).session
         if live is None:
@@ -178,10 +174,12 @@ def throttle(
 
 
 @commands.add("session unthrottle", "10.0.3.7")
-def unthrottle(target: TargetArgument, *, as_json: JsonOption = False, client: Admin) -> None:
+def unthrottle(
+    target: TargetArgument, *, as_json: JsonOption = False, diagnostics: Ensemble
+) -> None:
     """Remove the rate limit of a session or an IP address."""
     target = _normalize_target(target)
-    report = connect(client).unthrottle(target)
+    report = diagnostics.unthrottle(target)
     outcome = (
         f"Removed the limit on {target}." if report.changed else f"{target} was not throttled."
     )
@@ -191,11 +189,7 @@ def unthrottle(target: TargetArgument, *, as_json: JsonOption = False, client: A
 
 @commands.add("activity", "--endpoints zk-1:8081", "--limit 50 --json")
 def activity(
-    *,
-    limit: LimitOption = 5,
-    as_json: JsonOption = False,
-    auth: AclAuthOption = None,
-    client: Admin,
+    *, limit: LimitOption = 5, as_json: JsonOption = False, diagnostics: EnsembleWithAuth
 ) -> None:
     """Show the sources of the load, and slow requests.
 
@@ -203,7 +197,7 @@ def activity(
     on all members. Except for sessions, the rates are estimated from a sample, include sessions that
     have ended, and count each operation of a multi.
     """
-    report = connect(client, auth).activity(limit=limit)
+    report = diagnostics.activity(limit=limit)
     print_report(report, format_activity(report), as_json=as_json)
 
 

@@ -2,7 +2,6 @@
 
 import shutil
 import sys
-from dataclasses import asdict
 from functools import partial
 from typing import Annotated
 
@@ -10,7 +9,7 @@ import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.durations import duration_option
-from raftkeeper.cli.on_call.options import AclAuthOption, Admin, connect
+from raftkeeper.cli.on_call.options import EnsembleWithAuth
 from raftkeeper.cli.on_call.top_screen import View, draw
 from raftkeeper.cli.output import print_json
 from raftkeeper.client.admin import AdminError
@@ -46,8 +45,7 @@ def top(
         ),
     ] = False,
     as_json: JsonOption = False,
-    auth: AclAuthOption = None,
-    client: Admin,
+    diagnostics: EnsembleWithAuth,
 ) -> None:
     """Show members, load and events live in the terminal.
 
@@ -55,12 +53,12 @@ def top(
     down, and shows how old the displayed data is. With --once or --json, the exit code is 1 if the ensemble
     is unavailable. Set NO_COLOR to disable colors.
     """
-    refresh = partial(collect_dashboard, connect(client, auth), ROWS_MAX)
+    refresh = partial(collect_dashboard, diagnostics, ROWS_MAX)
     dashboard = refresh()
     if dashboard.overview.summary is None:
         raise no_response(dashboard.overview.failures)
     if as_json:
-        print_json(asdict(dashboard))
+        print_json(dashboard)
     elif once or not (sys.stdin.isatty() and sys.stdout.isatty()):
         width, height = shutil.get_terminal_size()
         lines = draw(dashboard, view, width, height - 1, dashboard.overview.collected_ms)

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption
-from raftkeeper.cli.on_call.options import AclAuthOption, Admin, LimitOption, connect, print_report
+from raftkeeper.cli.on_call.options import EnsembleWithAuth, LimitOption, print_report
 from raftkeeper.cli.on_call.text import Rows, describe_client, section, watch_rows
 from raftkeeper.cli.output import format_table, paragraph, progress_bar
 from raftkeeper.client.admin import AdminError
@@ -36,15 +36,14 @@ def show_lock(
     *,
     limit: LimitOption = 20,
     as_json: JsonOption = False,
-    auth: AclAuthOption = None,
-    client: Admin,
+    diagnostics: EnsembleWithAuth,
 ) -> None:
     """Show who holds a lock and who waits for it.
 
     Recognizes the locks, read-write locks, semaphores and leader elections of Curator and kazoo, other queues of
     ephemeral sequential znodes, and locks that consist of one ephemeral znode.
     """
-    report = connect(client, auth).lock(path, limit=limit)
+    report = diagnostics.lock(path, limit=limit)
     print_report(report, format_lock(report), as_json=as_json)
 
 
@@ -58,8 +57,7 @@ def usage(
     ] = 3,
     limit: LimitOption = 10,
     as_json: JsonOption = False,
-    auth: AclAuthOption = None,
-    client: Admin,
+    diagnostics: EnsembleWithAuth,
 ) -> None:
     """Show the largest subtrees and the longest child lists.
 
@@ -67,7 +65,7 @@ def usage(
     default. The scan runs incrementally on one member, preferably a follower, which keeps serving clients.
     """
     with progress_bar("Scanning"):
-        report = connect(client, auth).usage(path, depth=depth, limit=limit)
+        report = diagnostics.usage(path, depth=depth, limit=limit)
     print_report(report, format_usage(report), as_json=as_json)
 
 
