@@ -264,18 +264,15 @@ class AdminClient:
 
     def superuser_token(self, endpoint: str, purpose: str = "") -> bytes:
         """Return the token that makes a client of the member at `endpoint` a superuser."""
-        return bytes.fromhex(
-            self.call(
-                endpoint, routes.SUPERUSER_TOKEN, models.TokenRequest(purpose=purpose[:1000])
-            )["token"]
-        )
+        request = models.TokenRequest(purpose=purpose[:1000])
+        return bytes.fromhex(self.call(endpoint, routes.SUPERUSER_TOKEN, request)["token"])
 
     def download(
         self,
         endpoint: str,
         snapshot: str,
         target: Path,
-        progress: Callable[[int, int], None] | None = None,
+        progress: Callable[[int, int], None] = lambda *_: None,
     ) -> str:
         """Download a snapshot, calling `progress(done, total)`, and return its SHA-256.
 
@@ -307,7 +304,7 @@ def _save(
     endpoint: str,
     response: http.client.HTTPResponse,
     target: Path,
-    progress: Callable[[int, int], None] | None,
+    progress: Callable[[int, int], None],
 ) -> str:
     expected = response.headers.get("Snapshot-SHA256", "")
     size = int(response.headers.get("Snapshot-Bytes", "-1"))
@@ -318,22 +315,19 @@ def _save(
             while chunk := response.read(CHUNK_BYTES):
                 digest.update(chunk)
                 file.write(chunk)
-                if progress is not None:
-                    progress(file.tell(), size)
+                progress(file.tell(), size)
             length = file.tell()
             file.flush()
             os.fsync(file.fileno())
-    except BaseException:
+        if length != size or digest.hexdigest() != expected:
+            raise AdminError(
+                f"the snapshot from {endpoint} is incomplete or corrupt: checksum mismatch after receiving "
+                f"{length} of {size} bytes",
+                hint="download it again",
+            )
+        part.replace(target)
+    finally:
         part.unlink(missing_ok=True)
-        raise
-    if length != size or digest.hexdigest() != expected:
-        part.unlink()
-        raise AdminError(
-            f"the snapshot from {endpoint} is incomplete or corrupt: checksum mismatch after receiving "
-            f"{length} of {size} bytes",
-            hint="download it again",
-        )
-    part.replace(target)
     return expected
 
 
@@ -341,16 +335,8 @@ def _rejection(endpoint: str, status: int, payload: dict[str, Any]) -> AdminErro
     error = payload.get("error")
     if not isinstance(error, dict):
         return AdminError(f"{endpoint} returned HTTP {status}")
-    details = {name: value for name, value in error.items() if name not in _STANDARD_FIELDS}
-    return AdminError(
-        str(error.get("message")),
-        code=str(error.get("code")),
-        hint=str(error.get("hint")),
-        **details,
-    )
-
-
-_STANDARD_FIELDS = frozenset(("message", "code", "hint"))
+    message, code, hint = (str(error.pop(name, None)) for name in ("message", "code", "hint"))
+    return AdminError(message, code=code, hint=hint, **error)
 
 
 def _unreachable(endpoint: str, error: Exception) -> AdminError:

@@ -12,10 +12,10 @@ from raftkeeper.client.znodes.session import BlockingSession, State
 from raftkeeper.client.znodes.watch_registry import EventType, WatchType
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import chroot_of
+from raftkeeper.protocol.system_paths import CONFIG
 from raftkeeper.protocol.wire import AclEntry, encode_acl
 
 ANY_VERSION: Final = -1
-CONFIG_PATH: Final = "/zookeeper/config"
 RESENDS_MAX: Final = 3
 """Maximum number of times that an idempotent request is resent after the connection is lost."""
 _INT = struct.Struct(">i")
@@ -121,8 +121,9 @@ class Client:
         body = _body(self.send_idempotent([wire.request(wire.WHO_AM_I, b"")]), "/")
         found, at = [], 4
         for _ in range(_INT.unpack_from(body)[0]):
-            scheme, user, at = _take_identity(body, at)
-            found.append((scheme, user))
+            scheme, at = wire.take_buffer(body, at)
+            user, at = wire.take_buffer(body, at)
+            found.append((scheme.decode(errors="replace"), user.decode(errors="replace")))
         return found
 
     def sync(self, path: str) -> None:
@@ -144,7 +145,7 @@ class Client:
         ttl_ms: int = 0,
     ) -> str:
         """Create a znode and return its path, including the sequence number if the znode is sequential."""
-        body = _nullable(data) + encode_acl(acl) + _INT.pack(mode)
+        body = (_NULL if data is None else wire.buffer(data)) + encode_acl(acl) + _INT.pack(mode)
         operation = wire.CREATE_CONTAINER if mode is CreateMode.CONTAINER else wire.CREATE
         if ttl_ms:
             operation, body = wire.CREATE_TTL, body + struct.pack(">q", ttl_ms)
@@ -177,8 +178,8 @@ class Client:
 
     def get_config(self, *, watch: bool = False) -> tuple[bytes, wire.Stat]:
         """Return the data and Stat of /zookeeper/config, ignoring the chroot."""
-        request = wire.request(wire.GET_DATA, wire.read_body(CONFIG_PATH, watch=watch))
-        return wire.parse_data_and_stat(_body(self.send_idempotent([request]), CONFIG_PATH))
+        request = wire.request(wire.GET_DATA, wire.read_body(CONFIG, watch=watch))
+        return wire.parse_data_and_stat(_body(self.send_idempotent([request]), CONFIG))
 
     def reconfigure(
         self, joining: str | None, leaving: str | None, members: str | None, version: int
@@ -188,7 +189,7 @@ class Client:
             _NULL if text is None else wire.string(text) for text in (joining, leaving, members)
         )
         request = wire.request(wire.RECONFIG, b"".join(lists) + struct.pack(">q", version))
-        return wire.parse_data_and_stat(_body(self.session.send([request]), CONFIG_PATH))
+        return wire.parse_data_and_stat(_body(self.session.send([request]), CONFIG))
 
     def _read(self, operation: int, path: str, rest: bytes = b"") -> bytes:
         request = wire.path_request(operation, self.server_path(path)) + rest
@@ -203,18 +204,8 @@ class Client:
         return (path.removeprefix(self._chroot) or "/") if is_inside else path
 
 
-def _nullable(data: bytes | None) -> bytes:
-    return _NULL if data is None else wire.buffer(data)
-
-
 def _body(responses: list[Reply], path: str) -> bytes:
     (response,) = responses
     if response.error != wire.OK:
         raise ZnodeError(response.error, path)
     return response.body
-
-
-def _take_identity(body: bytes, at: int) -> tuple[str, str, int]:
-    scheme, at = wire.take_buffer(body, at)
-    identity, at = wire.take_buffer(body, at)
-    return scheme.decode(errors="replace"), identity.decode(errors="replace"), at

@@ -8,8 +8,8 @@ from raftkeeper.client.errors import ClientError, ZnodeError
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.client.znodes.subtree import list_subtree
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.system_paths import QUOTA
 
-QUOTA_ROOT: Final = "/zookeeper/quota"
 LIMITS: Final = "zookeeper_limits"
 USAGE: Final = "zookeeper_stats"
 COUNT, BYTES, COUNT_HARD, BYTES_HARD = "count", "bytes", "countHardLimit", "byteHardLimit"
@@ -20,7 +20,7 @@ Amounts = dict[str, int]
 
 
 def limits_path(path: str) -> str:
-    return f"{QUOTA_ROOT}{path}/{LIMITS}"
+    return f"{QUOTA}{path}/{LIMITS}"
 
 
 def format_amounts(amounts: Mapping[str, int]) -> str:
@@ -37,7 +37,7 @@ def read_quota(client: Client, path: str) -> tuple[Amounts, Amounts] | None:
     """Return the limits and the usage of a znode's quota, or None if it has none."""
     if path == "/" or not client.exists(limits_path(path)):
         return None
-    return _read(client, limits_path(path))[0], _read(client, f"{QUOTA_ROOT}{path}/{USAGE}")[0]
+    return _read(client, limits_path(path))[0], _read(client, f"{QUOTA}{path}/{USAGE}")[0]
 
 
 def set_quota(client: Client, path: str, limits: Mapping[str, int]) -> None:
@@ -46,18 +46,18 @@ def set_quota(client: Client, path: str, limits: Mapping[str, int]) -> None:
     Raises:
         ClientError: The znode does not exist, or an ancestor or descendant has a quota.
     """
-    if path == "/" or f"{path}/".startswith(f"{QUOTA_ROOT}/"):
-        raise ClientError(f"cannot set a quota on / or under {QUOTA_ROOT}")
+    if path == "/" or f"{path}/".startswith(f"{QUOTA}/"):
+        raise ClientError(f"cannot set a quota on / or under {QUOTA}")
     if not client.exists(path):
         raise ClientError(f"{path} does not exist.")
     if client.exists(limits_path(path)):
         change_limits(client, path, limits)
         return
     _reject_nested_quota(client, path)
-    client.ensure_path(QUOTA_ROOT + path)
+    client.ensure_path(QUOTA + path)
     unlimited = dict.fromkeys((COUNT, BYTES, COUNT_HARD, BYTES_HARD), UNLIMITED)
     client.create(limits_path(path), format_amounts({**unlimited, **limits}).encode())
-    client.create(f"{QUOTA_ROOT}{path}/{USAGE}", format_amounts({COUNT: 0, BYTES: 0}).encode())
+    client.create(f"{QUOTA}{path}/{USAGE}", format_amounts({COUNT: 0, BYTES: 0}).encode())
 
 
 def change_limits(client: Client, path: str, limits: Mapping[str, int]) -> None:
@@ -68,10 +68,10 @@ def change_limits(client: Client, path: str, limits: Mapping[str, int]) -> None:
 
 def delete_quota(client: Client, path: str) -> None:
     """Delete a quota, and remove its parent znodes under /zookeeper/quota unless another quota uses them."""
-    directory = QUOTA_ROOT + path
+    directory = QUOTA + path
     for name in client.children(directory)[0]:
         client.delete(f"{directory}/{name}")
-    while directory != QUOTA_ROOT:
+    while directory != QUOTA:
         try:
             client.delete(directory)
         except ZnodeError as error:
@@ -86,10 +86,10 @@ def _reject_nested_quota(client: Client, path: str) -> None:
     while ancestor := ancestor.rpartition("/")[0]:
         if client.exists(limits_path(ancestor)):
             raise ClientError(f"{path} has a parent {ancestor} which has a quota")
-    if client.exists(QUOTA_ROOT + path):
-        for found in list_subtree(client, QUOTA_ROOT + path):
+    if client.exists(QUOTA + path):
+        for found in list_subtree(client, QUOTA + path):
             if found.endswith(f"/{LIMITS}"):
-                child = found.removeprefix(QUOTA_ROOT).removesuffix(f"/{LIMITS}")
+                child = found.removeprefix(QUOTA).removesuffix(f"/{LIMITS}")
                 raise ClientError(f"{path} has a child {child} which has a quota")
 
 
