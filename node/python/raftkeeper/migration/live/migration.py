@@ -91,7 +91,7 @@ class Changes:
         """Queue the path of a watch event."""
         if not is_reserved(path):
             self.event_count += 1
-            self.paths.setdefault(path, asyncio.get_running_loop().time())
+            self.paths.setdefault(path, _now_s())
             if len(self.paths) > PATHS_MAX:
                 self.paths.clear()
                 self.overflowed = True
@@ -112,7 +112,7 @@ class Changes:
     def cut_over(self) -> None:
         """Request the cutover. The source's writers must have stopped."""
         if not self.writers_stopped:
-            self.stopped_at_s = asyncio.get_running_loop().time()
+            self.stopped_at_s = _now_s()
         self.writers_stopped = True
         self.wakeup.set()
 
@@ -187,7 +187,7 @@ class Migration:
             return f"following: {self._expected_pause()}"
         if not paths:
             return "following: up to date"
-        age = asyncio.get_running_loop().time() - next(iter(paths.values()))
+        age = _now_s() - next(iter(paths.values()))
         return f"following: {len(paths):,} znodes pending, lag {age:.1f} s"
 
     def _expected_pause(self) -> str:
@@ -314,17 +314,16 @@ class Migration:
                 self._notify(self._expected_pause())
             prompt = PROMPT.format(pid=os.getpid())
             self._notify(f"initial copy complete, following changes{prompt}")
-        now = asyncio.get_running_loop().time
-        advanced = now()
+        advanced = _now_s()
         while not await self._may_cut_over():
             if source.is_lost or target.is_lost:
                 raise ConnectionLost
             await self._catch_up(copy, source)
-            if now() > advanced + SCAN_INTERVAL_S:
+            if _now_s() > advanced + SCAN_INTERVAL_S:
                 # A target member forgets that an import is in progress when it loads a snapshot. Send an empty
                 # import request periodically to restore that state.
                 await importer.advance(source.zxid)
-                advanced = now()
+                advanced = _now_s()
             with suppress(TimeoutError):
                 await asyncio.wait_for(self.changes.wakeup.wait(), SCAN_INTERVAL_S)
             if not self._can_watch:
@@ -402,15 +401,14 @@ class Migration:
         self, copy: TreeCopy, source: Session, is_abandoned: Callable[[], bool] = lambda: False
     ) -> None:
         """Scan the whole tree, and copy the znodes that changed since the last scan."""
-        now = asyncio.get_running_loop().time
-        started_at, is_final = now(), self.changes.writers_stopped
+        started_at, is_final = _now_s(), self.changes.writers_stopped
         await source.send_batch([wire.path_request(wire.SYNC, self.options.root)])
         await TreeReader(source).heads([self.options.root])
         reached = source.zxid
         await copy.copy_all(self._since, is_abandoned)
         if not is_abandoned():
             self._since = max(reached, 1)
-            self._scan_s, self._is_scan_final = now() - started_at, is_final
+            self._scan_s, self._is_scan_final = _now_s() - started_at, is_final
 
     async def _catch_up(self, copy: TreeCopy, source: Session) -> None:
         """Copy the changes reported so far.
