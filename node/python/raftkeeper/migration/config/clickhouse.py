@@ -82,11 +82,20 @@ def put_log_level(translation: Translation, reader: SettingReader) -> None:
         translation.put("log.level", LEVELS.get(level, "info"), f"logger.level = {level}")
 
 
-def put_integers(translation: Translation, reader: SettingReader, settings: dict[str, str]) -> None:
-    """Copy integer settings that have the same meaning. `settings` maps source names to RaftKeeper names."""
-    for name, setting in settings.items():
-        if name in reader:
-            translation.put(setting, reader.number(name, 0), name.rpartition(".")[2])
+def put_snapshots(
+    translation: Translation, reader: SettingReader, settings: str, retain: str
+) -> None:
+    """Translate the snapshot settings. `retain` names the element of `settings` that limits their number."""
+    _put_integer(translation, reader, f"{settings}.snapshot_distance", "snapshot.every_entries")
+    _put_integer(translation, reader, f"{settings}.{retain}", "snapshot.retain")
+    name = f"{settings.partition('.')[0]}.create_snapshot_on_exit"
+    if name in reader:
+        translation.put("snapshot.on_exit", reader.flag(name, default=True), name)
+
+
+def _put_integer(translation: Translation, reader: SettingReader, name: str, setting: str) -> None:
+    if name in reader:
+        translation.put(setting, reader.number(name, 0), name.rpartition(".")[2])
 
 
 def _put_clients(translation: Translation, reader: SettingReader) -> None:
@@ -101,7 +110,7 @@ def _put_clients(translation: Translation, reader: SettingReader) -> None:
         (name, reader.number(f"{KEEPER}.{name}", 0)) for name in ("tcp_port", "tcp_port_secure")
     )
     translation.put_ports(plain, secure)
-    put_integers(translation, reader, {"max_connections": "client.connections_max"})
+    _put_integer(translation, reader, "max_connections", "client.connections_max")
     size = reader.number(f"{SETTINGS}.max_request_size", 0)
     origin = "max_request_size" if size else "ClickHouse Keeper has no limit by default"
     translation.put("client.frame_bytes_max", size or FRAME_BYTES_MAX, origin)
@@ -136,17 +145,7 @@ def _put_storage(translation: Translation, reader: SettingReader) -> None:
         directory = PurePosixPath(log or snapshots).parent
     note = f"default for the systemd service; the old data is in {directory}"
     translation.put("storage.data_dir", DATA_DIR, note)
-    put_integers(
-        translation,
-        reader,
-        {
-            f"{SETTINGS}.snapshot_distance": "snapshot.every_entries",
-            f"{SETTINGS}.snapshots_to_keep": "snapshot.retain",
-        },
-    )
-    name = f"{KEEPER}.create_snapshot_on_exit"
-    if name in reader:
-        translation.put("snapshot.on_exit", reader.flag(name, default=True), name)
+    put_snapshots(translation, reader, SETTINGS, "snapshots_to_keep")
 
 
 def _put_monitoring(translation: Translation, reader: SettingReader) -> None:
@@ -240,6 +239,11 @@ def _under(prefix: str, names: str) -> str:
     return " ".join(prefix + name for name in names.split())
 
 
+ELECTION_TIMEOUT = (
+    "ensemble.tick_ms and ensemble.election_ticks set the election timeout, which "
+    "defaults to less than half a second; increase it for high-latency networks"
+)
+
 UNUSED: UnusedTable = (
     (
         _under(
@@ -255,10 +259,7 @@ UNUSED: UnusedTable = (
             f"{SETTINGS}.",
             "heart_beat_interval_ms election_timeout_* leadership_expiry_ms raft_limits_*",
         ),
-        (
-            "ensemble.tick_ms and ensemble.election_ticks set the election timeout, which "
-            "defaults to less than half a second; increase it for high-latency networks"
-        ),
+        ELECTION_TIMEOUT,
     ),
     (
         _under(

@@ -7,10 +7,11 @@ translation therefore writes out the 2.x defaults for those settings.
 from pathlib import Path, PurePosixPath
 
 from raftkeeper.migration.config.clickhouse import (
+    ELECTION_TIMEOUT,
     FRAME_BYTES_MAX,
     FRAME_LIMIT,
-    put_integers,
     put_log_level,
+    put_snapshots,
 )
 from raftkeeper.migration.config.members import Member, put_members
 from raftkeeper.migration.config.translation import (
@@ -26,13 +27,7 @@ WORDS = "conf cons crst envi ruok srst srvr stat wchs dirs mntr isro lgif rqld y
 """The four-letter commands that RaftKeeper 2.x enables by default, excluding those for its memory allocator."""
 
 UNUSED: UnusedTable = (
-    (
-        f"{SETTINGS}.heart_beat_interval_ms {SETTINGS}.election_timeout_*",
-        (
-            "ensemble.tick_ms and ensemble.election_ticks set the election timeout, which "
-            "defaults to less than half a second; increase it for high-latency networks"
-        ),
-    ),
+    (f"{SETTINGS}.heart_beat_interval_ms {SETTINGS}.election_timeout_*", ELECTION_TIMEOUT),
     (
         (
             f"{SETTINGS}.operation_timeout_ms {SETTINGS}.client_req_timeout_ms "
@@ -123,14 +118,7 @@ def _put_storage(translation: Translation, reader: SettingReader) -> None:
         translation.changes.append(
             f"snapshot_dir = {snapshots}: snapshots are now stored in {target}"
         )
-    known = {
-        f"{SETTINGS}.snapshot_distance": "snapshot.every_entries",
-        f"{SETTINGS}.max_stored_snapshots": "snapshot.retain",
-    }
-    put_integers(translation, reader, known)
-    name = "keeper.create_snapshot_on_exit"
-    if name in reader:
-        translation.put("snapshot.on_exit", reader.flag(name, default=True), name)
+    put_snapshots(translation, reader, SETTINGS, "max_stored_snapshots")
 
 
 def _put_commands(translation: Translation, reader: SettingReader) -> None:

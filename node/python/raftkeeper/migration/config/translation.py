@@ -82,18 +82,6 @@ class SettingReader:
     def error(self, name: str, value: str, problem: str) -> ConfigError:
         return ConfigError([f"{self.file}: {name} = {value}: {problem}"])
 
-    def unused(self, table: UnusedTable, otherwise: str) -> list[tuple[str, str, str]]:
-        """Return (name, value, explanation) for each setting that was not consumed."""
-        effects = [(pattern, effect) for names, effect in table for pattern in names.split()]
-        return [
-            (
-                name,
-                value,
-                next((text for glob, text in effects if fnmatchcase(name, glob)), otherwise),
-            )
-            for name, value in self._remaining.items()
-        ]
-
 
 @dataclass(frozen=True, slots=True)
 class Task:
@@ -171,8 +159,10 @@ class Translation:
 
     def add_unused(self, reader: SettingReader, table: UnusedTable, otherwise: str) -> None:
         """Add a note for each setting that was not consumed."""
-        for name, value, effect in reader.unused(table, otherwise):
-            shown = "…" if SECRET.search(name) else _on_one_line(value)
+        effects = [(pattern, effect) for names, effect in table for pattern in names.split()]
+        for name in reader.names():
+            effect = next((text for glob, text in effects if fnmatchcase(name, glob)), otherwise)
+            shown = "…" if SECRET.search(name) else _on_one_line(reader.peek(name))
             self.changes.append(f"{name} = {shown[:SHOWN_CHARACTERS_MAX]}: {effect}")
 
     def finish(self) -> str:
