@@ -368,8 +368,8 @@ def parse_names(body: bytes) -> list[str]:
     (count,) = _LENGTH.unpack_from(body)
     names, at = [], 4
     for _ in range(count):
-        name, at = _take_string(body, at)
-        names.append(name)
+        name, at = take_buffer(body, at)
+        names.append(name.decode())
     return names
 
 
@@ -404,7 +404,7 @@ def parse_multi_data(body: bytes) -> list[bytes | int]:
 def parse_event(body: bytes) -> tuple[int, str]:
     """Return the type and path of a watch event. Types: 1 created, 2 deleted, 3 data changed, 4 children changed."""
     kind, _ = struct.unpack_from(">ii", body)
-    return kind, _take_string(body, 8)[0]
+    return kind, take_buffer(body, 8)[0].decode()
 
 
 def take_buffer(body: bytes, at: int) -> tuple[bytes, int]:
@@ -425,9 +425,3 @@ def take_whole_buffer(body: bytes, at: int) -> tuple[bytes, int]:
 def take_stat(body: bytes, at: int) -> tuple[Stat, int]:
     """Return the Stat at offset `at` and the offset after it."""
     return Stat(*STAT.unpack_from(body, at)), at + STAT_BYTES
-
-
-def _take_string(body: bytes, at: int) -> tuple[str, int]:
-    (length,) = _LENGTH.unpack_from(body, at)
-    end = at + 4 + max(length, 0)
-    return body[at + 4 : end].decode(), end
