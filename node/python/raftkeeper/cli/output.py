@@ -106,6 +106,8 @@ def format_fields(fields: Mapping[str, object]) -> str:
 
 
 def format_value(value: object) -> str:
+    if isinstance(value, tuple | list):
+        value = ", ".join(map(str, value))
     if value is None or value == "":
         return "-"
     if isinstance(value, bool):

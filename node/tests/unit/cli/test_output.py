@@ -46,3 +46,8 @@ def test_text_is_escaped_only_on_a_terminal(file: type[io.StringIO], expected: s
     output = file()
     print_text("\x1bc", file=output)
     assert output.getvalue() == expected
+
+
+def test_table_lists_the_items_of_a_sequence() -> None:
+    table = format_table([("a", ("x", "y")), ("b", [1]), ("c", ())])
+    assert table.splitlines() == ["a  x, y", "b  1", "c  -"]
