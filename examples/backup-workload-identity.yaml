@@ -1,5 +1,5 @@
 # Nightly backups without static keys. Keep the annotation and the schedule for your cloud, and allow the
-# ServiceAccount zoo to use that identity. See docs/operating/backup.md.
+# ServiceAccount zoo to use that identity. This is experimental; see docs/operating/backup.md.
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:

@@ -1,4 +1,4 @@
-# Back up to S3 every night at 03:00 UTC, and keep the last 14 backups.
+# Back up to S3 every night at 03:00 UTC, and keep the last 14 backups. Cloud storage is experimental.
 # The Secret s3-credentials must contain AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 # To avoid static keys, see backup-workload-identity.yaml.
 # This file needs the cluster from raftkeepercluster.yaml, and a PersistentVolumeClaim named backups.

@@ -182,7 +182,12 @@ def prune(
 
 @commands.add("backup delete", "s3://bucket/zk/daily.snap")
 def delete(
-    backup: Annotated[str, typer.Argument(help="The backup to delete: LOCATION/NAME.snap.")],
+    backup: Annotated[
+        str,
+        typer.Argument(
+            help="The backup to delete: LOCATION/NAME.snap. Cloud storage is experimental."
+        ),
+    ],
     *,
     sha256: Annotated[
         str, typer.Option(hidden=True, help="Delete the backup only if it has this checksum.")

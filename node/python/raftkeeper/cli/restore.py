@@ -168,7 +168,7 @@ def restore(
         typer.Option(
             metavar="LOCATION",
             help="Store the restored state as a backup instead of changing the ensemble. Pass "
-            "LOCATION/NAME.snap to choose the backup's name.",
+            "LOCATION/NAME.snap to choose the backup's name. Cloud storage is experimental.",
         ),
     ] = None,
     to_data_dir: Annotated[
