@@ -8,7 +8,8 @@ use crate::store::Meta;
 
 /// Returns every opcode declared in `ops.rs`, so that the tests automatically cover new opcodes.
 pub fn opcodes() -> Vec<i32> {
-    let declarations = include_str!("../../ops.rs").lines().filter(|line| line.contains("const "));
+    let is_constant = |line: &&str| line.contains("const ") && !line.contains("const fn ");
+    let declarations = include_str!("../../ops.rs").lines().filter(is_constant);
     let parse = |line: &str| line.split_once(": i32 = ")?.1.split_once(';')?.0.parse().ok();
     declarations
         .map(|line| parse(line).unwrap_or_else(|| unreachable!("not an opcode: {line}")))
