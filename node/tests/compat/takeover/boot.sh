@@ -13,7 +13,8 @@ done
 cat ../hosts > /etc/hosts
 mkdir -p /opt/zookeeper /opt/raftkeeper/bin /etc/zookeeper /etc/raftkeeper
 mount --bind "$JARS" /opt/zookeeper
-ln -sf "$PROGRAM" /opt/raftkeeper/bin/raftkeeper
+# A script instead of a link, because the capability that is granted below takes effect only after the first exec.
+printf '#!/bin/sh\nexec "%s" "$@"\n' "$PROGRAM" | install /dev/stdin /opt/raftkeeper/bin/raftkeeper
 for private in /run /var/lib /etc/systemd; do mount -t tmpfs -o mode=755 tmpfs $private; done
 mount --bind log /var/log
 
