@@ -3,6 +3,7 @@
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import pytest
@@ -26,7 +27,11 @@ def connected(port: int) -> Iterator[KazooClient]:
 
 
 def is_ready(port: int) -> bool:
-    with urlopen(f"http://127.0.0.1:{port}/health/ready", timeout=10) as response:
+    try:
+        response = urlopen(f"http://127.0.0.1:{port}/health/ready", timeout=10)
+    except HTTPError as error:
+        response = error  # it holds the connection, so it must be closed too
+    with response:
         return bool(response.status == 200)
 
 
