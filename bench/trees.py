@@ -333,7 +333,8 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument(
         "--baseline",
         type=checkout,
-        help="a built checkout of an older commit, to compare restarts with up to 10 million znodes",
+        help="a built checkout of an older commit with the same file formats, "
+        "to compare restarts with up to 10 million znodes",
     )
     parser.add_argument(
         "--directory",
