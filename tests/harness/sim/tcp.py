@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from raftkeeper.server.peers.link import Link
+from raftkeeper.server.peers.link_limits import HANDSHAKE_TIMEOUT_S
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
@@ -266,6 +267,14 @@ class SimSocket(asyncio.Transport):
                 self.peer._reset_if_closed()
             elif overdue_s > options[socket.TCP_KEEPINTVL]:
                 self.fail(errno.ETIMEDOUT)
+
+    @property
+    def awaits_handshake_timeout(self) -> bool:
+        """Whether the dialed host lost power during the handshake, and the handshake's timeout has yet to expire."""
+        if not self.is_dialer or self._is_closed or isinstance(self._protocol, Link):
+            return False
+        waited_s = (self._clock.now_us - self._heard_us) / 1e6
+        return self.peer.host.is_silent and waited_s < HANDSHAKE_TIMEOUT_S
 
     @property
     def _is_reachable(self) -> bool:

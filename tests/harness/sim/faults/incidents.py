@@ -160,6 +160,10 @@ class Incidents:
             for machine in self._voters
             if machine.node is not None and self._impaired_until_us.get(machine, 0) <= now_us
         ]
+        # A simulated host can reboot before a handshake with it times out, and the dialer may reject its connections
+        # until then. That takes three default election timeouts, but twelve of the simulator's.
+        rebooted = {sock.remote for sock in tcp.sockets if sock.awaits_handshake_timeout}
+        healthy = [machine for machine in healthy if machine not in rebooted]
         # A machine is not connected again until TCP has retransmitted what a partition held up.
         connected = [
             machine
