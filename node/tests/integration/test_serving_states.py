@@ -119,9 +119,20 @@ def with_hung_disks(directory: Path, hung: tuple[int, ...]) -> Iterator[Node]:
     delay, ensemble = SyncDelay(directory / "sync_delay"), AdminEnsemble(directory)
     for number in hung:
         ensemble.nodes[number].environment |= delay.environment
+
+    def hang_between_entries() -> bool:
+        # A member that is still syncing an entry that the others have committed becomes `disk_stalled`. The leader
+        # appends entries of its own at any time, so this can be ruled out only after the disks hang.
+        delay.set(FOREVER_MS)
+        statuses = [ensemble.status(number) for number in ensemble.nodes]
+        if len({one[index] for one in statuses for index in ("applied_index", "last_index")}) == 1:
+            return True
+        delay.set(0)
+        return False
+
     with ensemble, RawClient(ensemble.nodes[1].port, 60) as client:
         client.handshake(timeout_ms=40_000)
-        delay.set(FOREVER_MS)
+        wait_until(hang_between_entries, "every member has applied the whole log", interval_s=0.2)
         client.send(wire.CREATE, wire.create_body("/a", b"", wire.PERSISTENT))
         yield ensemble.nodes[2]
 
@@ -201,12 +212,23 @@ def test_every_surface_agrees_with_the_clients(
         "raftkeeper status": serves,
     }
     with stage(tmp_path) as node:
-        wait_until(lambda: node.readiness()[1].get("state") == state, f"the state is {state}")
+        wait_for_state(node, state)
         # On a busy machine, an election can interrupt any state. Look again instead of failing.
         for _ in range(3):
             if (seen := observe(node, reason, patient=has_mode)) == expected:
                 break
         assert seen == expected
+
+
+def wait_for_state(node: Node, state: str) -> None:
+    """Wait until the node is in `state`. A timeout reports the actual state and its reason."""
+
+    def is_in_state() -> bool:
+        _, ready = node.readiness()
+        assert ready.get("state") == state, ready
+        return True
+
+    wait_until(is_in_state, f"the state is {state}", retry_on=(AssertionError,))
 
 
 def observe(node: Node, reason: str, *, patient: bool) -> dict[str, object]:
@@ -265,7 +287,7 @@ def run_zk_server_status(node: Node) -> int:
 @pytest.mark.slow
 def test_tools_diagnose_a_member_without_a_quorum(tmp_path: Path) -> None:
     with last_of_three(tmp_path) as node:
-        wait_until(lambda: node.readiness()[1].get("state") == "no_quorum")
+        wait_for_state(node, "no_quorum")
         _, report, _ = reports = probe_ensemble([node.address], 60)
         assert assess_reports(reports).reason == "no quorum: reached 1 of 3 voters, 2 needed"
         assert (report.role, "a majority of the voters" in report.error) == ("no_quorum", True)
