@@ -16,7 +16,7 @@ ALL_FLAGS = bytes([0xFF, 0xFF])
 MULTI_READ, CHECK_NOT_EXISTS, CREATE_IF_NOT_EXISTS, REMOVE_RECURSIVE = 22, 501, 502, 503
 FILTERED_LIST, TRY_REMOVE, LIST_RECURSIVE = 500, 505, 507
 MIB = 1024 * 1024
-NOT_EMPTY, BAD_ARGUMENTS = -111, -8
+NOT_EMPTY = -111
 END = struct.pack(">i?i", -1, True, -1)
 
 
@@ -118,7 +118,7 @@ def test_maximum_size_write_is_replicated_and_durable(tmp_path: Path) -> None:
             client.handshake(40_000)
             client.get(FLAGS)
             client.create("/a")
-            assert client.set("/a", value + b"x").error == BAD_ARGUMENTS
+            assert client.get("/keeper/max_request_size").data() == b"%d" % (24 * MIB)
             assert [client.set("/a", value).error for _ in range(2)] == [wire.OK] * 2
         follower.kill()
         follower.start()

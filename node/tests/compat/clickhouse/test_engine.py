@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from tests.compat.clickhouse.engine import Engine
+from tests.compat.clickhouse.server import QueryError
 
 from harness.cluster import Ensemble, Node, RaftKeeper, Server, make
 from harness.cluster.admin import AdminEnsemble
@@ -169,6 +170,22 @@ def test_clickhouse_keeper_map_table_reads_keys_in_batches(nodes: int, tmp_path:
         assert engine.query(chosen) == [[str(KEYS), str(KEYS * (KEYS - 1) // 2)]]
         assert 0 < engine.count("ZooKeeperMultiRead") - reads <= KEYS // 100
         assert received_by(keeper) - received < KEYS // 10
+
+
+def test_write_above_the_size_limit_fails_with_an_error_that_names_it(tmp_path: Path) -> None:
+    """With the operator's default memory limit, the log bounds a request before the memory does."""
+    insert = "INSERT INTO map SELECT number, repeat('x', 4000) FROM numbers({})"
+    with (
+        Node(tmp_path / "node", memory_limit_bytes=1 << 30) as node,
+        Engine(tmp_path / "engine", [node.port]) as engine,
+    ):
+        engine.query(
+            "CREATE TABLE map (k UInt64, v String) ENGINE = KeeperMap('/map') PRIMARY KEY k"
+        )
+        with pytest.raises(QueryError, match=f"exceeds limit {24 << 20}"):
+            engine.query(insert.format(7000))
+        engine.query(insert.format(6000))
+        assert engine.count("ZooKeeperInit") == 1
 
 
 def received_by(keeper: Server | Ensemble) -> int:

@@ -18,7 +18,7 @@ pub struct Config {
     pub min_session_timeout_ms: i32,
     pub max_session_timeout_ms: i32,
     pub frame_bytes_max: usize,
-    /// Size limit for imports and the writes of ClickHouse clients, if it is above `frame_bytes_max`.
+    /// The largest write that fits into the log. It is one of the bounds of `large_request_bytes_max`.
     pub large_write_bytes_max: usize,
     pub batch_bytes_max: usize,
     /// The number of outstanding requests at which the node stops reading from a connection.

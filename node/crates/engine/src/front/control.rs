@@ -491,7 +491,7 @@ impl Front {
         self.proposals.set_quota_enforcement(enabled);
     }
 
-    /// Raises the write size limit for ClickHouse clients from `frame_bytes_max` to `bytes_max`. A log record
+    /// Raises the size limit for ClickHouse clients from `frame_bytes_max` up to `bytes_max`. A log record
     /// must be able to hold a write of that size together with a full batch.
     pub const fn allow_large_writes(&mut self, bytes_max: usize) {
         self.config.large_write_bytes_max = bytes_max;

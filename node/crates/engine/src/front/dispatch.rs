@@ -16,7 +16,7 @@ use super::limits::SASL_TOKEN_BYTES_MAX;
 use super::opcode::{Class, class_of, disabled, reads_tree};
 use super::proposal::batch::WriteHeader;
 use super::read::Header;
-use super::read::clickhouse::is_extension;
+use super::read::clickhouse::{can_be_large, is_extension};
 use super::session::abandoned::Resumption;
 use super::session::is_local;
 use super::{Action, Front};
@@ -273,9 +273,7 @@ impl Front {
             may_be_large |= connection.is_clickhouse_client;
             connection.resumption = connection.resumption.after(op, body, connection.xid_width);
         }
-        if frame.length > self.config.frame_bytes_max
-            && (!may_be_large || frame.length > self.config.large_request_bytes_max(op))
-        {
+        if frame.length > self.config.frame_bytes_max && !(may_be_large && can_be_large(op)) {
             self.metrics.large_requests_rejected += 1;
             if !may_be_large {
                 // A superuser's frame was read in case it is an import. ZooKeeper disconnects superusers too.

@@ -189,7 +189,7 @@ impl Front {
             let mut max = self.config.frame_bytes_max;
             // A superuser must be able to import whatever a ClickHouse client could write.
             if connection.is_clickhouse_client || (peek(max).is_err() && self.is_superuser(id)) {
-                max = self.config.clickhouse_frame_bytes_max();
+                max = self.config.large_request_bytes_max();
             }
             let frame = match peek(max) {
                 Ok(Some(frame)) => frame,

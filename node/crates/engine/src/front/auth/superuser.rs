@@ -9,7 +9,6 @@ use crate::front::config::Config;
 use crate::front::connection::handshake::passwords_match;
 use crate::front::read::ReadContext;
 use crate::jute::Writer;
-use crate::ops;
 
 impl ReadContext<'_> {
     /// Writes the response to `IMPORT_STATUS`: whether the client is a superuser, the maximum import size, the path
@@ -18,7 +17,7 @@ impl ReadContext<'_> {
     pub fn put_import_status(&mut self, since: Option<i64>) {
         let is_superuser = is_superuser(self.config, self.viewer.auth);
         self.out.put_bool(is_superuser);
-        let bytes_max = self.config.large_request_bytes_max(ops::IMPORT);
+        let bytes_max = self.config.large_request_bytes_max();
         self.out.put_i32(i32::try_from(bytes_max).unwrap_or(i32::MAX));
         self.out.put_string(self.config.superuser_token.as_ref().map_or("", |token| &token.file));
         self.out.put_buf(Some(&self.machine.cluster_id().unwrap_or_default()));

@@ -111,26 +111,22 @@ pub fn has_extension(body: &[u8]) -> Result<bool, Malformed> {
     Ok(false)
 }
 
-impl Config {
-    /// Returns the size limit for a request of type `op` from a client that may exceed `frame_bytes_max`.
-    pub(crate) fn large_request_bytes_max(&self, op: i32) -> usize {
-        let bytes = match op {
-            ops::MULTI_READ => usize::MAX,
-            // Limit a write to half of `unsent_bytes_max`, so that the response to a later read of the same data
-            // does not exceed that limit.
-            _ if is_write(op) && op != ops::RECONFIG => {
-                self.large_write_bytes_max.min(self.unsent_bytes_max / 2)
-            }
-            _ => 0,
-        };
-        bytes.min(self.clickhouse_frame_bytes_max()).max(self.frame_bytes_max)
-    }
+/// Returns whether a request of type `op` may exceed `frame_bytes_max`, if its client may.
+pub fn can_be_large(op: i32) -> bool {
+    op == ops::MULTI_READ || (is_write(op) && op != ops::RECONFIG)
+}
 
-    /// Returns the maximum frame length for a ClickHouse client, which is never below the general limit
-    /// `frame_bytes_max`.
-    pub(crate) const fn clickhouse_frame_bytes_max(&self) -> usize {
-        let bytes = self.memory_bytes_max / BUDGET_FRAMES_MIN;
-        if bytes < i32::MAX as usize { bytes } else { i32::MAX as usize }
+impl Config {
+    /// Returns the size limit for imports and the requests of ClickHouse clients, which is never below the general
+    /// limit `frame_bytes_max`.
+    ///
+    /// Reads and writes share it, because `/keeper/max_request_size` can advertise only one number. ClickHouse reports
+    /// a multi that is rejected below that size as a bug of its own.
+    pub(crate) fn large_request_bytes_max(&self) -> usize {
+        // The response to a later read of the same data must not exceed `unsent_bytes_max`.
+        let readable_bytes = self.unsent_bytes_max / 2;
+        let free_bytes = self.memory_bytes_max / BUDGET_FRAMES_MIN;
+        self.large_write_bytes_max.min(readable_bytes).min(free_bytes).max(self.frame_bytes_max)
     }
 }
 
@@ -195,11 +191,13 @@ impl ReadContext<'_> {
     }
 
     fn data_of(&self, name: &str) -> Option<Vec<u8>> {
-        let (frame_bytes_max, zone) = (self.config.clickhouse_frame_bytes_max(), &self.config.zone);
+        let zone = &self.config.zone;
         match name {
             FEATURE_FLAGS => Some(flag_bytes(self.config)),
             API_VERSION => Some(VERSION.to_vec()),
-            MAX_REQUEST_SIZE => Some(frame_bytes_max.to_string().into_bytes()),
+            MAX_REQUEST_SIZE => {
+                Some(self.config.large_request_bytes_max().to_string().into_bytes())
+            }
             ZONE if !zone.is_empty() => Some(zone.clone().into_bytes()),
             _ => None,
         }

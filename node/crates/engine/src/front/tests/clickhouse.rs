@@ -35,7 +35,6 @@ fn feature_flags_reflect_the_configuration() {
     let mut node = node();
     let client = node.client();
     assert_eq!(get_data(&mut node, client, "/keeper/feature_flags"), Ok(vec![0xff, 0xff]));
-    assert_eq!(get_data(&mut node, client, "/keeper/max_request_size"), Ok(b"134217728".to_vec()));
     assert_eq!(get_data(&mut node, client, "/keeper/availability_zone"), Ok(b"a".to_vec()));
 
     let mut node = Node::with(Config { ttl_enabled: false, ..config() });
@@ -118,10 +117,10 @@ fn clickhouse_extensions_work_without_reading_feature_flags() {
 
 #[test]
 fn only_clickhouse_clients_may_exceed_the_frame_limit() {
-    const WRITE_BYTES_MAX: usize = 100_000;
+    const BYTES_MAX: usize = 100_000;
     let mut bench =
         Bench::new(Config { frame_bytes_max: 5000, memory_bytes_max: 1 << 20, ..config() });
-    bench.node.front.allow_large_writes(WRITE_BYTES_MAX);
+    bench.node.front.allow_large_writes(BYTES_MAX);
     let too_large = ErrorCode::BAD_ARGUMENTS.0;
     let repeated = |op, bytes: usize| {
         let part = bench.part(op, "/");
@@ -130,13 +129,11 @@ fn only_clickhouse_clients_may_exceed_the_frame_limit() {
     let value = |bytes| {
         bench.body(ops::SET_DATA, Arguments { data: &vec![7; bytes], ..Arguments::at("/") })
     };
-    let too_long = request(1, ops::MULTI_READ, &repeated(ops::EXISTS, 263_000));
+    let too_long = request(1, ops::MULTI_READ, &repeated(ops::EXISTS, BYTES_MAX + 20));
     for (op, body, expected) in [
-        (ops::MULTI_READ, repeated(ops::EXISTS, 262_000), OK),
-        (ops::MULTI, repeated(ops::CHECK, WRITE_BYTES_MAX - 20), OK),
-        (ops::MULTI, repeated(ops::CHECK, WRITE_BYTES_MAX + 20), too_large),
-        (ops::SET_DATA, value(WRITE_BYTES_MAX - 21), OK),
-        (ops::SET_DATA, value(WRITE_BYTES_MAX - 20), too_large),
+        (ops::MULTI_READ, repeated(ops::EXISTS, BYTES_MAX - 20), OK),
+        (ops::MULTI, repeated(ops::CHECK, BYTES_MAX - 20), OK),
+        (ops::SET_DATA, value(BYTES_MAX - 21), OK),
         (ops::SET_WATCHES, vec![0; 6000], too_large),
     ] {
         let output = statuses(&replies(&bench.run(op, &body)));
@@ -147,6 +144,31 @@ fn only_clickhouse_clients_may_exceed_the_frame_limit() {
     }
     bench.node.feed(bench.client.conn, &too_long);
     assert_eq!(bench.node.actions(), [(bench.client.conn, Action::Close)]);
+}
+
+#[test]
+fn advertised_request_size_is_the_largest_write_whichever_bound_is_lowest() {
+    for (write_bytes_max, unsent_bytes_max, memory_bytes_max, expected) in [
+        (100_000, 1 << 20, 1 << 20, 100_000),
+        (100_000, 120_000, 1 << 20, 60_000),
+        (100_000, 1 << 20, 200_000, 50_000),
+        (1000, 1 << 20, 1 << 20, 5000),
+    ] {
+        let config =
+            Config { frame_bytes_max: 5000, unsent_bytes_max, memory_bytes_max, ..config() };
+        let mut node = Node::with(config);
+        node.front.allow_large_writes(write_bytes_max);
+        let client = node.client();
+        assert!(get_data(&mut node, client, "/keeper/feature_flags").is_ok());
+        let advertised = get_data(&mut node, client, "/keeper/max_request_size");
+        assert_eq!(advertised, Ok(expected.to_string().into_bytes()));
+
+        // The frame's length field is not counted.
+        let value_bytes = expected + 4 - set(1, "/", b"").len();
+        assert_eq!(node.call(client, &set(1, "/", &vec![7; value_bytes])).error, OK);
+        node.feed(client.conn, &set(2, "/", &vec![7; value_bytes + 1]));
+        assert_eq!(node.actions(), [(client.conn, Action::Close)]);
+    }
 }
 
 #[test]

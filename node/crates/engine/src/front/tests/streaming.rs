@@ -133,6 +133,7 @@ fn concurrent_oversized_reads_all_complete() {
     const MEMORY_BYTES: usize = 16 << 20;
     for (clients, request_bytes) in [(8, MEMORY_BYTES / 4 - 100), (24, MEMORY_BYTES / 12)] {
         let mut bench = Bench::new(Config { memory_bytes_max: MEMORY_BYTES, ..config() });
+        bench.node.front.allow_large_writes(MEMORY_BYTES);
         let path = format!("/{}", "n".repeat(2000));
         bench.fill([path.clone()], Arguments { data: &[7; 3000], ..Arguments::at("") });
         let part = bench.part(ops::GET_DATA, &path);
