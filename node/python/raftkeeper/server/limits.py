@@ -178,7 +178,7 @@ CLOSE_TIMEOUT_S: Final = 2.0
 """How long a shutdown waits for clients to read their last responses."""
 
 ABANDONED_SESSIONS_TIMEOUT_S: Final = 5.0
-"""How long a shutdown waits for ClickHouse's sessions to be closed: the engine's RESUME_WAIT_US and a slow commit."""
+"""How long a shutdown waits for ClickHouse's sessions to be closed, which takes one commit."""
 
 SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
 """How long a shutdown waits for its final snapshot (snapshot.on_exit).

@@ -218,10 +218,16 @@ def test_clickhouse_transactions_and_unique_keys_work_on_raftkeeper(
         assert engine.query("SELECT s FROM keyed") == [["b"]]
 
 
-def test_planned_stop_closes_the_session_of_clickhouse(tmp_path: Path) -> None:
-    """A standalone node closes a session only if it has recognized ClickHouse beyond doubt."""
+@pytest.mark.parametrize(
+    "settings",
+    ["", "<root>/root</root><identity>user:password</identity>"],
+    ids=["default", "root"],
+)
+def test_planned_stop_closes_the_session_of_clickhouse(settings: str, tmp_path: Path) -> None:
     with Node(tmp_path / "node", session_min_timeout_ms=40_000) as node:
-        with Engine(tmp_path / "engine", [node.port]) as engine:
+        with kazoo_client(node.address) as client:
+            client.create("/root")
+        with Engine(tmp_path / "engine", [node.port], settings) as engine:
             engine.query(
                 "CREATE TABLE t (n UInt8) ENGINE = ReplicatedMergeTree('/t', 'r') ORDER BY n"
             )

@@ -20,10 +20,10 @@ impl Front {
         self.propose_close(session, &[])
     }
 
-    /// Queues writes that close the abandoned sessions that are due. Such a write names the drained connection, and has
+    /// Queues writes that close the abandoned sessions. Such a write names the drained connection, and has
     /// no effect if the session has been resumed by the time that it is applied.
     pub(super) fn close_abandoned_sessions(&mut self) {
-        while let Some((session, id)) = self.abandoned.next_due(self.turn.now_us()) {
+        for (session, id) in std::mem::take(&mut self.abandoned) {
             // If this member cannot write, the session expires as it would after a crash.
             self.propose_close(session, &id.to_be_bytes()).ok();
         }

@@ -456,7 +456,7 @@ impl Front {
         for id in idle {
             self.close(id, Action::Close, self.connections.closing_reason());
         }
-        let abandoned = self.abandoned.count();
+        let abandoned = self.abandoned.len();
         self.close_abandoned_sessions();
         remaining + abandoned
     }

@@ -10,6 +10,7 @@ use super::connection::framing::{BadLength, Frame, LENGTH_BYTES};
 use super::connection::handshake::uncounted_bytes;
 use super::connection::{Pause, State};
 use super::limits::{STOPPED_CHECKED_MAX, THROTTLED_BYTES_MAX};
+use super::session::abandoned::Resumption;
 use super::{Action, Front};
 use crate::ops;
 
@@ -284,8 +285,8 @@ impl Front {
         self.watches.disconnect(id);
         self.sessions.disconnect(&connection, self.proposals.is_leading());
         self.auth.disconnect(&connection);
-        if self.connections.is_draining() {
-            self.abandoned.add(&connection, self.sessions.has_other_members(), self.turn.now_us());
+        if self.connections.is_draining() && connection.resumption == Resumption::Never {
+            self.abandoned.push((connection.session, id));
         }
         if self.connections.stopped().len() <= STOPPED_CHECKED_MAX {
             self.resume_stopped();

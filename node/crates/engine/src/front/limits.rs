@@ -80,9 +80,6 @@ pub const UNRENEWED_PARTS: i64 = 3;
 /// The upper bound of `session timeout / UNRENEWED_PARTS`. A long session timeout means that the client may pause, not
 /// that it wants to wait for a failed member. With the default timing, this leaves room for a second election.
 pub const UNRENEWED_US_MAX: i64 = 2_000_000;
-/// How long a draining member waits for a client that only resembles ClickHouse to resume its session elsewhere. The
-/// Java client waits up to 2.1 s before reconnecting.
-pub const RESUME_WAIT_US: i64 = 2_300_000;
 /// A session lease ends early by `session timeout / LEASE_MARGIN_PARTS`, as a safety margin. Half of the margin
 /// covers a 1% difference in clock rates (NTP slews by 0.05%). The other half allows time for the disconnect to
 /// reach the client.

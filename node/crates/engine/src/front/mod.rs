@@ -74,7 +74,6 @@ use proposal::Proposals;
 use read::ReadExecutor;
 use read::barriers::Barriers;
 use session::Sessions;
-use session::abandoned::AbandonedSessions;
 use session::new_sessions::NewSessions;
 use throttle::Throttles;
 use turn::CurrentTurn;
@@ -100,7 +99,8 @@ pub struct Front {
     connections: Connections,
     sessions: Sessions,
     new_sessions: NewSessions,
-    abandoned: AbandonedSessions,
+    /// The sessions that a drain has yet to close, as (session, connection): at most one for each drained connection.
+    abandoned: Vec<(i64, u64)>,
     watches: Watches,
     auth: Authenticator,
     proposals: Proposals,
@@ -127,7 +127,7 @@ impl Front {
             machine: Machine::new(config.origin),
             connections: Connections::default(),
             new_sessions: NewSessions::default(),
-            abandoned: AbandonedSessions::default(),
+            abandoned: Vec::new(),
             sessions: Sessions::new(hash),
             watches: Watches::new(hash, config.memory_bytes_max / WATCH_SHARE),
             auth: Authenticator::new(hash),

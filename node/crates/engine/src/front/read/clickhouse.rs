@@ -81,9 +81,11 @@ pub fn is_feature_request(op: i32, body: &[u8]) -> bool {
 }
 
 /// Returns whether this is the write with which ClickHouse registers a new session, and fences its previous one.
+/// The path begins with ClickHouse's `<root>`, if it has one.
 pub fn is_session_registration(op: i32, body: &[u8]) -> bool {
-    op == ops::SET_DATA
-        && matches!(Reader::new(body).buf(), Ok(Some(path)) if path.starts_with(b"/clickhouse/sessions/"))
+    const SESSIONS: &[u8] = b"/clickhouse/sessions/";
+    let Ok(Some(path)) = Reader::new(body).buf() else { return false };
+    op == ops::SET_DATA && path.windows(SESSIONS.len()).any(|part| part == SESSIONS)
 }
 
 /// Returns whether ClickHouse Keeper allows `op` in a multiRead and ZooKeeper does not.

@@ -120,11 +120,6 @@ impl Sessions {
         self.check_all_leases(connections);
     }
 
-    /// Returns whether the ensemble has another member.
-    pub const fn has_other_members(&self) -> bool {
-        self.lease.required
-    }
-
     /// Stops or resumes serving sessions. While serving is suspended, `check_leases` closes the connections that have a
     /// session.
     pub fn suspend_leases(&mut self, suspended: bool, connections: &mut Connections) {

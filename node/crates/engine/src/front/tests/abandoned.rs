@@ -11,12 +11,12 @@ fn filtered_list() -> Vec<u8> {
 }
 
 /// Returns a node and a client that has sent `requests`.
-fn connected(requests: &[Vec<u8>], has_others: bool) -> (Node, Client) {
+fn connected(requests: &[Vec<u8>]) -> (Node, Client) {
     let mut node = Node::new();
     let client = node.client();
     node.feed(client.conn, &requests.concat());
     node.commit_raw();
-    node.front.require_leases(has_others, node.now_us);
+    node.front.require_leases(true, node.now_us);
     (node, client)
 }
 
@@ -26,9 +26,9 @@ fn drain(node: &mut Node, conn: u64) {
     node.front.disconnect(conn);
 }
 
-/// Returns after how many ticks of 100 ms the only session is closed, or `None` if it lasts for 5 s.
-fn ticks_until_closed(node: &mut Node) -> Option<usize> {
-    (1..50).find(|_| {
+/// Returns whether the only session is closed within 5 s, which is less than its timeout.
+fn is_closed(node: &mut Node) -> bool {
+    (0..50).any(|_| {
         node.renew();
         node.tick(1);
         node.commit_raw();
@@ -37,42 +37,45 @@ fn ticks_until_closed(node: &mut Node) -> Option<usize> {
 }
 
 #[test]
-fn drain_closes_only_sessions_that_began_as_clickhouse_does() {
-    for (requests, in_ensemble, alone) in [
-        (vec![features(), filtered_list()], Some(1), Some(1)),
-        (vec![auth("digest", b"a:b"), features(), filtered_list()], Some(1), Some(1)),
-        (vec![features(), set(2, "/clickhouse/sessions/zookeeper/0", b"")], Some(1), Some(1)),
-        (vec![features(), set(2, "/clickhouse/tables", b"")], Some(23), None),
-        (vec![features()], Some(23), None),
-        (vec![get(1, "/keeper/api_version")], Some(23), None),
-        (vec![get(1, "/"), features(), filtered_list()], None, None),
-        (vec![ping(), features()], None, None),
-        (vec![], None, None),
+fn drain_closes_only_sessions_that_are_certainly_from_clickhouse() {
+    let register = |root: &str| set(2, &format!("{root}/clickhouse/sessions/zookeeper/0"), b"");
+    for (requests, expected) in [
+        (vec![features(), filtered_list()], true),
+        (vec![get(1, "/keeper/api_version"), filtered_list()], true),
+        (vec![auth("digest", b"a:b"), features(), filtered_list()], true),
+        (vec![features(), register("")], true),
+        (vec![features(), get(2, "/a/b"), register("/a/b")], true),
+        (vec![features(), get(2, "/clickhouse/sessions/zookeeper/0")], false),
+        (vec![features(), set(2, "/clickhouse/tables", b"")], false),
+        (vec![features()], false),
+        (vec![get(1, "/keeper/api_version")], false),
+        (vec![get(1, "/"), features(), filtered_list()], false),
+        (vec![ping(), features()], false),
+        (vec![register("")], false),
+        (vec![], false),
     ] {
-        for (has_others, expected) in [(true, in_ensemble), (false, alone)] {
-            let (mut node, client) = connected(&requests, has_others);
-            drain(&mut node, client.conn);
-            assert_eq!(ticks_until_closed(&mut node), expected, "{requests:?}, {has_others}");
-        }
+        let (mut node, client) = connected(&requests);
+        drain(&mut node, client.conn);
+        assert_eq!(is_closed(&mut node), expected, "{requests:?}");
     }
 }
 
 #[test]
 fn disconnect_without_a_drain_leaves_the_session() {
-    let (mut node, client) = connected(&[features(), filtered_list()], true);
+    let (mut node, client) = connected(&[features(), filtered_list()]);
     node.front.disconnect(client.conn);
-    assert_eq!(ticks_until_closed(&mut node), None);
+    assert!(!is_closed(&mut node));
 }
 
 #[test]
 fn resumed_session_survives_a_close_in_flight_and_later_drains() {
-    let (mut node, client) = connected(&[features(), filtered_list()], true);
+    let (mut node, client) = connected(&[features(), filtered_list()]);
     drain(&mut node, client.conn);
     node.front.undrain();
     let conn = node.front.connect("127.0.0.1", node.now_us);
     node.feed_raw(conn, &connect_request(client.session, client.password, 10_000));
-    assert_eq!(ticks_until_closed(&mut node), None);
+    assert!(!is_closed(&mut node));
     assert_eq!(node.feed(conn, &[features(), filtered_list()].concat()).len(), 2);
     drain(&mut node, conn);
-    assert_eq!(ticks_until_closed(&mut node), None);
+    assert!(!is_closed(&mut node));
 }
