@@ -39,6 +39,13 @@ def shell_blocks(page: str, heading: str) -> list[str]:
     return [dedent(block) for block in blocks]
 
 
+def clickhouse_session_timeout_ms() -> int:
+    """Return the session timeout in the configuration of the ClickHouse guide."""
+    page = (DOCUMENTS / "applications/clickhouse.md").read_text()
+    (timeout_ms,) = re.findall(r"<session_timeout_ms>(\d+)<", page)
+    return int(timeout_ms)
+
+
 def run_script(
     script: str, directory: Path, commands: Mapping[str, Callable[..., str | None]]
 ) -> str:

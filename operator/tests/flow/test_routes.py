@@ -7,6 +7,7 @@ from tests.flow.controllers import SPACE, decode
 from tests.flow.test_access import condition, put_credentials
 from tests.flow.test_flow import KEY, World, world
 
+from harness.guides import clickhouse_session_timeout_ms
 from raftkeeper_operator.tls.authority import issue, make_authority, read_certificate_info
 
 __all__ = ["world"]
@@ -45,6 +46,7 @@ async def test_connection_string_reaches_every_member_through_scaling_and_zone_c
     assert all(
         host in before[key] for host in HOSTS for key in ("hbase-site.xml", "clickhouse.xml")
     )
+    assert f"<session_timeout_ms>{clickhouse_session_timeout_ms()}<" in before["clickhouse.xml"]
     assert routes(world) == [["zoo-0"], ["zoo-1"], ["zoo-2"]]
     zones = {"zones": ["x", "y", "z"]}
     steps: list[tuple[dict[str, Any], list[list[str]]]] = [

@@ -14,6 +14,7 @@ from typing import Self
 from e2e.framework import archive, debian
 from e2e.framework.api import Api, ApiError, Object
 from e2e.framework.cache import REPOSITORY, built_once
+from harness.guides import clickhouse_session_timeout_ms
 from harness.polling import wait_until
 
 IMAGE = "localhost/clickhouse:debian"
@@ -26,7 +27,6 @@ REPLICAS = ("first", "second")
 # Timeout for inserting one batch. During a rolling restart, an insert may have to wait for ClickHouse's session to
 # expire.
 INSERT_TIMEOUT_S = 120
-SESSION_TIMEOUT_MS = 15_000
 # Pause between batches, so that ClickHouse's background merges keep up with the new data parts.
 PAUSE_S = 0.2
 # Number of new batches that `wait_for_progress` waits for. It must be large enough for every replica to receive a
@@ -222,7 +222,7 @@ def _configuration(host: str) -> dict[str, str]:
         data="/data",
         keeper_host=host,
         keeper_port=2181,
-        session_timeout_ms=SESSION_TIMEOUT_MS,
+        session_timeout_ms=clickhouse_session_timeout_ms(),
         replica=POD,
     )
     # `host` may list several hosts, each of which needs its own element.

@@ -14,6 +14,7 @@ from tests.compat.clickhouse.server import QueryError
 from harness.cluster.environments import environment
 from harness.cluster.ports import HOST, free_port
 from harness.cluster.process import InteractiveProcess
+from harness.guides import clickhouse_session_timeout_ms
 
 HERE = Path(__file__).parent
 
@@ -41,7 +42,6 @@ class Engine(InteractiveProcess):
     kind = "chdb"
     timeout_s = 1800.0
     log_level = "information"
-    session_timeout_ms = 15_000
     keeper_hosts: Sequence[str] = (HOST,)
     shard = "one"
     replica = "one"
@@ -72,7 +72,7 @@ class Engine(InteractiveProcess):
                 log_level=self.log_level,
                 shard=self.shard,
                 replica=self.replica,
-                timeout_ms=self.session_timeout_ms,
+                timeout_ms=clickhouse_session_timeout_ms(),
             )
         )
         arguments = [self.directory / "data", configuration, free_port()]

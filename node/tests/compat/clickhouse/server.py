@@ -15,6 +15,7 @@ from pathlib import Path
 
 from harness.cluster.ports import HOST, free_port
 from harness.cluster.process import Process, ProcessError
+from harness.guides import clickhouse_session_timeout_ms
 from harness.polling import wait_until
 
 MISSING = "clickhouse-server not found. Install it with: apt-get install -y clickhouse-server"
@@ -22,8 +23,6 @@ MISSING = "clickhouse-server not found. Install it with: apt-get install -y clic
 QUERY_DEADLINE_S = 30.0
 RETRY_DEADLINE_S = 90.0
 """How long to retry a query. After a Keeper restart, tables stay read-only until ClickHouse's old session expires."""
-
-KEEPER_SESSION_TIMEOUT_MS = 15_000
 
 HERE = Path(__file__).parent
 CONFIGURATION = (HERE / "config.xml").read_text()
@@ -66,7 +65,7 @@ class ClickHouse(Process):
                 data=data,
                 keeper_host=HOST,
                 keeper_port=self._keeper_port,
-                session_timeout_ms=KEEPER_SESSION_TIMEOUT_MS,
+                session_timeout_ms=clickhouse_session_timeout_ms(),
                 replica=self.name,
             )
         )
