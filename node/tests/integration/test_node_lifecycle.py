@@ -160,6 +160,21 @@ def test_node_recovers_from_older_data_if_the_newest_snapshot_is_corrupt(
             assert [client.get(f"/n{n}").data() for n in range(snapshots)] == [b"kept"] * snapshots
 
 
+def test_mntr_reports_the_size_of_the_latest_snapshot_also_after_a_restart(tmp_path: Path) -> None:
+    def reports(size: int) -> bool:
+        return f"zk_latest_snapshot_size\t{size}\n" in node.four_letter("mntr")
+
+    with Node(tmp_path) as node:
+        assert reports(0)
+        with RawClient(node.port) as client:
+            client.handshake().create("/a", b"data")
+            node.four_letter("csnp")
+            (snapshot,) = wait_until(lambda: list(node.data_directory.glob("snapshots/*.snap")))
+        wait_until(lambda: reports(snapshot.stat().st_size))
+        node.restart()
+        wait_until(lambda: reports(snapshot.stat().st_size))
+
+
 def test_snapshot_is_taken_on_exit_when_enabled(tmp_path: Path) -> None:
     with Node(tmp_path, snapshot_on_exit="true") as node:
         with RawClient(node.port) as client:

@@ -144,6 +144,7 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "process_cpu_seconds_total": process_time(),
         "process_start_time_seconds": view.started_ms / 1000,
         "snapshot_error_count": snapshots.failed,
+        "latest_snapshot_size": parts.retention.snapshot_bytes,  # ClickHouse Keeper's name
         "log_stalled": int(bool(parts.driver.storage_health.reported)),
         "memory_limit_bytes": view.memory.limit.limit_bytes,
         "memory_used_bytes": view.memory.used_bytes,

@@ -59,6 +59,7 @@ prometheus_client's ProcessCollector would list every file descriptor on the eve
 """
 
 RENAMED = {
+    "latest_snapshot_size": "raftkeeper_snapshot_last_bytes",
     "memory_bytes": "raftkeeper_engine_memory_bytes",
     "resident_memory_bytes": "process_resident_memory_bytes",
     "virtual_memory_bytes": "process_virtual_memory_bytes",
@@ -254,6 +255,7 @@ OWN = {
     "history_early_releases_total": "Times that history was released before its retention period ended, to save space",
     "history_window_seconds": "How far back this member's snapshots and log allow a point-in-time restore",
     "http_connections_evicted": "HTTP and admin connections closed because of the connection limit",
+    "latest_snapshot_size": "File size of the newest snapshot",
     "log_block_seconds": "Time from submitting log entries until they are durable",
     "log_disk_slow": "1 while this member avoids leadership because its disk is much slower than its peers' disks",
     "log_write_depth": "Log blocks that may be in flight; above 1 on a slow disk that serves concurrent requests",

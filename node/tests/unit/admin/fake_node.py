@@ -174,7 +174,10 @@ def build_view(**four_letter: Any) -> NodeView:
         clients=cast("Any", clients),
         snapshotter=cast("Any", snapshotter),
         retention=cast(
-            "Any", SimpleNamespace(window_ms=60_000, warning="", history_bytes=0, early_releases=0)
+            "Any",
+            SimpleNamespace(
+                window_ms=60_000, warning="", snapshot_bytes=0, history_bytes=0, early_releases=0
+            ),
         ),
         data=cast("Any", None),
         operations=cast("Any", None),

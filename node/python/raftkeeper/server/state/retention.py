@@ -36,6 +36,8 @@ class Retention:
     def __init__(
         self, driver: Driver, data: DataDirectory, snapshotter: Snapshotter, config: Config
     ) -> None:
+        self.snapshot_bytes = 0
+        """The file size of the newest snapshot as of the last check, or 0 if there is none."""
         self.history_bytes = 0
         self.early_releases = 0
         """How often history within the retention period was released for lack of space."""
@@ -49,8 +51,6 @@ class Retention:
         self._oldest_ms: int | None = None
         self._bootstrap_ms: int | None = None
         self._volumes: list[DiskSpace] = []
-        self._snapshot_bytes = 0
-        """The size of the newest snapshot."""
         self._first_index = self._verified_index = self._measure_at_us = 0
         marked = read_commit_marker(data.path, data.snapshots.cluster_id) or EMPTY_LOG
         self._marked = marked if self._core.term_at(marked.index) == marked.term else EMPTY_LOG
@@ -141,7 +141,7 @@ class Retention:
             snapshotter.start_if_available()  # The newest snapshot was quarantined.
         if not bases:
             return
-        self._snapshot_bytes = bases[-1].file_bytes
+        self.snapshot_bytes = bases[-1].file_bytes
         self._update_warning()
         plan = self._plan(bases)
         if len(bases) > len(plan.bases) == 1 and self._verified_index != bases[-1].index:
@@ -164,7 +164,7 @@ class Retention:
     def _snapshot_if_due(self) -> None:
         every_bytes, volume = self._config.snapshot.every_log_bytes, self._volumes[0]
         self._snapshotter.start_if_due(
-            disk_budget.decide_interval(every_bytes, self._snapshot_bytes, volume.budget_bytes)
+            disk_budget.decide_interval(every_bytes, self.snapshot_bytes, volume.budget_bytes)
         )
 
     def _plan(self, bases: list[Base]) -> RetentionPlan:
@@ -216,7 +216,7 @@ class Retention:
     def _snapshot_for_space(self) -> None:
         """Start a snapshot if that would free a segment, or replace a snapshot of a larger state."""
         writer, snapshotter, engine = self._writer, self._snapshotter, self._driver.engine
-        has_shrunk = self._snapshot_bytes > engine.state_size()[0] + limits.SNAPSHOT_PIECE_BYTES
+        has_shrunk = self.snapshot_bytes > engine.state_size()[0] + limits.SNAPSHOT_PIECE_BYTES
         if snapshotter.running or not (writer.bytes_until(engine.applied_index) or has_shrunk):
             return
         if self._volumes[0].free_bytes < self.reserved_bytes():
@@ -234,7 +234,7 @@ class Retention:
 
     def _next_snapshot_bytes(self) -> int:
         """Estimate the next snapshot from above. It is compressed, and only the log can have added to the state."""
-        grown = self._snapshot_bytes + self._writer.wal.bytes_after(self._snapshotter.last_index)
+        grown = self.snapshot_bytes + self._writer.wal.bytes_after(self._snapshotter.last_index)
         return min(grown, self._driver.engine.state_size()[0]) + limits.SNAPSHOT_PIECE_BYTES
 
     def _unwritten_bytes(self) -> int:
@@ -245,7 +245,7 @@ class Retention:
     def _update_warning(self) -> None:
         log_bytes, warning = SEGMENTS_MIN * self._config.storage.segment_bytes, ""
         for volume in self._volumes:
-            needed = volume.share(log_bytes, self._snapshot_bytes + self._next_snapshot_bytes())
+            needed = volume.share(log_bytes, self.snapshot_bytes + self._next_snapshot_bytes())
             if needed * 100 > volume.budget_bytes * WARNING_PERCENT:
                 warning = f"is outgrowing its {'data' if volume.has_snapshots else 'log'} volume"
                 if not self.warning:
