@@ -1,109 +1,108 @@
-"""The upgrades and failures whose cost is measured. Each one ends with all three members running again."""
+"""The operations and failures that the applications go through.
+
+Each fault is injected while ClickHouse runs a DDL query. That is the worst case, because the query's locks belong to
+the session that is lost. Left to chance, one system would be charged for it and the other not.
+"""
 
 from __future__ import annotations
 
 import asyncio
-import random
-import time
+import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
 
-from harness.faults.ensemble.controller import Ensemble
-from harness.polling import async_wait_until
-from raftkeeper.protocol import admin_routes
+from .deployments import SPARES, Deployment
+from .probes import Probe, wait_until_served
+from .workloads import LongQuery
 
-from ..testbed_process import MEMBERS
-from .clients import Client
-
-POLL_S = 0.05
+QUIET_S = 5.0
 HUNG_FSYNC_MS = 3_600_000
 """An fsync delay that outlasts any measurement."""
+HUNG_DISK_MIN_S = 10.0
+"""How long a disk hangs even if the applications are served, since a member may need seconds to react."""
 
-Fault = Callable[[Ensemble, Sequence[Client], int], Awaitable[None]]
-"""A function that disrupts the member with the given number, and then repairs it."""
+
+@dataclass(frozen=True, slots=True)
+class Scene:
+    """What an event acts on."""
+
+    deployment: Deployment
+    probes: Sequence[Probe]
+    long_query: LongQuery
+    slot: int
+    """The member to which all applications are connected."""
 
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """An upgrade or failure that interrupts clients."""
+    """An operation or failure."""
 
     title: str
-    run: Callable[[Ensemble, Sequence[Client]], Awaitable[None]]
+    run: Callable[[Scene], Awaitable[None]]
+    at_leader: bool = False
+    """Whether the applications start at the leader, and not at a follower."""
 
 
-async def wait_until_served(clients: Sequence[Client], *, avoiding: int = 0) -> None:
-    """Wait until every client has completed another request, and none is connected to member number `avoiding`."""
-    await async_wait_until(
-        lambda: all(client.member not in {None, avoiding} for client in clients),
-        "all clients are connected to healthy members",
-        interval_s=POLL_S,
-    )
-    since_s = time.monotonic()
-    await async_wait_until(
-        lambda: all(client.has_succeeded_since(since_s) for client in clients),
-        "all clients have completed a request",
-        interval_s=POLL_S,
-    )
+async def _do_nothing(scene: Scene) -> None:
+    async with scene.long_query.running():
+        pass
+    await asyncio.sleep(QUIET_S)
 
 
-async def _upgrade(ensemble: Ensemble, clients: Sequence[Client]) -> None:
-    """Restart all members in the order of the operator's `decide/rollout.py`."""
-    leader, followers = await ensemble.leader(), await ensemble.followers()
-    for slot in (*followers, leader):
-        if slot == leader:
-            successor = await ensemble.member_id(followers[0])
-            await ensemble.post(leader, admin_routes.TRANSFER_LEADERSHIP.path, {"to": successor})
-        await ensemble.nodes[slot].shut_down()
-        await _restart_after_clients_left(ensemble, clients, slot)
+async def _restart_all(scene: Scene) -> None:
+    deployment = scene.deployment
+    leader, followers = await deployment.wait_for_roles()
+    for slot in dict.fromkeys((scene.slot, *followers, leader)):
+        # The query lasts as long as the stop, which is no interruption if ClickHouse is at another member.
+        query = scene.long_query.running() if slot == scene.slot else contextlib.nullcontext()
+        async with query:
+            await asyncio.to_thread(deployment.servers[slot].stop)
+        deployment.servers[slot].launch()
+        await deployment.wait_for_roles()
+        await wait_until_served(scene.probes)
 
 
-async def _rebalance(ensemble: Ensemble, clients: Sequence[Client], slot: int) -> None:
-    """Make member `slot` disconnect a third of all clients, as when rebalancing after a restart."""
-    await ensemble.post(slot, admin_routes.SHED.path, {"count": len(clients) // len(MEMBERS)})
-    await wait_until_served(clients, avoiding=slot)
+async def _scale(scene: Scene) -> None:
+    """Add two voters, and then remove one of them and the applications' member."""
+    for spare in SPARES:
+        await scene.deployment.add(spare)
+    await scene.deployment.remove(SPARES[-1])
+    async with scene.long_query.running():
+        await scene.deployment.remove(scene.slot)
 
 
-async def _crash(ensemble: Ensemble, clients: Sequence[Client], slot: int) -> None:
-    await asyncio.to_thread(ensemble.nodes[slot].kill)
-    await _restart_after_clients_left(ensemble, clients, slot)
+async def _kill(scene: Scene) -> None:
+    server = scene.deployment.servers[scene.slot]
+    async with scene.long_query.running():
+        await asyncio.to_thread(server.kill)
+    await wait_until_served(scene.probes)
+    server.launch()
 
 
-async def _lose_zone(ensemble: Ensemble, clients: Sequence[Client], slot: int) -> None:
-    await asyncio.to_thread(ensemble.testbed.isolate, slot)
-    await wait_until_served(clients, avoiding=slot)
-    await asyncio.to_thread(ensemble.testbed.heal)
+async def _isolate(scene: Scene) -> None:
+    """Partition the member from its peers. Its clients still reach it."""
+    testbed = scene.deployment.testbed
+    peers = scene.deployment.members - {scene.slot}
+    async with scene.long_query.running():
+        await asyncio.to_thread(testbed.partition_atomically, scene.slot, peers)
+    await wait_until_served(scene.probes)
+    await asyncio.to_thread(testbed.heal)
 
 
-async def _hang_disk(ensemble: Ensemble, clients: Sequence[Client], slot: int) -> None:
-    ensemble.testbed.delay_syncs([slot], HUNG_FSYNC_MS)
-    await wait_until_served(clients, avoiding=slot)
-    ensemble.testbed.delay_syncs([slot], 0)
-
-
-async def _restart_after_clients_left(
-    ensemble: Ensemble, clients: Sequence[Client], slot: int
-) -> None:
-    await wait_until_served(clients, avoiding=slot)
-    ensemble.nodes[slot].boot(founders=MEMBERS)
-    await ensemble.wait_healthy(progress=False)
-
-
-async def _on_leader(fault: Fault, ensemble: Ensemble, clients: Sequence[Client]) -> None:
-    await fault(ensemble, clients, await ensemble.leader())
-
-
-async def _on_follower(fault: Fault, ensemble: Ensemble, clients: Sequence[Client]) -> None:
-    await fault(ensemble, clients, random.choice(await ensemble.followers()))
+async def _hang_disk(scene: Scene) -> None:
+    testbed = scene.deployment.testbed
+    async with scene.long_query.running():
+        testbed.delay_syncs([scene.slot], HUNG_FSYNC_MS)
+    await asyncio.sleep(HUNG_DISK_MIN_S)
+    await wait_until_served(scene.probes)
+    testbed.delay_syncs([scene.slot], 0)
 
 
 EVENTS = {
-    "upgrade": Event("Rolling upgrade", _upgrade),
-    "follower-crash": Event("Crash of a follower", partial(_on_follower, _crash)),
-    "leader-crash": Event("Crash of the leader", partial(_on_leader, _crash)),
-    "follower-zone": Event("Loss of a follower's zone", partial(_on_follower, _lose_zone)),
-    "leader-zone": Event("Loss of the leader's zone", partial(_on_leader, _lose_zone)),
-    "follower-disk": Event("Hung disk on a follower", partial(_on_follower, _hang_disk)),
-    "leader-disk": Event("Hung disk on the leader", partial(_on_leader, _hang_disk)),
-    "rebalance": Event("Rebalancing of clients", partial(_on_follower, _rebalance)),
+    "nothing": Event("No event", _do_nothing),
+    "restart": Event("Rolling restart", _restart_all),
+    "kill": Event("Killed leader", _kill, at_leader=True),
+    "isolate": Event("Isolated member", _isolate),
+    "disk": Event("Hung disk", _hang_disk, at_leader=True),
+    "scale": Event("Scaling", _scale),
 }

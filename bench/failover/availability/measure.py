@@ -1,90 +1,117 @@
-"""Run events against ensembles with the operator's settings, and record how long each client is interrupted."""
+"""Run the events against one system, while all applications use it at the same time."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, TypedDict
 
-from operator_defaults import render_config
-
-from harness.faults.ensemble.controller import Ensemble
+from harness.cluster.zookeeper import jars
 from harness.faults.ensemble.node import CLIENT_PORT
+from harness.faults.ensemble.testbed import address_of
 
-from ..testbed_process import run_on_testbed, running_ensemble
-from .clients import Operation, create_znode, interrupted_s, running, spread_clients
-from .events import EVENTS, Event, wait_until_served
+from ..testbed_process import MEMBERS, run_on_testbed
+from .deployments import SYSTEMS, Deployment
+from .events import EVENTS, Event, Scene
+from .probes import PAUSE_S, RECOVERY_DEADLINE_S, Effect, Probe, wait_until_served
+from .workloads import SESSION_TIMEOUTS_S, LongQuery, create_workloads, download_applications
 
-ENSEMBLES = 2
-"""The number of ensembles that run concurrently. Most of an event's time is spent waiting for timeouts."""
-EVENT_DEADLINE_S = 180.0
-AFTERMATH_S = 1.0
-"""How long the clients keep running after recovery, in case the rejoining member interrupts them again."""
+EVENT_DEADLINE_S = 400.0
+RECONNECT_S = 2.5
+"""The time in which a Java client tries two other members. No probe waits for the region server's session."""
+THREADS = 16
+"""Enough threads for every workload to block while an event runs."""
 
-
-class ClientResult(NamedTuple):
-    """The effect of one event on one client."""
-
-    operation: Operation
-    session_timeout_s: float
-    interrupted_s: float
-    sessions_lost: int
+Round = list[dict[str, Any]]
+"""The fields of the `Effect` of one event on each process. ClickHouse has two."""
 
 
-Repetition = list[ClientResult]
-"""The results of all clients for one occurrence of an event."""
+class Data(TypedDict):
+    """The results of a run, as they are saved."""
+
+    session_timeouts_s: dict[str, int]
+    rounds: dict[str, dict[str, list[Round]]]
+    """All rounds, by system and event."""
 
 
-def measure_events(names: Sequence[str], repetitions: int) -> dict[str, list[Repetition]]:
-    """Run each of the named events repeatedly, and return the results by name.
+def measure_applications(systems: Sequence[str], names: Sequence[str], rounds: int) -> Data:
+    """Run the named events `rounds` times against each system, one system after the other.
 
     Raises:
         UnsupportedError: This machine cannot run the testbed.
-        MeasurementError: An ensemble or its clients did not recover from an event.
+        MeasurementError: An ensemble or an application did not recover from an event.
     """
-    schedule = [name for name in names for _ in range(repetitions)]
-    shares = [schedule[first::ENSEMBLES] for first in range(min(ENSEMBLES, len(schedule)))]
-    results: dict[str, list[Repetition]] = {name: [] for name in names}
-    with ThreadPoolExecutor(ENSEMBLES) as pool:
-        futures = [
-            pool.submit(run_on_testbed, _measure, len(share) * EVENT_DEADLINE_S, names=share)
-            for share in shares
-        ]
-    for share, future in zip(shares, futures, strict=True):
-        for name, rows in zip(share, future.result(), strict=True):
-            results[name].append([ClientResult(*row) for row in rows])
-    return results
+    # The testbed has no access to the network.
+    jars()
+    download_applications()
+    timeout_s = rounds * len(names) * EVENT_DEADLINE_S
+    measured = {
+        system: run_on_testbed(_measure, timeout_s, system=system, names=[*names] * rounds)
+        for system in systems
+    }
+    return Data(session_timeouts_s=SESSION_TIMEOUTS_S, rounds=measured)
 
 
-async def _measure(directory: Path, names: Sequence[str]) -> list[Repetition]:
-    config = directory / "raftkeeper.toml"
-    config.write_text(render_config())
-    async with running_ensemble(directory, {"config": config}) as ensemble:
-        await create_znode((ensemble.nodes[await ensemble.leader()].host, CLIENT_PORT))
-        return [await _measure_event(ensemble, EVENTS[name]) for name in names]
+def find_effects(data: Data, system: str, event: str, application: str) -> list[Effect]:
+    """Return the effects of an event on the processes of one application, in all rounds."""
+    effects = (Effect(**fields) for one in data["rounds"][system][event] for fields in one)
+    return [effect for effect in effects if effect.application == application]
 
 
-async def _measure_event(ensemble: Ensemble, event: Event) -> Repetition:
-    clients = spread_clients({slot: (host, CLIENT_PORT) for slot, host in ensemble.addresses()})
-    async with running(clients):
-        await wait_until_served(clients)
-        for client in clients:
-            del client.successes_s[:-1]
-        await event.run(ensemble, clients)
-        await ensemble.wait_healthy(progress=False)
-        await asyncio.sleep(AFTERMATH_S)
-        await wait_until_served(clients)
-    results = [
-        ClientResult(
-            client.operation,
-            client.session_timeout_s,
-            interrupted_s(client.successes_s),
-            client.sessions_lost,
-        )
-        for client in clients
-    ]
-    longest_s = max(result.interrupted_s for result in results)
-    print(f"{event.title}: the worst client was interrupted for {longest_s:.1f} s", flush=True)
-    return results
+async def _measure(directory: Path, system: str, names: Sequence[str]) -> dict[str, list[Round]]:
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS))
+    rounds: dict[str, list[Round]] = {name: [] for name in names}
+    async with SYSTEMS[system](directory) as deployment, contextlib.AsyncExitStack() as stack:
+        long_query = LongQuery(directory)
+        workloads = create_workloads(directory, [address_of(slot) for slot in MEMBERS], long_query)
+        for workload in workloads:
+            workload.process.timeout_s = RECOVERY_DEADLINE_S
+            stack.callback(workload.process.launch().kill)
+        for workload in workloads:
+            await asyncio.to_thread(workload.prepare)
+        probes = [Probe(workload) for workload in workloads]
+        group = await stack.enter_async_context(asyncio.TaskGroup())
+        for probe in probes:
+            stack.callback(group.create_task(probe.run()).cancel)
+        for name in names:
+            effects = await _measure_event(deployment, probes, long_query, EVENTS[name])
+            rounds[name].append([effect._asdict() for effect in effects])
+            stalls = ", ".join(f"{one.longest_s:.1f}" for one in effects)
+            print(f"{time.strftime('%X')} {system}, {EVENTS[name].title}: {stalls} s", flush=True)
+    return rounds
+
+
+async def _measure_event(
+    deployment: Deployment, probes: Sequence[Probe], long_query: LongQuery, event: Event
+) -> list[Effect]:
+    # Undo any scaling, because the applications know only the original members.
+    for slot in set(MEMBERS) - deployment.members:
+        await deployment.add(slot)
+    for slot in deployment.members - set(MEMBERS):
+        await deployment.remove(slot)
+    leader, followers = await deployment.wait_for_roles()
+    slot = leader if event.at_leader else followers[0]
+    await _gather_at(deployment, probes, slot)
+    await asyncio.gather(*(probe.reset() for probe in probes))
+    await event.run(Scene(deployment, probes, long_query, slot))
+    await deployment.wait_for_roles()
+    await wait_until_served(probes)
+    return await asyncio.gather(*(probe.effect() for probe in probes))
+
+
+async def _gather_at(deployment: Deployment, probes: Sequence[Probe], slot: int) -> None:
+    """Move all applications to one member, so that none escapes the event by chance."""
+    async with contextlib.AsyncExitStack() as paused:
+        # ClickHouse must not lose its session while it holds a lock.
+        for probe in probes:
+            await paused.enter_async_context(probe.busy)
+        await asyncio.sleep(PAUSE_S)  # each replica still has to apply the other's last query
+        for other in deployment.members - {slot}:
+            deployment.testbed.reject_clients(other, CLIENT_PORT)
+    await asyncio.sleep(RECONNECT_S)
+    await wait_until_served(probes)
+    await asyncio.to_thread(deployment.testbed.heal)

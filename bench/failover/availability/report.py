@@ -1,78 +1,48 @@
-"""Render the measurements as a section of docs/internals/measurements.md."""
+"""Formats the results for a terminal of 80 columns."""
 
 from __future__ import annotations
 
-import itertools
-import statistics
-from collections.abc import Callable, Mapping, Sequence
-from pathlib import Path
-from string import Template
+from collections.abc import Sequence
 
-from operator_defaults import SPEC
-from pages import table
+from raftkeeper.cli.output import format_table
 
-from . import clients
-from .clients import OPERATIONS, SESSION_TIMEOUTS_S, Operation
+from .budget import estimate_year, find_missing_events
 from .events import EVENTS
-from .measure import ENSEMBLES, Repetition
-
-TEMPLATE = Path(__file__).with_name("page.md.in")
-
-Results = Mapping[str, Sequence[Repetition]]
-Statistic = Callable[[list[float]], float]
-
-CLIENT_STATISTICS: dict[str, Statistic] = {"worst": max, "average": statistics.mean}
+from .measure import Data, find_effects
+from .probes import Effect
 
 
-def render(results: Results, provenance: str) -> str:
-    """Return the page. `provenance` is a sentence that states the date, commit and machine."""
-    return Template(TEMPLATE.read_text()).substitute(
-        provenance=provenance,
-        interruptions=_interruptions(results).rstrip(),
-        repetitions=min(map(len, results.values())),
-        ensembles=ENSEMBLES,
-        clients=len(next(iter(results.values()))[0]),
-        election_timeout_ms=f"{SPEC.raft.election_timeout_ms:,}",
-        pause_s=clients.PAUSE_S,
-        interruption_min_s=clients.INTERRUPTION_MIN_S,
-        stale_after_s=f"{clients.STALE_AFTER_S:g}",
-        reconnect_min_s=clients.CLOSE_DELAY_S,
-        reconnect_max_s=clients.CLOSE_DELAY_S + clients.RECONNECT_JITTER_S,
-    )
+def render(data: Data) -> str:
+    """Return a table of the events, and one of the example year if all of its events were measured."""
+    parts = ["Longest stall in seconds / failed operations / lost sessions", _events(data)]
+    if not find_missing_events(data):
+        parts.append(_year(data))
+    return "\n\n".join(parts)
 
 
-def _per_repetition(
-    repetitions: Sequence[Repetition], timeout_s: float, operation: Operation, statistic: Statistic
-) -> list[float]:
-    """Return `statistic` of the clients' interruption times, once per repetition.
-
-    Only clients with the given session timeout and operation are included.
-    """
-    return [
-        statistic(
-            [
-                client.interrupted_s
-                for client in repetition
-                if (client.session_timeout_s, client.operation) == (timeout_s, operation)
-            ]
-        )
-        for repetition in repetitions
-    ]
+def _events(data: Data) -> str:
+    applications = data["session_timeouts_s"]
+    rows = [["EVENT", "SYSTEM", *applications]]
+    for name, event in EVENTS.items():
+        for system, events in data["rounds"].items():
+            if name in events:
+                effects = (find_effects(data, system, name, one) for one in applications)
+                rows.append([event.title, system, *map(_describe, effects)])
+    return format_table(rows)
 
 
-def _interruptions(results: Results) -> str:
-    columns = list(itertools.product(OPERATIONS, CLIENT_STATISTICS))
-    rows = []
-    for (name, repetitions), timeout_s in itertools.product(results.items(), SESSION_TIMEOUTS_S):
-        row = [EVENTS[name].title, f"{timeout_s} s"]
-        for operation, client in columns:
-            values = _per_repetition(repetitions, timeout_s, operation, CLIENT_STATISTICS[client])
-            row.append(f"{statistics.median(values):.1f} / {max(values):.1f}")
-        lost = [
-            result.sessions_lost
-            for result in itertools.chain(*repetitions)
-            if result.session_timeout_s == timeout_s
-        ]
-        rows.append([*row, f"{sum(lost)} of {len(lost)}"])
-    titles = (f"{operation.capitalize()}s, {client} client" for operation, client in columns)
-    return table(["Event", "Session timeout", *titles, "Sessions lost"], rows)
+def _describe(effects: Sequence[Effect]) -> str:
+    longest_s = max(one.longest_s for one in effects)
+    failed = sum(one.failed for one in effects)
+    lost = sum(one.sessions_lost for one in effects)
+    return f"{longest_s:.1f} / {failed} / {lost}"
+
+
+def _year(data: Data) -> str:
+    year = estimate_year(data)
+    rows = [["SYSTEM", *data["session_timeouts_s"]]]
+    for system, totals_s in year.downtime_s.items():
+        cells = (f"{total:.0f} s ({total / year.budget_s:.0%})" for total in totals_s.values())
+        rows.append([system, *cells])
+    title = f"Downtime per year, and its share of the {year.budget_s} s that 99.999% allows"
+    return f"{title}\n\n{format_table(rows)}"

@@ -182,10 +182,6 @@ class Testbed:
         ]
         self._add_rules_atomically(slot, rules)
 
-    def isolate(self, slot: int) -> None:
-        """Drop all packets to and from one node, including those of its clients, as if its zone had lost power."""
-        self._add_rules_atomically(slot, ["-A INPUT -j DROP", "-A OUTPUT -j DROP"])
-
     def reject_clients(self, slot: int, port: int) -> None:
         """Reset the connections to one node's client port, and refuse new ones."""
         reset = ("-j", "REJECT", "--reject-with", "tcp-reset")

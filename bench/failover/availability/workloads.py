@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
-from collections.abc import Sequence
+import os
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
+from queue import Empty, SimpleQueue
 from typing import Protocol
 
 from tests.compat.applications.java_application import JavaApplication, application_jars
@@ -13,10 +16,15 @@ from tests.compat.clickhouse.server import QueryError
 
 from harness.cluster.process import InteractiveProcess
 from harness.faults.ensemble.node import CLIENT_PORT
-from harness.polling import wait_until
+from harness.guides import clickhouse_session_timeout_ms
+from harness.polling import async_wait_until, wait_until
 
-SESSION_TIMEOUTS_S = {"ClickHouse": 30, "HBase": 90, "Curator": 60}
-"""The applications, and the session timeouts that they request by default."""
+SESSION_TIMEOUTS_S = {
+    "ClickHouse": clickhouse_session_timeout_ms() // 1000,
+    "HBase": 90,
+    "Curator": 60,
+}
+"""The applications, and their session timeouts: those of the guides, and Curator's default."""
 
 
 class Workload(Protocol):
@@ -42,10 +50,54 @@ def download_applications() -> None:
     application_jars("hbase")
 
 
-def create_workloads(directory: Path, hosts: Sequence[str]) -> list[Workload]:
+def create_workloads(
+    directory: Path, hosts: Sequence[str], long_query: LongQuery
+) -> list[Workload]:
     """Return the workloads, with processes that are not launched yet."""
-    replicas = (ClickHouseReplica(directory, hosts, number) for number in (1, 2))
+    replicas = (ClickHouseReplica(directory, hosts, number, long_query) for number in (1, 2))
     return [*replicas, Curator(directory, hosts), HBase(directory, hosts)]
+
+
+class LongQuery:
+    """A DDL query that holds its locks for as long as the benchmark wants, because it fills a table from a FIFO."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._numbers = itertools.count()
+        self._due: SimpleQueue[str] = SimpleQueue()
+
+    def take(self) -> list[str]:
+        """Return the query if one is due, to the first replica that asks."""
+        try:
+            return [self._due.get_nowait()]
+        except Empty:
+            return []
+
+    @contextlib.asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Wait until a replica is in the middle of the query, and let it finish when the block ends."""
+        table = f"long{next(self._numbers)}"
+        fifo = self._directory / f"{table}.tsv"
+        os.mkfifo(fifo)
+        self._due.put(
+            f"CREATE TABLE db.{table} (n UInt8) ENGINE = Memory "  # noqa: S608  our own names
+            f"AS SELECT n FROM file('{fifo}', TSV, 'n UInt8')"
+        )
+        # Opening a FIFO without blocking fails until it has a reader.
+        writer = await async_wait_until(
+            lambda: os.open(fifo, os.O_WRONLY | os.O_NONBLOCK),
+            "ClickHouse runs the long query",
+            interval_s=0.01,
+            retry_on=(OSError,),
+        )
+        try:
+            yield
+        finally:
+            # The other replica replays the query, and must not block.
+            empty = fifo.with_suffix(".empty")
+            empty.touch()
+            empty.replace(fifo)
+            os.close(writer)
 
 
 class ClickHouseReplica:
@@ -57,14 +109,16 @@ class ClickHouseReplica:
 
     name = "ClickHouse"
 
-    def __init__(self, directory: Path, hosts: Sequence[str], number: int) -> None:
+    def __init__(
+        self, directory: Path, hosts: Sequence[str], number: int, long_query: LongQuery
+    ) -> None:
         # Embedded engines all have the same server UUID, so under one path they would end each other's sessions.
         settings = f"<sessions_path>/clickhouse/sessions/{number}</sessions_path>"
         self.process = Engine(directory / f"clickhouse{number}", [CLIENT_PORT], settings)
         self.process.keeper_hosts = hosts
-        self.process.session_timeout_ms = SESSION_TIMEOUTS_S[self.name] * 1000
         self.process.environment["CHDB_AS_SERVER"] = "1"
         self._number = number
+        self._long_query = long_query
         self._values = itertools.count()
 
     def prepare(self) -> None:
@@ -74,6 +128,7 @@ class ClickHouseReplica:
             "SETTINGS max_retries_before_automatic_recovery = 0"
         )
         query("SET distributed_ddl_task_timeout = 0, async_insert = 0")
+        query("SET database_replicated_allow_heavy_create = 1")
         create = "CREATE TABLE IF NOT EXISTS db.t (n UInt64) ENGINE = ReplicatedMergeTree ORDER BY n COMMENT 'c'"
         wait_until(
             lambda: query(create) is not None,
@@ -85,6 +140,7 @@ class ClickHouseReplica:
     def operate(self) -> int:
         value, failed = next(self._values), 0
         for query in (
+            *self._long_query.take(),
             f"INSERT INTO db.t VALUES ({value})",  # noqa: S608  a counter
             "ALTER TABLE db.t MODIFY COMMENT 'c'",
         ):

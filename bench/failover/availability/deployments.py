@@ -22,7 +22,7 @@ from harness.faults.ensemble.testbed import Testbed, address_of
 from harness.polling import async_wait_until, wait_until
 from raftkeeper.protocol import admin_routes
 
-from ...testbed_process import MEMBERS, running_ensemble
+from ..testbed_process import MEMBERS, running_ensemble
 
 SPARES = (4, 5)
 POLL_S = 0.2
@@ -89,6 +89,7 @@ class _SlotZooKeeper(ZooKeeper):
         super().__init__(profile, directory=directory, membership=Membership(slot, (ports,) * slot))
         self.host = address_of(slot)
         self.command_prefix = testbed.inside(slot)
+        self.environment |= testbed.environment(slot)
         self._members = sorted(members)
 
     def _configuration(self) -> str:
