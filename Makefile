@@ -322,10 +322,10 @@ e2e: engine ## Run the main end-to-end tests on Kubernetes
 	cd tests/e2e && $(PYTEST) --durations=0 $(if $(K),-k '$(K)',$(if $(filter all,$(MARK)),,-m '$(or $(MARK),ci)')) test_*.py
 
 BENCH_latency      := -m latency
-BENCH_failover     := -m failover --docs ../docs/internals
-BENCH_availability := -m failover.availability --docs ../docs/internals
+BENCH_failover     := -m failover
+BENCH_availability := -m failover.availability
 BENCH_trees        := trees.py
-BENCH_clients      := many_clients.py --page ../docs/internals/measurements.md
+BENCH_clients      := many_clients.py
 BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected latency, failover, availability, trees or clients))
 .PHONY: bench need-benchmark
 need-benchmark:

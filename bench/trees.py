@@ -1,6 +1,7 @@
 """Measure memory, snapshots and restarts with large trees (`make bench NAME=trees`).
 
-Writes a section of docs/internals/measurements.md.
+One server with its default settings holds znodes of 100 bytes, in directories of 1,000. RaftKeeper writes its log with
+direct I/O, so its first restart reads the log from the disk. Other files may come from the page cache.
 """
 
 from __future__ import annotations
@@ -10,20 +11,20 @@ import re
 import shutil
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 import load
 import machine
 import processes
+import results
 import servers
-from pages import MEASUREMENTS, table, write_section
 from restart import Restart, start_until_read
 
 from harness.polling import wait_until
+from raftkeeper.cli.output import format_table
 from raftkeeper.server.memory.system import find_cgroup_limit_files, read_limit
 
-PAGE = servers.REPOSITORY / "docs" / "internals" / MEASUREMENTS
 MIB = 1 << 20
 GIB = 1 << 30
 
@@ -188,76 +189,39 @@ def find_shortage(kind: str, znodes: int, directory: Path) -> str:
     return ""
 
 
-def render(results: Sequence[TreeResult], notes: Sequence[str], described: dict[str, str]) -> str:
-    """Return the page as Markdown."""
-    results = sorted(results, key=lambda result: (result.znodes, result.server))
-    current = {result.znodes: result for result in results if result.server == "RaftKeeper"}
-    memory = table(
-        ("Znodes", "Server", "Resident memory", "Bytes per znode", "Live heap", "Snapshot"),
-        (_memory_row(result, result.memory) for result in results if result.memory),
+def render(measured: Sequence[TreeResult]) -> str:
+    """Return a table of the memory and snapshots, and one of the restarts."""
+    measured = sorted(measured, key=lambda result: (result.znodes, result.server))
+    memory = format_table(
+        [
+            ("ZNODES", "SERVER", "RESIDENT", "PER ZNODE", "LIVE HEAP", "SNAPSHOT"),
+            *(_memory_row(result, result.memory) for result in measured if result.memory),
+        ]
     )
-    restarts = table(
-        ("Znodes", "Server", "After SIGKILL", "After SIGTERM", "RaftKeeper's time as a fraction"),
-        (_restart_row(result, current.get(result.znodes)) for result in results),
+    restarts = format_table(
+        [("ZNODES", "SERVER", "AFTER SIGKILL", "AFTER SIGTERM"), *map(_restart_row, measured)]
     )
-    environment = "\n".join(
-        [table(("Item", "Value"), described.items()), *(f"{note}\n" for note in notes)]
-    )
-    return f"""\
-## Large trees
-
-`make bench NAME=trees` generates this section. It measures one server whose znodes hold {VALUE_BYTES} bytes each,
-in directories of 1,000.
-
-### Memory and snapshots
-
-{memory}
-Bytes per znode is the growth of resident memory since the server was empty. ZooKeeper's resident memory includes
-garbage, so its live heap after a full collection is listed too. Snapshots are taken on an idle server.
-
-### Restart until the first read
-
-{restarts}
-The last column divides RaftKeeper's wall time by that of the row's server, over both restarts. Each restart is
-measured once.
-
-RaftKeeper loads a snapshot and replays the last {REPLAYED_ZNODES:,} creates, which is about half of the log between two
-snapshots with the default settings. A tree of less than twice that size is replayed in full. RaftKeeper's znodes were
-created in multis, and ZooKeeper's one by one.
-SIGTERM takes no snapshot unless `snapshot.on_exit` is
-set, so both restarts do the same work. The node also verifies its older log while it loads the snapshot. Both servers
-have their default settings. Files are read from the page cache if they are in it.
-RaftKeeper writes its log with direct I/O, so its first restart reads the log from the disk.
-
-### Environment
-
-{environment}"""
+    return f"{memory}\n\nRestart until the first read, wall time / CPU time\n\n{restarts}"
 
 
 def _memory_row(result: TreeResult, memory: Memory) -> tuple[str, ...]:
-    heap, snapshot = memory.live_heap, result.snapshot
+    snapshot = result.snapshot
     return (
         f"{result.znodes:,}",
         result.server,
         _mib(memory.resident_full),
-        f"{(memory.resident_full - memory.resident_empty) / result.znodes:,.0f}",
-        "" if heap is None else f"{_mib(heap)} ({heap / result.znodes:,.0f} bytes per znode)",
-        ""
-        if snapshot is None
-        else f"{_mib(snapshot.file_bytes)} in {snapshot.wall_s:.1f} s ({snapshot.znodes:,} znodes)",
+        f"{(memory.resident_full - memory.resident_empty) / result.znodes:,.0f} B",
+        "" if memory.live_heap is None else _mib(memory.live_heap),
+        "" if snapshot is None else f"{_mib(snapshot.file_bytes)}, {snapshot.wall_s:.1f} s",
     )
 
 
-def _restart_row(result: TreeResult, current: TreeResult | None) -> tuple[str, ...]:
-    def total_s(one: TreeResult) -> float:
-        return one.after_kill.wall_s + one.after_stop.wall_s
-
+def _restart_row(result: TreeResult) -> tuple[str, ...]:
     restarts = (result.after_kill, result.after_stop)
     return (
         f"{result.znodes:,}",
         result.server,
-        *(f"{restart.wall_s:.1f} s ({restart.cpu_s:.1f} s of CPU)" for restart in restarts),
-        "" if current is None or current is result else f"{total_s(current) / total_s(result):.2f}",
+        *(f"{restart.wall_s:.1f} / {restart.cpu_s:.1f} s" for restart in restarts),
     )
 
 
@@ -271,34 +235,37 @@ def main() -> None:
     directory: Path = arguments.directory.resolve()
     directory.mkdir(parents=True, exist_ok=True)
     started = time.monotonic()
-    described = {
-        "date": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()),
-        **machine.describe(directory),
-        "ZooKeeper": f"{machine.ZOOKEEPER_VERSION}, a heap of at least 4 GiB, fsync on",
-    }
-    results: list[TreeResult] = []
-    notes: list[str] = []
+    measured: list[TreeResult] = []
+    skipped: list[str] = []
 
     def feasible(kind: str, sizes: Sequence[int]) -> Iterator[int]:
         for znodes in sorted(set(sizes)):
             if shortage := find_shortage(kind, znodes, directory):
                 print(shortage, flush=True)
-                notes.append(shortage)
+                skipped.append(shortage)
             else:
                 yield znodes
 
     def record(result: TreeResult) -> None:
-        print(f"[{time.monotonic() - started:6.1f} s] {result}", flush=True)
-        results.append(result)
-        # Rewrite the report after each result, so that the results so far are saved if the run is interrupted.
-        write_section(arguments.output, render(results, notes, described))
+        elapsed_s = time.monotonic() - started
+        print(f"[{elapsed_s:6.1f} s] {result.server}, {result.znodes:,} znodes", flush=True)
+        measured.append(result)
 
     sizes = list(feasible("raftkeeper", arguments.millions))
-    for znodes in list(feasible("zookeeper", arguments.zookeeper_millions)):
-        record(measure_zookeeper(directory, znodes))
-    for result in measure_node(directory, sizes, arguments.baseline):
-        record(result)
-    print(render(results, notes, described))
+    is_complete = False
+    try:
+        for znodes in list(feasible("zookeeper", arguments.zookeeper_millions)):
+            record(measure_zookeeper(directory, znodes))
+        for result in measure_node(directory, sizes, arguments.baseline):
+            record(result)
+        is_complete = True
+    finally:
+        # The largest tree takes longest and is the most likely to fail, so keep the results before it.
+        if measured:
+            trees = [asdict(result) for result in measured]
+            data = {"trees": trees, "skipped": skipped, "is_complete": is_complete}
+            path = results.save("trees", data)
+            print(f"{render(measured)}\n\nSaved in {path}")
 
 
 def _arguments() -> argparse.Namespace:
@@ -342,7 +309,6 @@ def _arguments() -> argparse.Namespace:
         default=servers.REPOSITORY / "build" / "bench",
         help="data directory for the servers, on the disk to be measured",
     )
-    parser.add_argument("--output", type=Path, default=PAGE, help="the page to update")
     return parser.parse_args()
 
 

@@ -1,4 +1,4 @@
-"""Measure failover times. Run from bench/: `python -m failover --docs ../docs/internals`.
+"""Measure failover times. Run from bench/: `python -m failover`.
 
 ZooKeeper needs Java and Maven; use --only raftkeeper to skip it. Partitions are measured only when
 run as root.
@@ -9,10 +9,10 @@ from __future__ import annotations
 import argparse
 import asyncio
 import sys
-from pathlib import Path
+from dataclasses import asdict
 
 import machine
-from pages import MEASUREMENTS, write_section
+import results
 
 from harness.cluster import SERVERS, Ensemble
 
@@ -35,11 +35,11 @@ BLOCK = 10
 
 async def measure(systems: list[System], arguments: argparse.Namespace) -> dict[System, Results]:
     """Measure the systems in turns, so that changes in machine load affect all of them equally."""
-    results = {system: Results() for system in systems}
+    measured = {system: Results() for system in systems}
     # Leader freezes and leadership transfers are measured in the first iteration, so the loop must run once even if
     # no kills are requested.
     for begin in range(0, max(arguments.kills, 1), BLOCK):
-        for system, own in results.items():
+        for system, own in measured.items():
             _log(system.title)
             with Ensemble(server=SERVERS[system.kind]) as ensemble:
                 count = min(BLOCK, arguments.kills - begin)
@@ -48,7 +48,7 @@ async def measure(systems: list[System], arguments: argparse.Namespace) -> dict[
                     own.freezes = await measure_freezes(ensemble, arguments.freezes, _log)
                 if begin == 0 and system.kind == "raftkeeper":
                     own.transfers = await measure_transfers(ensemble, arguments.transfers, _log)
-    return results
+    return measured
 
 
 def _add(total: Gaps, more: Gaps) -> None:
@@ -63,22 +63,19 @@ def main() -> int:
     parser.add_argument("--transfers", type=int, default=30)
     parser.add_argument("--partitions", type=int, default=10)
     parser.add_argument("--only", choices=SERVERS)
-    parser.add_argument("--docs", type=Path, help=f"update {MEASUREMENTS} in this directory")
     arguments = parser.parse_args()
     machine.require_release_build()
-    provenance = machine.provenance("make bench NAME=failover")
     systems = [system for system in SYSTEMS if arguments.only in {None, system.kind}]
-    results, failed = asyncio.run(measure(systems, arguments)), False
+    measured = asyncio.run(measure(systems, arguments))
+    failed = False
     for system in (system for system in systems if system.kind == "raftkeeper"):
         try:
-            results[system].partitions = measure_partitions(arguments.partitions)
+            measured[system].partitions = measure_partitions(arguments.partitions)
         except MeasurementError as error:
             failed = True
             print(f"partition measurement failed: {error}", file=sys.stderr)
-    page = render(results, provenance)
-    print(page)
-    if arguments.docs:
-        write_section(arguments.docs / MEASUREMENTS, page)
+    path = results.save("failover", {system.title: asdict(own) for system, own in measured.items()})
+    print(f"{render(measured)}\n\nSaved in {path}")
     return 1 if failed else 0
 
 

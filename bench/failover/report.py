@@ -1,56 +1,23 @@
-"""Render the measurements as a section of docs/internals/measurements.md."""
+"""Formats the results for a terminal of 80 columns."""
 
 from __future__ import annotations
 
 import statistics
 from collections.abc import Iterator, Mapping
 
-import machine
-from pages import table
-
-from raftkeeper.server.settings.config import Config
+from raftkeeper.cli.output import format_table
 
 from .measure import Results, System
 
-HEADER = ("leader fault", "system", "runs", "raw, median / worst", "kazoo, median / worst")
-TRANSFERS_HEADER = ("system", "transfers", "gap, median / worst", "writes", "failed writes")
+HEADER = ("LEADER FAULT", "SYSTEM", "RUNS", "RAW CLIENT", "KAZOO")
+TRANSFERS_HEADER = ("SYSTEM", "TRANSFERS", "GAP", "WRITES", "FAILED WRITES")
 
 
-def render(results: Mapping[System, Results], provenance: str) -> str:
-    """Return the page as Markdown."""
-    ensemble = Config().ensemble
-    return f"""\
-## Failover time
-
-{provenance}
-Three RaftKeeper nodes and three ZooKeeper {machine.ZOOKEEPER_VERSION} servers took turns on one machine, with fsync.
-
-RaftKeeper's election timeout is {ensemble.election_ticks * ensemble.tick_ms:,} ms, its default.
-ZooKeeper has the timeouts of its sample configuration (`tickTime=2000`,
-`syncLimit=5`), and notices a silent leader sooner if you lower them.
-
-### Loss of the leader
-
-A gap lasts from the fault until a surviving member acknowledges a write that was sent after the fault. *Raw* is a
-client that writes continuously and reconnects within 5 ms. *kazoo* uses that library's default backoff. Both are
-connected to a surviving member. The leader's own clients wait longer: see the
-[availability budget](#availability-budget).
-
-{table(HEADER, _fault_rows(results))}
-The followers notice a killed leader at once, because the kernel resets its connections. They notice a frozen or
-partitioned leader only after a random time between one and two election timeouts. The faults follow each other
-without a pause.
-
-Partitions drop all packets between the leader and its followers. They need the testbed of the
-[fault tests](faults.md), and are measured only for RaftKeeper. Their gap is the longest interval between
-acknowledgements around the fault.
-
-### Leadership transfers
-
-Three clients write at each member. The gap is the longest interval between acknowledgements at any of them. A write
-also counts as failed if it lost its connection.
-
-{table(TRANSFERS_HEADER, _transfer_rows(results))}"""
+def render(results: Mapping[System, Results]) -> str:
+    """Return a table of the leader's faults, and one of the leadership transfers."""
+    faults = format_table([HEADER, *_fault_rows(results)])
+    transfers = format_table([TRANSFERS_HEADER, *_transfer_rows(results)])
+    return f"Gaps between writes, median / worst\n\n{faults}\n\n{transfers}"
 
 
 def _fault_rows(results: Mapping[System, Results]) -> Iterator[list[str]]:

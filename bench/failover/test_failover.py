@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from pages import MEASUREMENTS, write_section
 
 from .clients import Write, Writes
 from .measure import RAFTKEEPER, Gaps, Results, Transfers
@@ -21,11 +20,10 @@ def test_report_shows_the_median_and_the_worst_case_of_what_was_measured() -> No
             transfers=Transfers([3.0], 1, 2000),
         ),
     }
-    rows = [line for line in render(results, "").splitlines() if "| RaftKeeper" in line]
-    assert rows == [
-        "| killed (SIGKILL) | RaftKeeper | 1 | 1 / 1 ms | 2 / 2 ms |",
-        "| partitioned | RaftKeeper | 3 | 6 / 1,007 ms | 8 / 9 ms |",
-        "| RaftKeeper | 1 | 3 / 3 ms | 2,000 | 1 |",
+    assert [line for line in render(results).splitlines() if "RaftKeeper" in line] == [
+        "killed (SIGKILL)  RaftKeeper  1     1 / 1 ms      2 / 2 ms",
+        "partitioned       RaftKeeper  3     6 / 1,007 ms  8 / 9 ms",
+        "RaftKeeper  1          3 / 3 ms  2,000   1",
     ]
 
 
@@ -49,14 +47,3 @@ def test_partition_benchmark_is_skipped_when_tools_are_missing(
     stderr = capfd.readouterr().err
     assert stderr.startswith("skipping partitions, which this machine does not support:")
     assert stderr.count("\n") == 1
-
-
-def test_report_replaces_only_its_own_section(tmp_path: Path) -> None:
-    recorded = (Path(__file__).parents[2] / "docs/internals" / MEASUREMENTS).read_text()
-    start, end = (recorded.index(f"## {title}") for title in ("Failover time", "Availability"))
-    page, report = tmp_path / MEASUREMENTS, render({}, "Measured today.")
-    write_section(page, report)
-    assert page.read_text() == report
-    page.write_text(recorded)
-    write_section(page, report)
-    assert page.read_text() == f"{recorded[:start]}{report}\n{recorded[end:]}"
