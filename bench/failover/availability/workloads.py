@@ -116,15 +116,16 @@ class ClickHouseReplica:
         settings = f"<sessions_path>/clickhouse/sessions/{number}</sessions_path>"
         self.process = Engine(directory / f"clickhouse{number}", [CLIENT_PORT], settings)
         self.process.keeper_hosts = hosts
+        self.process.shard = f"s{number}"
+        self.process.replica = f"r{number}"
         self.process.environment["CHDB_AS_SERVER"] = "1"
-        self._number = number
         self._long_query = long_query
         self._values = itertools.count()
 
     def prepare(self) -> None:
-        number, query = self._number, self.process.query
+        query = self.process.query
         query(
-            f"CREATE DATABASE db ENGINE = Replicated('/db', 's{number}', 'r{number}') "
+            "CREATE DATABASE db ENGINE = Replicated('/db', '{shard}', '{replica}') "
             "SETTINGS max_retries_before_automatic_recovery = 0"
         )
         query("SET distributed_ddl_task_timeout = 0, async_insert = 0")
