@@ -57,9 +57,18 @@ class Deployment(ABC):
     async def add(self, slot: int) -> None:
         """Start an empty server, and make it a voter."""
 
-    @abstractmethod
     async def remove(self, slot: int) -> None:
         """Remove a follower, stop it and delete its data."""
+        await self.begin_removal(slot)
+        await self.finish_removal(slot)
+
+    @abstractmethod
+    async def begin_removal(self, slot: int) -> None:
+        """Take the steps of `remove` that disconnect the member's clients."""
+
+    @abstractmethod
+    async def finish_removal(self, slot: int) -> None:
+        """Take the remaining steps of `remove`."""
 
 
 class _RaftKeeperDeployment(Deployment):
@@ -70,9 +79,11 @@ class _RaftKeeperDeployment(Deployment):
     async def add(self, slot: int) -> None:
         await self._ensemble.admin("member", "promote", str(await self._ensemble.join(slot)))
 
-    async def remove(self, slot: int) -> None:
+    async def begin_removal(self, slot: int) -> None:
+        await self._ensemble.post(slot, admin_routes.DRAIN.path, {})
+
+    async def finish_removal(self, slot: int) -> None:
         ensemble = self._ensemble
-        await ensemble.post(slot, admin_routes.DRAIN.path, {})
         await ensemble.admin("member", "remove", str(await ensemble.member_id(slot)))
         ensemble.leave(slot)
 
@@ -112,12 +123,13 @@ class _ZooKeeperDeployment(Deployment):
         self._servers[slot] = _SlotZooKeeper(self.testbed, slot, self.members).launch()
         await self._reconfigure(joining=_server_line(slot))
 
-    async def remove(self, slot: int) -> None:
+    async def begin_removal(self, slot: int) -> None:
         await self._reconfigure(leaving=str(slot))
         self.members.remove(slot)
-        server = self._servers.pop(slot)
-        await asyncio.to_thread(server.stop)
-        shutil.rmtree(server.directory)
+        await asyncio.to_thread(self._servers[slot].stop)
+
+    async def finish_removal(self, slot: int) -> None:
+        shutil.rmtree(self._servers.pop(slot).directory)
 
     async def _reconfigure(self, joining: str | None = None, leaving: str | None = None) -> None:
         leader, _ = await self.wait_for_roles()

@@ -68,7 +68,8 @@ async def _scale(scene: Scene) -> None:
         await scene.deployment.add(spare)
     await scene.deployment.remove(SPARES[-1])
     async with scene.long_query.running():
-        await scene.deployment.remove(scene.slot)
+        await scene.deployment.begin_removal(scene.slot)
+    await scene.deployment.finish_removal(scene.slot)
 
 
 async def _kill(scene: Scene) -> None:
