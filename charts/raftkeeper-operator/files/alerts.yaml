@@ -45,7 +45,7 @@
     severity: warning
     raftkeeper_cluster: "{{ $labels.cluster }}"
   annotations:
-    summary: "{{ $labels.namespace }}/{{ $labels.cluster }} failed its latest backup"
+    summary: "{{ $labels.namespace }}/{{ $labels.cluster }} is not being backed up: {{ $labels.reason }}"
     runbook: docs/runbook/backup-failed.md
 - alert: RaftKeeperCertificatesInvalid
   # The operator reissues the expired certificates of a hibernated cluster when it wakes up.

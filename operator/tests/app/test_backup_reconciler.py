@@ -319,6 +319,32 @@ async def test_cluster_status_reports_the_latest_backup(api: FakeApi, kube: Kube
     assert last_backup(None, {"lastBackup": {"name": "b"}}) == {"lastBackup": {"name": "b"}}
 
 
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        ({"schedule": "0 3 31 2 *"}, ("False", "ScheduleInvalid")),
+        ({"schedule": "0 3 31 2 *", "suspend": True}, ("True", "LastBackupSucceeded")),
+    ],
+)
+async def test_earlier_success_does_not_hide_an_invalid_schedule(
+    api: FakeApi, kube: Kube, spec: Object, expected: tuple[str, str]
+) -> None:
+    put_backup(api)
+    await reconcile_backups(kube, observation())
+    await end_job(api, kube, "b-backup", json.dumps(RESULT))
+    await reconcile_backups(kube, observation())
+    api.put(
+        {
+            "apiVersion": "raftkeeper.io/v1",
+            "kind": "RaftKeeperBackupSchedule",
+            "metadata": {"namespace": "default", "name": "nightly"},
+            "spec": {"cluster": "zoo", "destination": DESTINATION, **spec},
+        }
+    )
+    observed, _ = await reconcile_backups(kube, observation())
+    assert backup_condition(observed.backups, {})[1:3] == expected
+
+
 async def lose_status(api: FakeApi, kube: Kube, result: Object, name: str = "b") -> Object:
     """Finish the backup `b`, and create it again as `name` without its status. Return that status."""
     await start_job(api, kube)

@@ -93,7 +93,7 @@ def _schedule_condition(observed: ObservedBackups, schedule: ObservedSchedule) -
 def backup_condition(
     observed: ObservedBackups | None, before: Mapping[str, Any], error: str = ""
 ) -> Verdict:
-    """Compute the BackupHealthy condition from the latest finished backup.
+    """Compute the BackupHealthy condition from the schedules and the latest finished backup.
 
     If the backups could not be listed, keep the previous condition, unless the `error` is permanent.
     """
@@ -102,6 +102,9 @@ def backup_condition(
         return kind, "False", "BackupFailed", f"backups cannot be reconciled: {error}"
     if observed is None and before:
         return kind, before["status"], before["reason"], before.get("message", "")
+    # An invalid schedule starts no backup that could fail, so an old success would be reported forever.
+    if invalid := _invalid_schedule(observed):
+        return kind, "False", "ScheduleInvalid", invalid
     ended = _finished(observed)
     if not ended:
         return kind, "Unknown", "NoBackup", "there is no backup of this cluster"
@@ -119,6 +122,17 @@ def last_backup(observed: ObservedBackups | None, before: Mapping[str, Any]) -> 
         return {"lastBackup": {"name": newest.name, "at": timestamp(newest.completed_ms)}}
     kept = before.get("lastBackup") if observed is None else None
     return {"lastBackup": kept} if kept else {}
+
+
+def _invalid_schedule(observed: ObservedBackups | None) -> str:
+    """Describe the first invalid schedule that is not suspended, or return "" if there is none."""
+    if observed is None:
+        return ""
+    for schedule in observed.schedules:
+        _, _, reason, message = _schedule_condition(observed, schedule)
+        if reason == "ScheduleInvalid":
+            return f"schedule {schedule.name} starts no backups: {message}"
+    return ""
 
 
 def _finished(observed: ObservedBackups | None) -> list[ObservedBackup]:
