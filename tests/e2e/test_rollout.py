@@ -73,7 +73,6 @@ def test_configuration_change_restarts_every_member(ensemble: Ensemble, load: Lo
     print(report)
 
 
-@pytest.mark.ci
 @pytest.mark.shared
 def test_bad_image_is_rolled_back_after_the_first_pod(
     ensemble: Ensemble, load: Load, other_image: str

@@ -161,7 +161,7 @@ class Ensemble:
     def published_ips(self) -> str:
         """Return `published_hosts` as cluster IPs, for clients that must keep their sessions when a zone stops.
 
-        The test cluster has no DNS cache, so a third of their queries would go to the silent node.
+        The test cluster has no node-local DNS cache, so a third of their queries would go to the silent node.
         """
         names = (host.partition(".")[0] for host in self.published_hosts().split(","))
         services = (self.api.get("services", self.namespace, name) for name in names)

@@ -1,5 +1,6 @@
 """Add-ons of the local cluster: CoreDNS and the storage class."""
 
+import os
 from pathlib import Path
 
 from e2e.framework import archive
@@ -11,7 +12,8 @@ from e2e.providers.local.node import PAUSE_IMAGE
 
 COREDNS_IMAGE = "localhost/coredns:e2e"
 
-# Resolve only cluster names, because the tests need no others. CoreDNS does not cache them.
+# Resolve only cluster names, because the tests need no others. Cache answers for 30 s, as Kubernetes' usual Corefile
+# does: a restarted pod's name then resolves to its old address for a while, and a new name to nothing.
 COREFILE = """cluster.local:53 in-addr.arpa:53 {
     errors
     health
@@ -19,6 +21,7 @@ COREFILE = """cluster.local:53 in-addr.arpa:53 {
     kubernetes cluster.local in-addr.arpa {
         ttl 30
     }
+    cache 30
     loadbalance
 }
 .:53 {
@@ -27,6 +30,11 @@ COREFILE = """cluster.local:53 in-addr.arpa:53 {
     }
 }
 """
+# A cached "no such name" delays each new member by up to 30 s, which the CI subset cannot afford. This keeps it for
+# 1 s, the shortest that CoreDNS allows, and still keeps addresses for 30 s. 9984 is the default capacity.
+SHORT_NEGATIVE_CACHE = """cache 30 {
+        denial 9984 1
+    }"""
 
 
 def images() -> list[Path]:
@@ -99,6 +107,8 @@ def _dns_account() -> list[Object]:
 
 def _dns_config() -> Object:
     corefile = COREFILE.replace("cluster.local", OWN.domain)
+    if os.environ.get("RAFTKEEPER_E2E_NEGATIVE_CACHE") == "0":
+        corefile = corefile.replace("cache 30", SHORT_NEGATIVE_CACHE)
     for site in SITES if OWN in SITES else ():
         if site != OWN:
             corefile += f"{site.domain}:53 {{\n    forward . {site.dns_address}\n}}\n"
