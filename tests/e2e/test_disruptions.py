@@ -1,6 +1,8 @@
 """Tests of the operator during node drains, and with thousands of unrelated pods."""
 
 import threading
+import time
+from functools import partial
 
 from e2e.framework.api import Api, Object
 from e2e.framework.ensemble import (
@@ -15,9 +17,12 @@ from e2e.framework.images import NEXT_NODE_IMAGE, NODE_IMAGE
 from e2e.framework.provider import Provider
 from e2e.framework.shell import run
 from e2e.load import Load
+from harness.polling import wait_until
 
 DRAIN_TIMEOUT_S = 240
 ROLLOUT_TIMEOUT_S = 420
+EVICTION_ROUNDS = 5
+EVICTION_INTERVAL_S = 0.1
 UNRELATED_PODS = 3_000
 CREATORS = 8
 
@@ -57,6 +62,50 @@ def test_node_drain_during_an_upgrade_disrupts_one_member_at_a_time(
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
     print(report)
+
+
+def test_evicting_every_voter_as_fast_as_the_budget_allows_loses_no_write_or_session(
+    ensemble: Ensemble, load: Load
+) -> None:
+    """Each voter returns with a new IP address, while the DNS cache still has its old one."""
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    load.start(ensemble.host, NODE_IMAGE)
+    voters = [member.pod for member in ensemble.voters()]
+    with AvailabilityWatch(ensemble) as watch:
+        for _ in range(EVICTION_ROUNDS):
+            remaining = set(voters)
+            while remaining:
+                evicted = wait_until(
+                    partial(evict_next, ensemble, remaining),
+                    f"the budget to allow the eviction of one of {sorted(remaining)}",
+                    timeout_s=DRAIN_TIMEOUT_S,
+                    interval_s=EVICTION_INTERVAL_S,
+                    retry_on=(AssertionError,),
+                )
+                remaining.remove(evicted)
+        ensemble.wait_settled(3)
+    report = load.finish(ensemble.addresses())
+    print(report, *report.counts["long_gaps"], sep="\n")
+    assert report.counts["expired"] == 0, report
+    assert len(watch.most_unavailable) == 1, (
+        f"unavailable at the same time: {watch.most_unavailable}"
+    )
+
+
+def evict_next(ensemble: Ensemble, remaining: set[str]) -> str | None:
+    """Try to evict one of the `remaining` pods, and return its name if the budget allows that.
+
+    The leader is last, which is the worst order: the two that must then elect a leader have both just restarted.
+    """
+    leader = ensemble.leader()
+    name = min(remaining, key=lambda pod: (pod == leader, pod))
+    pod = next((pod for pod in ensemble.pods() if name_of(pod) == name), None)
+    # The budget does not protect a pod that is still starting, so its eviction would test nothing.
+    if pod is None or not is_ready(pod) or not ensemble.api.evict(pod):
+        return None
+    print(time.strftime("%H:%M:%S"), "evicted", name, "(the leader)" if name == leader else "")
+    return name
 
 
 def test_scaling_works_with_thousands_of_unrelated_pods(

@@ -66,6 +66,7 @@ class Load:
             "error_count": sum(record.error_count for record in records),
             "errors": errors + [f"a writer crashed: {error!r}" for error in died if error],
             "gap_max_ms": max(record.gap_max_ms for record in records),
+            "long_gaps": sorted(gap for record in records for gap in record.long_gaps),
             "finished": bool(self._findings),
             **self._findings,
         }

@@ -21,6 +21,9 @@ RECONNECT_PAUSE_S = 0.05
 RECONNECT_PAUSE_MAX_S = 0.5
 # Maximum number of error messages to keep. Further errors are only counted.
 ERRORS_KEPT_MAX = 20
+# A wait for an acknowledgement that lasts this long is listed in the report, up to a limit for each writer.
+LONG_GAP_MS = 500
+LONG_GAPS_KEPT_MAX = 100
 
 
 @dataclass(slots=True)
@@ -40,6 +43,8 @@ class Record:
     errors: list[str] = field(default_factory=list)
     error_count: int = 0
     gap_max_ms: int = 0
+    long_gaps: list[str] = field(default_factory=list)
+    """The end and the duration of each long wait for an acknowledgement."""
     last_set: int = 0
     last_set_sent: int = 0
 
@@ -155,4 +160,6 @@ class Writer:
         gap = round((now - self._last_response) * 1000)
         if gap > self.record.gap_max_ms:
             self.record.gap_max_ms = gap
+        if gap >= LONG_GAP_MS and len(self.record.long_gaps) < LONG_GAPS_KEPT_MAX:
+            self.record.long_gaps.append(f"{time.strftime('%H:%M:%S')} {gap} ms")
         self._last_response = now
