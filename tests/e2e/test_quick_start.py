@@ -1,4 +1,4 @@
-"""A test of the README's Kubernetes commands, as written, with one schedulable node."""
+"""Tests of the README's Kubernetes commands and the applications' examples, as written, with one schedulable node."""
 
 import re
 import shlex
@@ -47,7 +47,8 @@ def bare_cluster(
         if KIND in kubectl(provider, "get", "crd"):  # the clusters' finalizers need the operator
             kubectl(provider, "delete", KIND, "--all", "--all-namespaces")
         kubectl(provider, "delete", "--ignore-not-found", "-f", "install.yaml")
-        kubectl(provider, "delete", "pvc,secret", "--selector=raftkeeper.io/cluster=zoo")
+        kubectl(provider, "delete", "pvc,secret", "--selector=raftkeeper.io/cluster")
+        kubectl(provider, "delete", "--ignore-not-found", "configmap", "hbase-zookeeper")
 
     uninstall()
     others = [name_of(node) for node in api.list("nodes")][:-1]
@@ -68,3 +69,18 @@ def test_readme_commands_work_on_one_node(provider: Provider, api: Api) -> None:
     ensemble = Ensemble(api, "default", "zoo", images.NODE_IMAGE)
     ensemble.wait_settled(5, TIMEOUT_S)
     ensemble.wait_for_message("NodeFaultTolerant", "runs 5 of 5 voters")
+
+
+@pytest.mark.usefixtures("bare_cluster")
+def test_clickhouse_and_hbase_examples_become_ready_on_one_node(
+    provider: Provider, api: Api
+) -> None:
+    install_operator, *_ = readme_commands("kubectl")
+    kubectl(provider, *install_operator)
+    applications = ("clickhouse", "hbase")
+    for application in applications:
+        kubectl(provider, "apply", "-f", f"examples/{application}.yaml")
+    for application in applications:
+        ensemble = Ensemble(api, "default", f"{application}-keeper", images.NODE_IMAGE)
+        ensemble.wait_settled(3, TIMEOUT_S)
+        ensemble.wait_for_message("NodeFaultTolerant", "runs 3 of 3 voters")
