@@ -22,6 +22,7 @@ PYTHONS = {f"python{version}": f"python={version}.* python-gil" for version in (
 
 # The packages that provide a program or a file, if they have another name. The default source is Debian.
 CONDA = PYTHONS | {"helm": "kubernetes-helm"}
+CONDA |= {"prometheus": "prometheus"}  # Debian's build cannot discover targets in Kubernetes
 CONDA |= {
     name: name
     for name in ("actionlint", "cargo-deny", "cargo-llvm-cov", "docker-compose", "rclone", "syft")
@@ -148,7 +149,7 @@ LONG = (
         "e2e-full",
         "All end-to-end tests",
         (f"{WHEEL} engine", CAN_RUN_KUBERNETES, f"{WHEEL} e2e MARK=all"),
-        f"{FOR_KUBERNETES} javac mvn",
+        f"{FOR_KUBERNETES} javac mvn prometheus",
     ),
     Stage(
         "oldest-rust", "A check with the oldest supported Rust", (f"{SOURCES} oldest-rust",), BASIC

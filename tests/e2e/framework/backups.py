@@ -16,11 +16,11 @@ def data_size_of(ensemble: Ensemble) -> dict[str, float]:
     return {line[0]: float(line[1]) for line in lines if line and line[0] in wanted}
 
 
-def make_backup(ensemble: Ensemble, name: str, destination: Object) -> None:
+def make_backup(ensemble: Ensemble, name: str, destination: Object, **spec: object) -> None:
     body = {
         **kind_of(),
         "metadata": {"name": name},
-        "spec": {"cluster": ensemble.name, "destination": destination},
+        "spec": {"cluster": ensemble.name, "destination": destination, **spec},
     }
     ensemble.api.create(BACKUPS, ensemble.namespace, body)
 

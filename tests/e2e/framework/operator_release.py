@@ -2,6 +2,8 @@
 
 import json
 
+import yaml
+
 from e2e.framework.api import Api, Object
 from e2e.framework.cache import REPOSITORY
 from e2e.framework.ensemble import is_ready, name_of
@@ -53,6 +55,14 @@ class Operator:
             stdin=json.dumps(values | overrides),
         )
         self.restart(int(str(overrides.get("replicas", REPLICAS))))
+
+    def render(self, **values: object) -> list[Object]:
+        """Return the objects of the operator chart with these values, without installing them."""
+        chart = REPOSITORY / "charts" / "raftkeeper-operator"
+        text = self._helm(
+            "template", self._release, chart, "--values", "-", stdin=json.dumps(values)
+        )
+        return [body for body in yaml.safe_load_all(text) if body]
 
     def uninstall(self) -> None:
         """Uninstall the operator chart, keeping the CRDs and clusters."""
@@ -107,8 +117,8 @@ class Operator:
             for status in pod.get("status", {}).get("containerStatuses", [])
         )
 
-    def _helm(self, *args: object, stdin: str | None = None) -> None:
-        run(
+    def _helm(self, *args: object, stdin: str | None = None) -> str:
+        return run(
             *[*self._provider.helm, f"--kubeconfig={self._provider.kubeconfig}"],
             *["--namespace", NAMESPACE, *args],
             stdin=stdin,
