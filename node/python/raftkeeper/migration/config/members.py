@@ -58,7 +58,8 @@ def put_members(
         translation.put("peer.address", own.address, origin)
         translation.put("ensemble.join", True, f"{origin}: this member does not vote")
         translation.add_task(
-            f"this member does not vote: add it with `raftkeeper member add {own.address}`"
+            f"this member does not vote: once it runs, add it on a voter's host with `raftkeeper member add "
+            f"{own.address} --token-file {TOKEN_FILE}`, with its peer.address if you change that"
         )
         return
     voters = [member for member in members if member.votes]
@@ -117,6 +118,11 @@ def _put_peer(
     if authenticates or is_unprotected:
         translation.put("peer.secret_file", SECRET_FILE, "authenticates members to each other")
         files.append(SECRET_FILE)
+    elif not is_local and not translation.get("peer.tls_names"):
+        translation.changes.append(
+            "the peer port listens on all addresses, and any certificate that peer.tls_ca has signed can act as a "
+            "member. If that CA also signs other certificates, set peer.secret_file"
+        )
     for file in files:
         translation.add_task(
             f"create {file} with `raftkeeper secret create`, and copy it to all members",

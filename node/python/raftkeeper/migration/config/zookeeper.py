@@ -5,6 +5,7 @@ without an
 equivalent.
 """
 
+import re
 from pathlib import Path
 
 from raftkeeper.migration.config.members import ALL_ADDRESSES, put_members, wildcard_address
@@ -133,21 +134,20 @@ def _put_client_ports(
 
 
 def _put_tls(translation: Translation, reader: SettingReader, section: str, prefix: str) -> None:
-    """Translate a keystore and truststore to PEM paths, and add a task for each file that must be converted."""
+    """Translate a keystore and truststore to PEM paths, and add a task for creating each file.
+
+    Even a PEM file is copied, because ZooKeeper's directory is private to its user, and is deleted with it.
+    """
     check_tls(translation, reader, prefix)
-    for store, key in (("keyStore", "tls_certificate"), ("trustStore", "tls_ca")):
+    for store, kind in (("keyStore", "certificate"), ("trustStore", "ca")):
         name = f"{prefix}.{store}.location"
         location = reader.text(name)
-        if location.endswith(".pem"):
-            translation.put(f"{section}.{key}", location, name)
-            continue
-        pem = f"{location.rpartition('.')[0] or location}.pem"
-        if not location:
-            pem = f"/etc/raftkeeper/{section}-{key.removeprefix('tls_')}.pem"
-        translation.put(f"{section}.{key}", pem, name)
+        pem = f"/etc/raftkeeper/{section}-{kind}.pem"
+        translation.put(f"{section}.tls_{kind}", pem, name)
         source_hint = f"from {location}" if location else f"({name} is not set)"
         translation.add_task(
-            f"create {pem} {source_hint}; see docs/migrating/from-zookeeper.md#certificates",
+            f"create {pem} {source_hint}, readable by the node's user, and replace it at each renewal; see "
+            "docs/migrating/from-zookeeper.md#certificates",
             host_only=True,
         )
 
@@ -221,7 +221,11 @@ def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path
     retain = reader.number("autopurge.snapRetainCount", 0)
     if retain:
         translation.put("snapshot.retain", max(3, retain), "autopurge.snapRetainCount")
-    if reader.number("autopurge.purgeInterval", 0) <= 0:
+    # The number is in hours, unless it has one of the units that ZooKeeper 3.10 added.
+    interval = reader.text("autopurge.purgeInterval", "0")
+    if not (found := re.fullmatch(r"(?i)([+-]?\d+)\s*(?:ms|s|m|h|d)?", interval)):
+        raise reader.error("autopurge.purgeInterval", interval, "expected a value such as 1 or 30m")
+    if int(found[1]) <= 0:
         translation.changes.append(
             "autopurge.purgeInterval is not set, so ZooKeeper kept all snapshots and logs; "
             "RaftKeeper keeps only the most recent snapshots (snapshot.retain sets how many)"
@@ -248,6 +252,11 @@ def _put_http(translation: Translation, reader: SettingReader) -> None:
         )
         reject_if_set(
             translation, reader, {"admin.forceHttps": NO_HTTPS, "admin.needClientAuth": NO_HTTPS}
+        )
+    else:
+        translation.changes.append(
+            "admin.enableServer = false: the metrics port also serves the commands in four_letter.whitelist at "
+            "/commands, without authentication"
         )
     origin = "admin.serverPort" if has_admin else "metricsProvider.httpPort"
     translation.put("http.listen", admin_host if has_admin else metrics_host, WILDCARD_ORIGIN)

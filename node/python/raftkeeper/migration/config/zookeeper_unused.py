@@ -110,8 +110,8 @@ UNUSED: UnusedTable = (
     (
         "quorum.auth.* quorum.cnxn.threads.size",
         (
-            "not supported; to authenticate members, set peer.kerberos_keytab (Kerberos) or "
-            "peer.secret_file (shared secret)"
+            "members authenticate each other with peer.secret_file, which replaces a required "
+            "SASL login, or with peer.kerberos_keytab"
         ),
     ),
     ("audit.impl.class", "the audit log is always written to log.audit_file"),

@@ -138,15 +138,15 @@ def test_keystore_settings_are_translated_to_pem_settings(server: ServerFiles) -
         1,
     )
     assert (result["client.plaintext"], result["client.tls_port"]) == (False, 2281)
-    assert result["client.tls_certificate"] == "/tls/server.pem"
-    assert (result["client.tls_ca"], result["client.tls_client_auth"]) == ("/tls/ca.pem", "need")
-    assert (result["peer.tls_certificate"], result["peer.tls_ca"]) == (
-        "/tls/peer.pem",
-        "/tls/peers.pem",
-    )
+    for section in ("client", "peer"):
+        for kind in ("certificate", "ca"):
+            assert result[f"{section}.tls_{kind}"] == f"/etc/raftkeeper/{section}-{kind}.pem"
+    assert result["client.tls_client_auth"] == "need"
     assert result["peer.tls_names"] == ["a", "b"]
     assert "peer.secret_file" not in result.values
-    assert "create /tls/server.pem from /tls/server.jks" in result.comment
+    assert "create /etc/raftkeeper/client-certificate.pem from /tls/server.jks" in result.comment
+    assert "create /etc/raftkeeper/client-ca.pem from /tls/ca.pem" in result.comment
+    assert "can act as a member" not in result.comment
     assert "hunter2" not in result.text
 
 
@@ -434,10 +434,45 @@ def test_sasl_user_named_super_is_reported_but_not_made_a_superuser(
     assert "auth.super_user" not in result.values
 
 
-def test_relative_certificate_path_produces_a_warning(server: ServerFiles) -> None:
+def test_relative_keytab_path_produces_a_warning(server: ServerFiles) -> None:
     """A relative path would break, because RaftKeeper runs in a different working directory."""
-    result = server.translate("secureClientPort=2281\nssl.keyStore.location=conf/node.pem")
-    assert "make client.tls_certificate an absolute path" in result.comment
+    jaas = server.directory / "jaas.conf"
+    jaas.write_text('Server { Krb5LoginModule required keyTab="conf/zk.keytab"; };')
+    (server.directory / "java.env").write_text(
+        f'JVMFLAGS="-Djava.security.auth.login.config={jaas}"'
+    )
+    result = server.translate("clientPort=2181")
+    assert "make auth.kerberos_keytab an absolute path" in result.comment
+
+
+@pytest.mark.parametrize(
+    ("lines", "note"),
+    [
+        (
+            "server.1=a:2888:2 server.2=b:2888:2 sslQuorum=true ssl.quorum.hostnameVerification=false",
+            "can act as a member",
+        ),
+        (
+            "admin.enableServer=false metricsProvider.className=PrometheusMetricsProvider",
+            "/commands, without authentication",
+        ),
+    ],
+)
+def test_wider_exposure_than_on_zookeeper_is_noted(
+    server: ServerFiles, lines: str, note: str
+) -> None:
+    assert note in server.translate("\n".join(["clientPort=2181", *lines.split()]), 1).comment
+
+
+@pytest.mark.parametrize(
+    ("interval", "has_purged"),
+    [("30m", True), ("500ms", True), ("1D", True), ("12", True), ("0h", False), ("-1", False)],
+)
+def test_purge_interval_may_have_a_unit(
+    server: ServerFiles, interval: str, has_purged: bool
+) -> None:
+    result = server.translate(f"clientPort=2181\nautopurge.purgeInterval={interval}")
+    assert ("kept all snapshots" not in result.comment) == has_purged
 
 
 @pytest.mark.parametrize(
