@@ -329,6 +329,21 @@ def test_tools_diagnose_a_member_without_a_quorum(tmp_path: Path) -> None:
         assert overview.members[1].problems == ("has no leader",)
 
 
+def test_node_that_waits_to_join_is_not_taken_for_a_lost_quorum(tmp_path: Path) -> None:
+    with first_of_three(tmp_path) as node:
+        wait_for_state(node, "waiting_to_join")
+        client = EnsembleClient(Access((f"{node.host}:{node.admin_port}",), TOKEN, None, 0.5))
+
+        def find_leader() -> AdminError | None:
+            with pytest.raises(AdminError) as raised:
+                client.find_leader()
+            return None if raised.value.code == "UNREACHABLE" else raised.value
+
+        error = wait_until(find_leader)
+        assert "is not a member yet" in str(error)
+        assert "--endpoints" in error.hint
+
+
 def test_every_state_is_documented() -> None:
     page = (ROOT / "docs/operating/monitoring.md").read_text()
     assert [state for state in ServingState if f"\n| `{state}` |" not in page] == []

@@ -101,6 +101,13 @@ def _no_leader(overview: Overview) -> AdminError:
     has_response = overview.summary or any(one.code == "NOT_SERVING" for one in overview.failures)
     if not has_response or error.code != UNREACHABLE:
         return error
+    if overview.summary is None:
+        # A node that is starting or waiting to be added knows nothing about the ensemble's quorum.
+        return AdminError(
+            f"no endpoint is a running member of an ensemble: {error}",
+            code="NO_LEADER",
+            hint="pass the admin addresses of the existing members: --endpoints a:8081,b:8081,c:8081",
+        )
     if overview.leader_id:
         return AdminError(
             f"the leader is member {overview.leader_id}, which is not among the endpoints that responded",
