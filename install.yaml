@@ -2453,7 +2453,8 @@ spec:
                         type: array
                         maxItems: 64
                         description: Names of failed checks to accept, as status.import.message reports
-                          them.
+                          them. `clients` completes a takeover although sessions have not resumed, which
+                          those of ClickHouse never do.
                         x-kubernetes-list-type: set
                         items:
                           type: string

@@ -24,6 +24,8 @@ spec:
           # The cut-over points this Service at the new cluster.
           service: zookeeper
           serviceAccountName: keeper-import
+      # ClickHouse opens a new session instead of resuming its own, so it would be reported as missing.
+      # accept: [clients]
       # The cut-over scales the StatefulSet to zero. Until then, the new cluster admits no clients.
       cutOver: false
 ---

@@ -23,10 +23,12 @@ from harness.sim.loop import MachineLoop, SimLoop, Step
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CannotReach, Server
 from raftkeeper.migration.config.members import Member
+from raftkeeper.migration.learner.clients import SourceClients
 from raftkeeper.migration.learner.control import Side
 from raftkeeper.migration.learner.fence import Fence
 from raftkeeper.migration.learner.handover import Handover
 from raftkeeper.migration.learner.quorum_protocol import OBSERVER_ID
+from raftkeeper.migration.learner.routes import Failures, Route, Routes
 from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
 from raftkeeper.migration.live.mirror import AlreadyComplete, Mirror, ReleaseUnknown
 from raftkeeper.migration.live.ownership import Superseded
@@ -84,6 +86,14 @@ class Scenario:
     fence: type[Fence] = Fence
     watch_s: float = WATCH_S
     sync_limit_ms: int = 0
+    session_limit_s: float = 0
+    """How long the sessions survive without a server, or 0 for no limit."""
+    switch_s: float = COMMAND_S
+    """The duration of the first attempt's switch."""
+    missed: tuple[int, ...] = ()
+    """The servers whose addresses the first attempt's switch does not redirect."""
+    propagation_s: float = 0
+    """How long a switch takes to have an effect after its command has returned."""
 
 
 class Cutover:
@@ -96,6 +106,7 @@ class Cutover:
         self.steps = 0
         self.stops = list(scenario.stops)
         self.clients_reach: Side = "source"
+        self.missed: tuple[int, ...] = ()
         self.is_target_up = True
         self.owner: ModelMirror | None = None
         self.released: set[int] | None = None
@@ -131,7 +142,7 @@ class Cutover:
             raise Violation(LOST_WRITE)
         if has_two_holders or self.zab.reigns:
             raise Violation(TWO_HOLDERS)
-        if self.clients_reach != "target":
+        if self.clients_reach != "target" or self.missed:
             raise Violation("clients cannot reach the target")
         return self
 
@@ -247,12 +258,15 @@ class Tool:
         source = ModelEnsemble(
             clients, members, control := ModelControl(world), watch_s=world.scenario.watch_s
         )
-        # The timeouts of the model's sessions are the numbers of its writes.
-        preflight = ModelPreflight(
-            Server("rk"), lambda _: None, accepted=["sessions"], is_unattended=True
-        )
+        preflight = ModelPreflight(Server("rk"), lambda _: None, is_unattended=True)
         preflight.settings.sync_limit_ms = world.scenario.sync_limit_ms
-        handover = Handover(source, preflight, lambda _: None, new_fence=world.scenario.fence)
+        handover = Handover(
+            source,
+            preflight,
+            lambda _: None,
+            new_fence=world.scenario.fence,
+            new_clients=ModelClients,
+        )
         handover.cut_over()
         world.owner = ModelMirror(world)
         try:
@@ -281,6 +295,23 @@ class Tool:
 class ModelPreflight(Preflight):
     async def inspect(self, *_: object) -> list[Any]:  # type: ignore[override]
         return []
+
+
+class ModelClients(SourceClients):
+    @property
+    def _world(self) -> Cutover:
+        return cast("ModelControl", self._source.control).world
+
+    def limits_s(self) -> dict[str, float]:
+        # The timeouts of the model's sessions are the numbers of its writes.
+        limit_s = self._world.scenario.session_limit_s
+        return {"the session timeout": limit_s} if limit_s else {}
+
+    async def _probe(self, routes: Sequence[Route]) -> Failures:
+        world = self._world
+        await world.act(COMMAND_S)
+        missed = world.missed if world.clients_reach == "target" else world.zab.peers
+        return {Route(f"zk-{number}:2181"): "ZooKeeper still answers" for number in missed}
 
 
 class ModelControl:
@@ -317,7 +348,19 @@ class ModelControl:
         await self.world.act(COMMAND_S, lambda: [zab.start(zab.peers[m.number]) for m in members])
 
     async def switch(self, side: Side) -> None:
-        await self.world.act(COMMAND_S, lambda: setattr(self.world, "clients_reach", side))
+        world = self.world
+        is_first = side == "target" and not world.outcomes
+        delay_us = round(world.scenario.propagation_s * SECOND_US) if side == "target" else 0
+
+        def redirect() -> None:
+            world.clients_reach = side
+            world.missed = world.scenario.missed if is_first else ()
+
+        duration_s = world.scenario.switch_s if is_first else COMMAND_S
+        await world.act(duration_s, lambda: world.loop.after(delay_us, redirect))
+
+    async def routes(self, servers: Sequence[Route]) -> Routes:
+        return Routes(servers=servers)
 
 
 class ModelEnsemble(ZooKeeperEnsemble):
@@ -335,8 +378,8 @@ class ModelEnsemble(ZooKeeperEnsemble):
         self._world.step()
         return self._world.tool.handlers[-1]
 
-    async def count_connections(self) -> float:
-        return 0
+    async def count_connections(self, membership: str) -> float:
+        return 1
 
     async def running(self) -> set[str]:
         return {f"zk-{n}:2181" for n, peer in self._world.zab.peers.items() if peer.is_running}

@@ -178,6 +178,47 @@ def test_rehearsal_refuses_while_the_source_has_its_quorum(
     assert {peer.epoch for peer in run.zab.peers.values()} == {1}
 
 
+@pytest.mark.parametrize(
+    ("scenario", "reason"),
+    [
+        (
+            Scenario(3, missed=(2,)),
+            "lead to the target: zk-2:2181: ZooKeeper still answers. Correct",
+        ),
+        (Scenario(3, missed=(1, 2, 3)), "pass those to --route"),
+        (Scenario(3, missed=(2,), session_limit_s=3), "do not lead to the target"),
+        (Scenario(3, switch_s=14, session_limit_s=9), "the switch took 14.0 s"),
+        (Scenario(3, switch_s=14, session_limit_s=9, missed=(2,)), "the switch took 14.0 s"),
+        (
+            Scenario(3, stops=(Stop.SLOW,) * 3, switch_s=6, session_limit_s=15),
+            "without a server for 16.0 s",
+        ),
+    ],
+)
+def test_bad_switch_is_undone_while_the_source_has_its_quorum(
+    scenario: Scenario, reason: str
+) -> None:
+    run = Cutover(scenario).run()
+    assert reason in run.outcomes[0]
+    assert "The source serves again" in run.outcomes[0]
+    assert {peer.epoch for peer in run.zab.peers.values()} == {1}
+
+
+def test_slow_probe_counts_against_the_sessions() -> None:
+    class ProbesSlowly(Fence):
+        async def _switch(self) -> None:
+            self._clients.check_routes = lambda _: asyncio.sleep(10)
+            await super()._switch()
+
+    with pytest.raises(Violation, match=f"{NEVER_COMPLETES}.*the switch took 10.0 s"):
+        Cutover(Scenario(3, fence=ProbesSlowly, session_limit_s=9)).run()
+
+
+def test_switch_may_take_effect_late_and_does_not_count_against_the_sync_limit() -> None:
+    scenario = Scenario(3, switch_s=5, propagation_s=5, sync_limit_ms=4000, session_limit_s=29)
+    assert Cutover(scenario).run().outcomes == [""]
+
+
 def test_queued_stop_that_follows_an_abort_is_undone() -> None:
     scenario = Scenario(3, stops=stop_at(1, Stop.QUEUED))
     assert "The source serves again" in Cutover(scenario).run().outcomes[0]

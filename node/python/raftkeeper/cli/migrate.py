@@ -24,6 +24,7 @@ from raftkeeper.client.session import CannotReach, Server
 from raftkeeper.migration.learner.control import ShellControl
 from raftkeeper.migration.learner.fence import Aborted
 from raftkeeper.migration.learner.handover import ClientsMissing, Handover, why_no_learner
+from raftkeeper.migration.learner.routes import Route
 from raftkeeper.migration.learner.source_ensemble import (
     WATCH_S,
     ZooKeeperEnsemble,
@@ -155,6 +156,17 @@ def _learner(
             "Omit it if all clients list both ensembles.",
         ),
     ] = "",
+    route: Annotated[
+        str,
+        typer.Option(
+            metavar="ADDRESSES",
+            help="Plaintext addresses that clients use instead of the source's own, such as a load "
+            "balancer's: host:port,... The cutover is aborted unless they lead to the target after the switch.",
+        ),
+    ] = "",
+    tls_route: Annotated[
+        str, typer.Option(metavar="ADDRESSES", help="Like --route, for addresses with TLS.")
+    ] = "",
     watch_s: Annotated[
         float,
         duration_option(
@@ -208,12 +220,21 @@ def _learner(
             raise typer.BadParameter(
                 "--switch-command must contain {to}, which is source or target"
             )
-        control = ShellControl(stop_command, start_command, switch_command)
+        routes = _parse_routes(route, "--route", is_tls=False)
+        routes += _parse_routes(tls_route, "--tls-route", is_tls=True)
+        control = ShellControl(stop_command, start_command, switch_command, routes)
         return ensemble(source, read_source_config(config), control)
 
     if stateful_set:
         return on_kubernetes
     return on_machines if stop_command or start_command or switch_command else None
+
+
+def _parse_routes(addresses: str, option: str, *, is_tls: bool) -> list[Route]:
+    if not addresses:
+        return []
+    endpoints = Server(parse_servers(addresses, option)).endpoints()
+    return [Route(format_address(*endpoint), is_tls) for endpoint in endpoints]
 
 
 @commands.add(

@@ -68,7 +68,6 @@ class Status(NamedTuple):
     cluster_id: str
     settings: bytes
     """The member's `id` and `public_settings`, as JSON."""
-    new_sessions: int
     awaited: dict[int, int]
     """The number of imported sessions whose clients have not reconnected, by their timeout in milliseconds."""
 
@@ -104,9 +103,9 @@ async def _authorize(server: Server, session: Session) -> None:
         )
 
 
-async def read_status(session: RequestSender, since: int = 0) -> Status:
-    """Send IMPORT_STATUS. Sessions are counted only for a superuser that passes the last session ID that is not new."""
-    request = wire.request(wire.IMPORT_STATUS, since.to_bytes(8, signed=True) if since else b"")
+async def read_status(session: RequestSender, *, counts_awaited: bool = False) -> Status:
+    """Send IMPORT_STATUS. The awaited sessions are counted only on request, and only for a superuser."""
+    request = wire.request(wire.IMPORT_STATUS, bytes([counts_awaited]))
     ((error, body),) = await session.send_batch([request])
     if error == wire.AUTHENTICATION_REQUIRED:
         raise UnusableServer(wire.describe_error(error))
@@ -118,9 +117,9 @@ async def read_status(session: RequestSender, since: int = 0) -> Status:
     token_file, end = wire.take_buffer(body, _STATUS.size)
     cluster_id, end = wire.take_buffer(body, end)
     settings, end = wire.take_buffer(body, end)
-    counts = int.from_bytes(body[end : end + 4]), dict(struct.iter_unpack(">ii", body[end + 4 :]))
+    awaited = dict(struct.iter_unpack(">ii", body[end:]))
     return Status(
-        is_superuser, request_bytes_max, token_file.decode(), cluster_id.hex(), settings, *counts
+        is_superuser, request_bytes_max, token_file.decode(), cluster_id.hex(), settings, awaited
     )
 
 

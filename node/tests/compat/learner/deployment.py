@@ -97,6 +97,8 @@ class Deployment(Lifetime):
         options += ("--stop-command", f"{send} stop {{id}}")
         options += ("--start-command", f"{send} start {{id}}")
         options += ("--switch-command", f"{send} switch {{to}}")
+        # The switch redirects nothing, because the clients list the target's addresses too.
+        options += ("--route", self.target.address)
         addresses = self.source.address, self.target.address
         tool = MigrationProcess(*addresses, *map(str, options), auth=SUPER)
         return self._running.enter_context(tool)

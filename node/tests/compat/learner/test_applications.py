@@ -23,9 +23,9 @@ Migrating = tuple[Deployment, MigrationProcess]
 
 
 @pytest.fixture
-def migrating(tmp_path: Path) -> Iterator[Migrating]:
+def migrating(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Migrating]:
     with Deployment(tmp_path, "3.9.7") as site:
-        yield site, site.migrate().follow()
+        yield site, site.migrate(*getattr(request, "param", ())).follow()
 
 
 def write_through_the_cutover(migrating: Migrating, write: Callable[[int], object]) -> int:
@@ -75,6 +75,7 @@ def test_kafka_keeps_its_sessions(migrating: Migrating, tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not Engine.runs_here(), reason="requires Linux on x86-64")
+@pytest.mark.parametrize("migrating", [("--accept", "clients")], ids=["accepted"], indirect=True)
 def test_clickhouse_keeps_inserting(migrating: Migrating, tmp_path: Path) -> None:
     site, _ = migrating
     ports = [member.port for member in (*site.source.members, *site.target.members)]
@@ -89,5 +90,6 @@ def test_clickhouse_keeps_inserting(migrating: Migrating, tmp_path: Path) -> Non
         )
         engine.query("ALTER TABLE app.events ADD COLUMN a UInt8 DEFAULT 1")
         assert engine.query("SELECT sum(a) FROM app.events") == [[str(rows)]]
-        clients = migrating[1].report(0)["clients"]
-        assert clients["resumed"] == 0 < clients["new"]
+        report = migrating[1].report(0)
+        assert report["clients"]["resumed"] == 0 < report["clients"]["expected"]
+        assert "The missing clients were accepted" in report["message"]

@@ -169,7 +169,10 @@ class ImportSpec(ApiModel):
         tuple[Annotated[str, Field(max_length=64, pattern=r"^[a-z0-9_.]+$")], ...],
         set_list(max_length=64),
     ] = ()
-    """Names of failed checks to accept, as status.import.message reports them."""
+    """Names of failed checks to accept, as status.import.message reports them.
+
+    `clients` completes a takeover although sessions have not resumed, which those of ClickHouse never do.
+    """
     cut_over: bool = False
     """Finish the import and admit clients. Except in a takeover, stop all writers of the source first.
 

@@ -214,6 +214,7 @@ def _add_learner(command: _Command, cluster: ClusterContext, learner: Learner) -
         "service": learner.service or "",
         "selector": {**selector(cluster.name), labels.ROUTED: "true"},
         "ports": ports,
+        "tls_port": learner.service_tls_port if cluster.serves_tls else 0,
     }
     command.arguments.append(f"--stateful-set={json.dumps(control)}")
     if learner.ignore_digest:

@@ -7,6 +7,8 @@
 | `source_ensemble.py` | The source's members: finding the leader, checking them and restoring them |
 | `control.py` | Stopping and starting source servers, and switching the clients' address |
 | `stateful_set.py` | The same for a StatefulSet and its client Service |
+| `routes.py` | Whether the switch has directed the clients' addresses to the target |
+| `clients.py` | The number of clients, their addresses and their timeouts during a cutover |
 | `fence.py` | The cutover |
 | `arrivals.py` | Whether the clients have reached the target |
 | `handover.py` | The phases: preflight, following and cutover |

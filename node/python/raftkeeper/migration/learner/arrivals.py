@@ -1,4 +1,8 @@
-"""Decides whether the source's clients have reached the released target (ADR 31)."""
+"""Decides whether the source's clients have reached the released target (ADR 31).
+
+The only evidence of an arrival is that an imported session resumes. A new session proves nothing, because it may
+belong to another client, so users of an application that never resumes its session must accept the result.
+"""
 
 import math
 from collections import Counter
@@ -7,37 +11,46 @@ from typing import Final
 
 from raftkeeper.wording import count, duration
 
-MISSING_PERCENT_MAX: Final = 10
-"""The share of clients that may stay away, because some exit during the cutover. So may one of three or more."""
 WAIT_MS_MAX: Final = 30_000
 """A session is overdue after this time, or after half of its timeout, which leaves the other half for a repair."""
 
 
 class Arrivals:
-    """The fate of the imported sessions, given their timeouts and the pause until the release.
+    """The fate of the source's sessions.
 
-    Only as many are expected as the source had `connections`, because a session outlives a client that has died.
+    Args:
+        timeouts_ms: The timeout of each imported session.
+        pause_s: The pause until the release.
+        clients: How many clients the source had. It has more sessions if a client has died recently.
+        expired: How many sessions expired on the source during the cutover, which may have cut their clients off.
     """
 
     def __init__(
-        self, timeouts_ms: Sequence[int], pause_s: float, connections: float = math.inf
+        self,
+        timeouts_ms: Sequence[int],
+        pause_s: float,
+        clients: float = math.inf,
+        expired: int = 0,
     ) -> None:
         self.sessions = len(timeouts_ms)
-        self.new = 0
-        """The number of sessions opened since the release. ClickHouse opens one instead of resuming its own."""
+        self.expired = expired
+        self.expected = int(min(self.sessions + expired, clients))
+        """The number of sessions that must resume."""
+        if self.sessions:  # a count of zero may have missed a client that was reconnecting
+            self.expected = max(self.expected, 1)
         self.pause_s = self._release_pause_s = pause_s
         """The time from the end of the source's quorum until the latest arrival was seen."""
         self._awaited = Counter(timeouts_ms)
-        self._expected = min(self.sessions, max(connections, 1))
         self._elapsed_ms = 0.0
 
-    def update(self, elapsed_s: float, awaited: Mapping[int, int], new: int) -> None:
+    def update(self, elapsed_s: float, awaited: Mapping[int, int]) -> None:
         """Record the target's counts, `elapsed_s` after the release. `awaited` is keyed by timeout."""
-        before, self._elapsed_ms, self.new = self.resumed + self.new, elapsed_s * 1000, new
+        before = self.resumed
+        self._elapsed_ms = elapsed_s * 1000
         for timeout_ms in self._awaited:
             if self._elapsed_ms < timeout_ms * 0.9:  # later, an expiry would look like an arrival
                 self._awaited[timeout_ms] = awaited.get(timeout_ms, 0)
-        if self.resumed + new > before:
+        if self.resumed > before:
             self.pause_s = round(self._release_pause_s + elapsed_s, 3)
 
     @property
@@ -46,38 +59,40 @@ class Arrivals:
 
     @property
     def has_failed(self) -> bool:
-        return self._are_too_few(self.new)
+        """Whether too few sessions have resumed, even if all that are not yet overdue still do."""
+        return self.sessions - self._overdue() < self.expected
 
     @property
     def is_decided(self) -> bool:
-        """Whether waiting is pointless. New sessions do not end the wait, because they may be short-lived."""
-        return self.has_failed or self._overdue() == self._awaited.total()
+        """Whether waiting is pointless. A session that expired before the release does not end the wait for others."""
+        overdue = self._overdue()
+        return overdue == self._awaited.total() or (overdue > 0 and self.has_failed)
 
     def describe(self) -> str:
-        """Return the result, and what to do if clients are missing."""
+        """Return the result so far."""
         text = f"{self.resumed:,} of {count(self.sessions, 'session')} resumed"
-        if self.new:
-            text += f" and {count(self.new, 'new session')} opened"
-        if self.resumed or self.new:
+        if self.resumed:
             text += f", after a pause of at most {self.pause_s:.1f} s"
-        if self.has_failed:
-            text += (
-                f". The others expire from {duration(min(+self._awaited))} after the release. Repair their route to"
-                " the target now. Do not start ZooKeeper, whose data is out of date"
-            )
-        elif self._are_too_few(0):
-            text += (
-                ". The new sessions are assumed to replace the missing ones, as ClickHouse's do. If you run other"
-                " applications, check them now"
-            )
+        if self.expired:
+            text += f", and {self.expired:,} more expired on the source during the cutover"
+        if self.expected <= self.resumed < self.sessions + self.expired:
+            text += f" (the source had only {count(self.expected, 'connected client')})"
         return text
 
-    def as_json(self) -> dict[str, float]:
-        return {name: getattr(self, name) for name in ("sessions", "resumed", "new", "pause_s")}
+    def advise(self) -> str:
+        """Return what to do about the missing clients."""
+        if waiting := +self._awaited:
+            action = (
+                f"The others expire from {duration(min(waiting))} after the release. Repair their route to the"
+                " target now. ClickHouse never resumes its session, so check it, and accept `clients`"
+            )
+        else:
+            action = "Check that the applications of the expired sessions have reached the target"
+        return f"{action}. Do not start ZooKeeper, whose data is out of date"
 
-    def _are_too_few(self, replacements: int) -> bool:
-        missing = self._expected - (self.sessions - self._overdue()) - replacements
-        return missing > max(self._expected * MISSING_PERCENT_MAX / 100, int(self._expected >= 3))
+    def as_json(self) -> dict[str, float]:
+        names = ("sessions", "expected", "resumed", "expired", "pause_s")
+        return {name: getattr(self, name) for name in names}
 
     def _overdue(self) -> int:
         waits = self._awaited.items()

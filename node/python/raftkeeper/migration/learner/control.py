@@ -13,6 +13,7 @@ from typing import Final, Literal, Protocol
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.migration.config.members import Member
+from raftkeeper.migration.learner.routes import Route, Routes
 
 OUTPUT_BYTES_SHOWN: Final = 500
 KILL_S: Final = 2.0
@@ -42,6 +43,9 @@ class SourceControl(Protocol):
     async def switch(self, side: Side) -> None:
         """Direct the clients' new connections to one side."""
 
+    async def routes(self, servers: Sequence[Route]) -> Routes:
+        """Return the addresses that `switch` must redirect, given the client addresses of the source's `servers`."""
+
 
 @dataclass(frozen=True, slots=True)
 class ShellControl:
@@ -50,6 +54,7 @@ class ShellControl:
     stop_command: str
     start_command: str
     switch_command: str = ""
+    named_routes: Sequence[Route] = ()
 
     async def claim(self) -> None:
         """Do nothing. The user runs one process at a time."""
@@ -67,6 +72,9 @@ class ShellControl:
     async def switch(self, side: Side) -> None:
         if self.switch_command:
             await _run_shell(self.switch_command.replace("{to}", side))
+
+    async def routes(self, servers: Sequence[Route]) -> Routes:
+        return Routes(self.named_routes, servers if self.switch_command else ())
 
 
 async def _run_for_each(template: str, members: Sequence[Member]) -> None:

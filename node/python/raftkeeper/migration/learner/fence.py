@@ -4,10 +4,11 @@ ADR 31 explains why each step is needed. `tests/model/test_fence.py` runs this c
 """
 
 import asyncio
+import math
 import socket
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from typing import Final
+from typing import Final, Protocol
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import RETRY_S
@@ -32,6 +33,16 @@ class Aborted(ClientError):
     """The cutover failed, and the source serves again."""
 
 
+class Clients(Protocol):
+    """What the fence must know about the source's clients."""
+
+    def limits_s(self) -> Mapping[str, float]:
+        """Return each limit of the time without a server that their sessions survive, keyed by its description."""
+
+    async def check_routes(self, timeout_s: float) -> None:
+        """Raise ClientError unless their addresses lead to the target, after waiting for up to `timeout_s`."""
+
+
 class Fence:
     """One attempt to cut over. Afterward, `observer` is closed and its shadow must not be used again."""
 
@@ -41,10 +52,13 @@ class Fence:
         observer: LeaderLink[QuorumObserver],
         mirror: Mirror,
         notify: Callable[[str], None],
+        *,
         limits_s: Mapping[str, float],
+        clients: Clients,
     ) -> None:
         """Prepare the attempt. `limits_s` has each limit of the pause, keyed by its description."""
         self._limits_s = {**limits_s, "the time limit of both stops": 2 * STEP_S}
+        self._clients = clients
         assert observer.learner.shadow is not None
         self._source, self._observer, self._mirror, self._notify = source, observer, mirror, notify
         self._shadow = observer.learner.shadow
@@ -54,6 +68,8 @@ class Fence:
         self._connections.callback(observer.close)
         self._has_sent_release = False
         self._paused_at = 0.0
+        self._stop_s = 0.0
+        """The duration of the first stop."""
         leader = observer.leader
         # Starting with the most distant IDs keeps the rest consecutive, which is how a StatefulSet shrinks.
         followers = [voter for voter in source.voters if voter != leader]
@@ -91,9 +107,7 @@ class Fence:
             sockets = [await self._dial() for _ in self._spare]
             latency_s = await self._confirm_leader()
             await self._attach_witnesses(sockets)
-        async with within(CONTROL_S, "switching the clients to the target"):
-            await self._source.control.switch("target")
-        await self._mirror.push(self._shadow, STEP_S)
+        await self._switch()
         self._paused_at = self._loop.time()
         await self._stop_needed_followers()
         async with within(STEP_S, "collecting the last proposals"):
@@ -113,16 +127,44 @@ class Fence:
         before = set(await self._source.modes())
         started_at = self._loop.time()
         await self._stop(self._spare, CONTROL_S)
-        self._check_speed(self._loop.time() - started_at)
+        self._stop_s = self._loop.time() - started_at
+        self._check_speed({**self._limits_s, **self._clients.limits_s()})
         await self._check_stay_down(before)
 
-    def _check_speed(self, stop_s: float) -> None:
-        for name, limit_s in self._limits_s.items():
-            if 2 * stop_s >= limit_s:
+    def _check_speed(self, limits_s: Mapping[str, float], switch_s: float | None = None) -> None:
+        """Raise ClientError if two more stops, and the switch if it is given, would exceed a limit."""
+        total_s = 2 * self._stop_s + (switch_s or 0)
+        for name, limit_s in limits_s.items():
+            if total_s < limit_s:
+                continue
+            if switch_s is None:
                 raise ClientError(
-                    f"the first stop took {stop_s:.1f} s, so two more would pause writes for {2 * stop_s:.1f} s,"
+                    f"the first stop took {self._stop_s:.1f} s, so two more would pause writes for {total_s:.1f} s,"
                     f" but {name} allows {limit_s:g} s. Use a faster stop, such as SIGKILL"
                 )
+            raise ClientError(
+                f"the switch took {switch_s:.1f} s, so with two more stops a client could be without a server for"
+                f" {total_s:.1f} s, but {name} allows {limit_s:g} s. Use a faster switch"
+            )
+
+    async def _switch(self) -> None:
+        """Direct the clients to the target, and verify that while the source still has its quorum.
+
+        From the start of the switch, a client that loses its connection finds no server until the release.
+        """
+        # Read these first, because a session that expires during the switch would no longer set a limit.
+        limits_s = self._clients.limits_s()
+        started_at = self._loop.time()
+        async with within(CONTROL_S, "switching the clients to the target"):
+            await self._source.control.switch("target")
+        switch_s = self._loop.time() - started_at
+        self._check_speed(limits_s, switch_s)
+        # Leave half of the remaining time for switching back.
+        left_s = min(limits_s.values(), default=math.inf) - switch_s - 2 * self._stop_s
+        async with within(CONTROL_S, "probing the clients' addresses"):
+            await self._clients.check_routes(min(left_s / 2, STEP_S))
+        await self._mirror.push(self._shadow, STEP_S)
+        self._check_speed(limits_s, self._loop.time() - started_at)
 
     async def _check_stay_down(self, before: set[str]) -> None:
         stopped = before - await self._source.running()

@@ -10,6 +10,7 @@ from typing import Final
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CONNECT_S, CannotReach, Server
 from raftkeeper.migration.learner.arrivals import Arrivals
+from raftkeeper.migration.learner.clients import SourceClients
 from raftkeeper.migration.learner.fence import STEP_S, Fence
 from raftkeeper.migration.learner.link import LeaderLink
 from raftkeeper.migration.learner.quorum_protocol import QuorumObserver
@@ -17,24 +18,22 @@ from raftkeeper.migration.learner.source_ensemble import (
     CONTROL_S,
     ZooKeeperEnsemble,
     within,
-    zookeeper_modes,
 )
 from raftkeeper.migration.live.client_settings import Objection
 from raftkeeper.migration.live.mirror import Mirror, check_target, mirroring
 from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, read_record
 from raftkeeper.migration.live.preflight import CONFIRMATION, Preflight
 from raftkeeper.migration.live.shadow import Shadow
+from raftkeeper.migration.live.source_check import zookeeper_modes
 from raftkeeper.migration.live.supervised import REPORT_S
 from raftkeeper.migration.offline.report import INCONCLUSIVE_DIGEST
 from raftkeeper.transfer.importer import connected_as_superuser
-from raftkeeper.wording import count, duration
+from raftkeeper.wording import count
 
 PUSH_S: Final = 0.05
 """The interval between imports of the shadow's changes."""
 NO_LEADER_S_MAX: Final = 300.0
 """How long a migration that has followed a leader waits for the next one."""
-RECONNECT_S: Final = 1.0
-"""The part of a session's timeout that is left for reconnecting. The Java client first sleeps for up to a second."""
 COUNT_S: Final = 0.1
 """The interval at which the released target's sessions are counted."""
 
@@ -67,6 +66,7 @@ class Handover:
     notify: Callable[[str], None]
     new_shadow: Callable[[int], Shadow] = Shadow
     new_fence: type[Fence] = Fence
+    new_clients: type[SourceClients] = SourceClients
     is_following: bool = False
     """Whether the target has received the whole state, so that a cutover can be requested."""
     is_cutting_over: bool = False
@@ -74,7 +74,7 @@ class Handover:
     pause_s: float | None = None
     """After the release, the time for which neither side accepted writes."""
     arrivals: Arrivals | None = None
-    _connections: float = 0
+    _clients: SourceClients | None = None
     _is_requested: bool = False
 
     def cut_over(self) -> None:
@@ -104,7 +104,7 @@ class Handover:
 
         Raises:
             AlreadyComplete: The target was released earlier.
-            ClientsMissing: The target was released, but too many clients have not arrived.
+            ClientsMissing: The target was released, but clients have not arrived.
             ClientError: The migration failed.
         """
         if not await check_target(self.preflight.target, resume=resume):
@@ -136,9 +136,17 @@ class Handover:
         timeout_s = CONNECT_S
         while True:
             with closing(await self._observe(timeout_s)) as link:
-                if await self._mirror(link, mirror):
+                if clients := await self._mirror(link, mirror):
                     self.is_cutting_over = True
-                    fence = self.new_fence(self.source, link, mirror, self.notify, self._limits_s())
+                    self._clients = clients
+                    fence = self.new_fence(
+                        self.source,
+                        link,
+                        mirror,
+                        self.notify,
+                        limits_s=self._limits_s(),
+                        clients=clients,
+                    )
                     self.pause_s = await fence.run(self._summarize)
                     return
             link.learner.shadow = (
@@ -156,8 +164,10 @@ class Handover:
         self.shadow = link.learner.shadow
         return link
 
-    async def _mirror(self, link: LeaderLink[QuorumObserver], mirror: Mirror) -> bool:
-        """Import the link's changes. Return True when the cutover can start, and False if the link was lost."""
+    async def _mirror(
+        self, link: LeaderLink[QuorumObserver], mirror: Mirror
+    ) -> SourceClients | None:
+        """Import the link's changes. Return the clients when the cutover can start, and None if the link was lost."""
         assert self.shadow is not None
         loop, report_at = asyncio.get_running_loop(), 0.0
         while link.error is None:
@@ -170,11 +180,11 @@ class Handover:
             is_requested = self._is_requested
             inspect = partial(self._inspect, link, tries_commands=is_requested)
             if await self.preflight.permits(inspect, is_requested=is_requested):
-                self._connections = await self.source.count_connections()
+                clients = await self._survey(link)
                 await mirror.report("cutting over", self.shadow.znodes, self.state())
                 await mirror.push(self.shadow)
                 if link.error is None:
-                    return True
+                    return clients
             elif is_requested:
                 self._is_requested = False
             elif loop.time() >= report_at:
@@ -184,7 +194,14 @@ class Handover:
             await asyncio.sleep(PUSH_S)
         if not isinstance(link.error, ConnectionLost):
             raise link.error
-        return False
+        return None
+
+    async def _survey(self, link: LeaderLink[QuorumObserver]) -> SourceClients:
+        assert self.shadow is not None
+        clients = self.new_clients(self.source, self.preflight, self.shadow, self.notify)
+        async with within(CONTROL_S, "finding the source's clients and their addresses"):
+            await clients.survey(link.learner.membership)
+        return clients
 
     async def _inspect(
         self, link: LeaderLink[QuorumObserver], *, tries_commands: bool
@@ -205,42 +222,39 @@ class Handover:
             if tries_commands:  # an abort needs them, and their credentials may have expired
                 await self.source.restore()
             warnings = await self._check_control()
+            objections += (await self._survey(link)).objections()
         except ClientError as error:
             return [Objection(str(error)), *objections]
         warnings += [INCONCLUSIVE_DIGEST] * state.is_digest_inconclusive
         return objections + [Objection(text, is_warning=True) for text in warnings]
 
     def _limits_s(self) -> dict[str, float]:
-        assert self.shadow is not None
-        limits_s, timeouts_ms = {}, self.shadow.session_timeouts_ms()
         if sync_limit_ms := self.preflight.settings.sync_limit_ms:
-            limits_s["the source's syncLimit"] = sync_limit_ms / 1000
-        if timeouts_ms and "sessions" not in self.preflight.accepted:
-            name = f"the shortest session timeout ({duration(timeouts_ms[0])}; to risk it, accept `sessions`)"
-            limits_s[name] = max(timeouts_ms[0] / 1000 - RECONNECT_S, 0)
-        return limits_s
+            return {"the source's syncLimit": sync_limit_ms / 1000}
+        return {}
 
     async def _await_clients(self, mirror: Mirror) -> str:
-        assert self.shadow is not None
+        assert self._clients is not None
         assert self.pause_s is not None
         self.notify(
             f"the target serves, after a pause of {self.pause_s:.2f} s. Waiting for the clients"
         )
         now = asyncio.get_running_loop().time
         released_at = now()
-        arrivals = self.arrivals = Arrivals(
-            self.shadow.session_timeouts_ms(), self.pause_s, self._connections
-        )
+        arrivals = self.arrivals = self._clients.expect(self.pause_s)
         while not arrivals.is_decided:
             await asyncio.sleep(COUNT_S)
-            status = await mirror.count_sessions()
-            arrivals.update(now() - released_at, status.awaited, status.new_sessions)
+            awaited = await mirror.count_awaited()
+            arrivals.update(now() - released_at, awaited)
         summary = (
             f"{self._summarize()}; writes paused for {self.pause_s:.1f} s; {arrivals.describe()}"
         )
         if arrivals.has_failed and "clients" not in self.preflight.accepted:
-            await mirror.conclude("clients missing", arrivals.describe())
-            raise ClientsMissing(f"the target serves, but only {arrivals.describe()}")
+            message = f"{arrivals.describe()}. {arrivals.advise()}"
+            await mirror.conclude("clients missing", message)
+            raise ClientsMissing(f"the target serves, but clients are missing: {message}")
+        if arrivals.has_failed:
+            summary += ". The missing clients were accepted, so check that your applications work"
         await mirror.conclude("complete", summary)
         return summary
 

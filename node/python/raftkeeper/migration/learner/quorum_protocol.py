@@ -12,7 +12,7 @@ from typing import Final, TypeAlias, TypeVar
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.sasl import PasswordLogin
-from raftkeeper.migration.live.shadow import Shadow
+from raftkeeper.migration.live.shadow import TRANSACTION_HEADER, Shadow
 from raftkeeper.protocol import wire
 
 REQUEST, PROPOSAL, ACK, COMMIT, LEADER_PING, INFORM = 1, 2, 3, 4, 5, 8
@@ -32,8 +32,6 @@ _SASL_FAILED: Final = -1
 _NULL: Final = struct.pack(">i", -1)
 _PACKET = struct.Struct(">iq")
 _SASL_PACKET = struct.Struct(">qi")
-_TRANSACTION = struct.Struct(">qiqqi")
-"""The header of a transaction: session, xid, zxid, time and operation."""
 
 T = TypeVar("T")
 Parsing: TypeAlias = Generator[None, None, T]
@@ -143,7 +141,10 @@ class QuorumLearner(ABC):
             if (transaction := self.proposals.pop(zxid, None)) is None:
                 raise ConnectionLost(f"the leader committed {zxid:#x} without proposing it")
             self._proposal_bytes -= len(transaction)
-            self.committed, self.committed_time_ms = zxid, _TRANSACTION.unpack_from(transaction)[3]
+            self.committed, self.committed_time_ms = (
+                zxid,
+                TRANSACTION_HEADER.unpack_from(transaction)[3],
+            )
             self._on_commit(zxid, transaction)
         elif kind in (COMMIT_AND_ACTIVATE, INFORM_AND_ACTIVATE):
             raise Reconfigured
@@ -156,7 +157,7 @@ class QuorumLearner(ABC):
             self._output += _packet(LEADER_PING, zxid)
 
     def _on_proposal(self, zxid: int, transaction: bytes) -> None:
-        session, _, _, _, operation = _TRANSACTION.unpack_from(transaction)
+        session, _, _, _, operation = TRANSACTION_HEADER.unpack_from(transaction)
         if operation == wire.RECONFIG:
             raise Reconfigured
         if session == self._marker_session:

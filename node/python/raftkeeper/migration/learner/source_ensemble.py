@@ -21,8 +21,10 @@ from raftkeeper.migration.config.zookeeper_members import parse_server_lines, re
 from raftkeeper.migration.learner.control import SourceControl
 from raftkeeper.migration.learner.link import LeaderLink
 from raftkeeper.migration.learner.quorum_protocol import QuorumObserver
+from raftkeeper.migration.learner.routes import Route
+from raftkeeper.migration.live.client_settings import SourceSettings
 from raftkeeper.migration.live.shadow import Shadow
-from raftkeeper.migration.live.source_check import ask_server
+from raftkeeper.migration.live.source_check import PROBE_S, ask_server, zookeeper_modes
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.server.settings.sources import ConfigError
 
@@ -36,8 +38,6 @@ START_AGAIN_S: Final = 10.0
 """The interval at which the start is repeated, because a stop command that timed out may still take effect."""
 WATCH_S: Final = 15.0
 """How long to watch a stopped or restored server by default. A supervisor restarts ZooKeeper within seconds."""
-PROBE_S: Final = 2.0
-"""How long to wait for a server that should be down. The address of a deleted pod drops packets."""
 
 
 def read_source_config(file: Path) -> list[Member]:
@@ -73,18 +73,6 @@ def _parse_majority(origin: str, settings: dict[str, str]) -> list[Member]:
             f"{origin} lists {voters} voters, expected {VOTERS_MIN} or more. {advice}"
         )
     return [line.member for line in lines]
-
-
-async def zookeeper_modes(server: Server) -> dict[str, str]:
-    """Return the mode, such as `leader`, of each address that serves clients. Other products have the mode `other`."""
-    endpoints = server.endpoints()
-    responses = await asyncio.gather(*(ask_server(server, one, "srvr") for one in endpoints))
-    modes = {}
-    for endpoint, response in zip(endpoints, responses, strict=True):
-        if mode := re.search(r"^Mode: (\S+)", response, re.MULTILINE):
-            is_zookeeper = re.match(r"Zookeeper version: (?!\S*raftkeeper)", response)
-            modes[format_address(*endpoint)] = mode[1] if is_zookeeper else "other"
-    return modes
 
 
 @asynccontextmanager
@@ -142,32 +130,60 @@ class ZooKeeperEnsemble:
                 return True
         return False
 
-    async def count_connections(self) -> float:
+    async def count_connections(self, membership: str) -> float:
         """Return the number of connected clients, or infinity unless every server reports it."""
-        asked = (ask_server(self.clients, one, "srvr") for one in self.clients.endpoints())
+        servers = await self._with_observers(membership)
+        asked = (ask_server(servers, one, "srvr") for one in dict.fromkeys(servers.endpoints()))
         found = re.findall(r"(?m)^Connections: (\d+)", "\n".join(await asyncio.gather(*asked)))
         # Each server also counts the connection that asks.
         return sum(int(one) - 1 for one in found) if len(found) >= len(self.members) else math.inf
 
     async def check_observers(self, membership: str) -> None:
         """Raise ClientError unless every observer serves. One whose stop fails would abort the fence's last step."""
-        observers = {one.number: one for one in self.members if not one.votes}
-        lines = {
-            one.member.number: one for one in parse_server_lines(membership) if not one.member.votes
+        observers = {one.number for one in self.members if not one.votes}
+        actual = {
+            one.member.number for one in parse_server_lines(membership) if not one.member.votes
         }
-        if unknown := sorted(lines.keys() - observers.keys()):
+        if unknown := sorted(actual - observers):
             raise ClientError(f"--source-config lacks the source's observers {unknown}")
-        if not observers or list((await self.modes()).values()).count("observer") >= len(observers):
-            return
-        for number, member in observers.items():
-            published = lines[number].client_address if number in lines else ""
-            address = published or format_address(member.host, self.clients.endpoints()[0][1])
+        for number, address in (await self._unlisted_observers(membership)).items():
             modes = await zookeeper_modes(replace(self.clients, addresses=address))
             if "observer" not in modes.values():
                 raise ClientError(
                     f"the observer server.{number} does not serve at {address}. Start it, or list every observer"
                     " in SOURCE"
                 )
+
+    async def _unlisted_observers(self, membership: str) -> dict[int, str]:
+        """Return the presumed client address of each observer by its ID, unless `clients` lists them all."""
+        observers = [member for member in self.members if not member.votes]
+        if not observers or list((await self.modes()).values()).count("observer") >= len(observers):
+            return {}
+        # A published address is a plaintext port.
+        lines = [] if self.clients.tls else parse_server_lines(membership)
+        published = {line.member.number: line.client_address for line in lines}
+        port = self.clients.endpoints()[0][1]
+        return {
+            member.number: published.get(member.number) or format_address(member.host, port)
+            for member in observers
+        }
+
+    async def _with_observers(self, membership: str) -> Server:
+        observers = (await self._unlisted_observers(membership)).values()
+        return replace(self.clients, addresses=",".join([self.clients.addresses, *observers]))
+
+    async def client_routes(self, membership: str, settings: SourceSettings) -> list[Route]:
+        """Return each server's client addresses: those listed, those published, and its other kind of port."""
+        is_tls = self.clients.tls is not None
+        servers = await self._with_observers(membership)
+        routes = [Route(format_address(*endpoint), is_tls) for endpoint in servers.endpoints()]
+        if other_port := settings.plain_port if is_tls else settings.tls_port:
+            for host, _ in servers.endpoints():
+                routes.append(Route(format_address(host, other_port), not is_tls))
+        # Curator replaces its connection string with the published addresses.
+        published = (line.client_address for line in parse_server_lines(membership))
+        routes += [Route(address) for address in published if address]
+        return list(dict.fromkeys(routes))
 
     async def observe(
         self, shadow: Shadow | None, new_shadow: Callable[[int], Shadow], timeout_s: float
@@ -193,9 +209,15 @@ class ZooKeeperEnsemble:
                 else:
                     return link
             await asyncio.sleep(RETRY_S)
+        advice = "If its quorum port requires TLS or SASL, pass --quorum-ca or --quorum-auth"
+        if self.tls is not None:
+            advice = (
+                "ZooKeeper must trust --quorum-certificate, which must name this host's IP address or host name."
+                " If it also requires SASL, pass --quorum-auth"
+            )
         raise CannotReach(
-            f"cannot follow the source's leader ({'; '.join(reasons.values())}). If its quorum port requires"
-            " TLS or SASL, pass --quorum-ca or --quorum-auth. If the port is closed, use --client-protocol"
+            f"cannot follow the source's leader ({'; '.join(reasons.values())}). {advice}. If the port is closed,"
+            " use --client-protocol"
         )
 
     async def _attach(self, link: LeaderLink[QuorumObserver]) -> None:

@@ -24,6 +24,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.learner.control import Side
+from raftkeeper.migration.learner.routes import Route, Routes
 from raftkeeper.migration.learner.source_ensemble import VOTERS_MIN
 from raftkeeper.protocol.addresses import format_address
 
@@ -81,6 +82,7 @@ def control_of(
     service: str,
     selector: Mapping[str, str],
     ports: Sequence[tuple[int, int]],
+    tls_port: int = 0,
 ) -> "StatefulSetControl":
     """Return the control of the StatefulSet `name` in this pod's namespace. `source` lists its pods in order."""
     hosts = [host for host, _ in source.endpoints()]
@@ -91,7 +93,8 @@ def control_of(
             f" {name}, such as {name}-0.HEADLESS-SERVICE:2181"
         )
     members = [Member(number, host, quorum_port) for number, host in enumerate(hosts, first_id)]
-    return StatefulSetControl(KubernetesApi.of_pod(), name, members, service, selector, dict(ports))
+    api = KubernetesApi.of_pod()
+    return StatefulSetControl(api, name, members, service, selector, dict(ports), tls_port)
 
 
 @dataclass(slots=True)
@@ -107,6 +110,8 @@ class StatefulSetControl:
     """The labels of the target's pods."""
     ports: Mapping[int, int]
     """The target's port for each port of the Service."""
+    tls_port: int = 0
+    """The port of the Service that leads to the target's TLS port, or 0."""
     _importer: str = field(default_factory=lambda: f"{socket.gethostname()}/{secrets.token_hex(8)}")
     _stopped: set[Member] = field(default_factory=set)
     _generation: int = 0
@@ -170,6 +175,18 @@ class StatefulSetControl:
                 await self._repoint(session, dry_run=False)
         elif self.service:
             await self._revert("services", self.service)
+
+    async def routes(self, servers: Sequence[Route]) -> Routes:
+        """Return the Service's ports that are switched. The pods' own addresses cannot be redirected."""
+        if not self.service:
+            return Routes()
+        async with self.api.session() as session:
+            spec = (await self._call(session, "GET", "services", self.service))["spec"]
+        ports = [port["port"] for port in spec["ports"] if port["port"] in self.ports]
+        address = spec["clusterIP"]
+        return Routes(
+            [Route(format_address(address, port), port == self.tls_port) for port in ports]
+        )
 
     def _why_unusable(self, spec: Object) -> str:
         start = spec.get("ordinals", {}).get("start", 0)

@@ -60,6 +60,9 @@ class SourceSettings:
     untranslatable: Collection[str] = ()
     sync_limit_ms: int = 0
     sasl_users: Mapping[str, str] = field(default_factory=dict, repr=False)
+    plain_port: int = 0
+    tls_port: int = 0
+    """The client ports in the configuration file, or 0."""
 
     @classmethod
     def of_file(cls, file: Path) -> Self:
@@ -72,8 +75,15 @@ class SourceSettings:
             del values["client.tls_client_auth"]
         if values["client.connections_per_address_max"] < 0:
             values["client.connections_per_address_max"] = _ZOOKEEPER_CONNECTIONS_PER_ADDRESS
+        client: Mapping[str, Any] = translation.values.get("client", {})
         return cls(
-            values, schemes, translation.errors, translation.sync_limit_ms, translation.sasl_users
+            values,
+            schemes,
+            translation.errors,
+            translation.sync_limit_ms,
+            translation.sasl_users,
+            plain_port=client.get("port", 0),
+            tls_port=client.get("tls_port", 0),
         )
 
     @classmethod

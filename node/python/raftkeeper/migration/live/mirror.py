@@ -33,7 +33,6 @@ from raftkeeper.transfer.import_format import CONTROL, Record
 from raftkeeper.transfer.importer import (
     BATCH_BYTES,
     Importer,
-    Status,
     Write,
     connected_as_superuser,
     read_status,
@@ -119,9 +118,6 @@ class Mirror:
         """The shadow whose journal, after `_unconfirmed`, holds all that the target lacks."""
         self._unconfirmed: deque[list[Write]] = deque()
         self._reported: tuple[Phase, int, str] = ("copying", 0, "")
-        self._own_new_sessions = 0
-        self._last_session = 0
-        """The ID of this process's latest session before the release."""
 
     async def hold(self) -> None:
         """Keep clients out of the target."""
@@ -194,18 +190,19 @@ class Mirror:
         except ClientError as error:
             raise ReleaseUnknown(f"cannot tell whether the target was released: {error}") from error
 
-    async def count_sessions(self) -> Status:
-        """Return the released target's counts of awaited and new sessions. Raise ClientError if it is unreachable."""
+    async def count_awaited(self) -> dict[int, int]:
+        """Return how many imported sessions have not resumed, by their timeout in milliseconds.
+
+        Raises:
+            ClientError: The target is unreachable.
+        """
         for _ in range(ATTEMPTS_MAX):
             if self._session is None or self._session.is_lost:
                 await self._disconnect()
                 connection = connected_as_superuser(self._target, CONNECT_S)
                 self._session = await self._stack.enter_async_context(connection)
-                self._own_new_sessions += 1
             with suppress(ConnectionLost):
-                status = await read_status(self._session, self._last_session)
-                new = max(status.new_sessions - self._own_new_sessions, 0)
-                return status._replace(new_sessions=new)
+                return (await read_status(self._session, counts_awaited=True)).awaited
         raise CannotReach(f"the connection to the target was lost {ATTEMPTS_MAX} times")
 
     async def conclude(self, phase: Phase, message: str) -> None:
@@ -245,7 +242,6 @@ class Mirror:
         first, *others = (format_address(*endpoint) for endpoint in target.endpoints())
         self._target = replace(target, addresses=",".join([*others, first]))
         self._session = await self._stack.enter_async_context(connected_as_superuser(target, 0))
-        self._last_session = self._session.granted.session
         cluster_id = (await read_status(self._session)).cluster_id
         if cluster_id != self._cluster_id:  # a forced recovery may have lost confirmed changes
             self._cluster_id, self._shadow = cluster_id, None

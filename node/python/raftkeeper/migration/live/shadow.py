@@ -3,15 +3,32 @@
 It costs the memory of one tree, and keeps foreign formats out of the members. `mirror` sends it to the target.
 """
 
+import struct
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Final, NamedTuple
 
 from raftkeeper._engine import EngineError
 from raftkeeper.client.errors import ClientError
 from raftkeeper.migration.offline.content import ConversionError
 from raftkeeper.migration.offline.source import new_state, reject_reserved
 from raftkeeper.protocol.system_paths import VIRTUAL
-from raftkeeper.protocol.wire import format_hex
+from raftkeeper.protocol.wire import CLOSE_SESSION, CREATE_SESSION, format_hex
+
+TRANSACTION_HEADER: Final = struct.Struct(">qiqqi")
+"""The header of a transaction: session, xid, zxid, time and operation."""
+
+
+class SessionCounts(NamedTuple):
+    """How many sessions began and ended in the transactions that a shadow has applied."""
+
+    opened: int = 0
+    closed: int = 0
+    """Those that their clients ended."""
+    expired: int = 0
+
+    def since(self, earlier: "SessionCounts") -> "SessionCounts":
+        return SessionCounts(*(now - then for now, then in zip(self, earlier, strict=True)))
 
 
 class ShadowError(ClientError):
@@ -26,6 +43,7 @@ class Shadow:
         self.state = new_state("zookeeper", verify_digest=verify_digest)
         self.state.zxid = zxid
         self.state.open("zookeeper snapshot body")
+        self.session_counts = SessionCounts()
 
     @property
     def zxid(self) -> int:
@@ -44,8 +62,11 @@ class Shadow:
 
     def apply(self, transaction: bytes) -> None:
         """Apply a transaction and check its digest. One that is already applied is ignored."""
+        before = self.zxid
         with self._explaining("its transactions"):
             self.state.replay(transaction)
+        if self.zxid != before:
+            self._count_session(transaction)
 
     def verify(self) -> None:
         """Check that the transactions so far have made the fuzzy snapshot consistent."""
@@ -56,6 +77,16 @@ class Shadow:
     def session_timeouts_ms(self) -> list[int]:
         """Return the timeout of each session, shortest first."""
         return sorted(self.state.session_timeouts_ms())
+
+    def _count_session(self, transaction: bytes) -> None:
+        _, xid, _, _, operation = TRANSACTION_HEADER.unpack_from(transaction)
+        counts = self.session_counts
+        if operation == CREATE_SESSION:
+            self.session_counts = counts._replace(opened=counts.opened + 1)
+        elif operation == CLOSE_SESSION and xid != 0:
+            self.session_counts = counts._replace(closed=counts.closed + 1)
+        elif operation == CLOSE_SESSION:  # the leader's own request has no xid
+            self.session_counts = counts._replace(expired=counts.expired + 1)
 
     @contextmanager
     def _explaining(self, what: str) -> Iterator[None]:

@@ -18,6 +18,8 @@ from raftkeeper.client.session import CONNECT_S, Server, Session, connected
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import format_address
 
+PROBE_S: Final = 2.0
+"""How long to wait for a server that should be down. The address of a deleted pod drops packets."""
 EFFECT: Final = (
     "The migration reads ACLs, which advances the zxid of that member only,"
     " so its clients could no longer fail over"
@@ -92,6 +94,20 @@ async def _drops_unknown_requests(server: Server) -> bool:
         with suppress(ConnectionLost):
             await probe.send_batch([wire.watch_request("/"), wire.read_request(wire.EXISTS, "/")])
         return probe.has_dropped_request
+
+
+async def zookeeper_modes(server: Server, timeout_s: float = CONNECT_S) -> dict[str, str]:
+    """Return the mode, such as `leader`, of each address that serves clients. Other products have the mode `other`."""
+    endpoints = server.endpoints()
+    responses = await asyncio.gather(
+        *(ask_server(server, one, "srvr", timeout_s) for one in endpoints)
+    )
+    modes = {}
+    for endpoint, response in zip(endpoints, responses, strict=True):
+        if mode := re.search(r"^Mode: (\S+)", response, re.MULTILINE):
+            is_zookeeper = re.match(r"Zookeeper version: (?!\S*raftkeeper)", response)
+            modes[format_address(*endpoint)] = mode[1] if is_zookeeper else "other"
+    return modes
 
 
 async def ask_server(

@@ -16,6 +16,7 @@ from raftkeeper.client.session import Server
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.learner import stateful_set
 from raftkeeper.migration.learner.fence import Fence
+from raftkeeper.migration.learner.routes import Route, Routes
 from raftkeeper.migration.learner.stateful_set import KubernetesApi, Object, StatefulSetControl
 
 LAG = 4
@@ -125,7 +126,7 @@ async def kube(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
 def stops_of_the_fence(members: list[Member], leader: Member) -> list[list[Member]]:
     source = SimpleNamespace(voters=members, members=members)
     link = SimpleNamespace(leader=leader, learner=SimpleNamespace(shadow=object()), close=None)
-    fence = cast("Any", Fence)(source, link, None, print, {})
+    fence = cast("Any", Fence)(source, link, None, print, limits_s={}, clients=None)
     return [fence._spare, fence._needed, fence._rest]
 
 
@@ -145,6 +146,16 @@ async def test_each_stop_of_the_fence_ends_exactly_its_servers_for_good(
             running -= pods(members)
             assert set(kube.pods) == running == kube.settle()
         assert not running
+
+
+async def test_each_switched_port_of_the_service_is_a_route(kube: Kubernetes) -> None:
+    kube.objects["services"]["spec"]["ports"].append({"port": 3181, "targetPort": "tls"})
+    ports = {2181: 2181, 3181: 2281}
+    control = StatefulSetControl(kube.api, "zk", kube.members, "zk", TARGET, ports, 3181)
+    expected = [Route("10.0.0.1:2181"), Route("10.0.0.1:3181", is_tls=True)]
+    assert await control.routes([Route("zk-0.zk:2181")]) == Routes(named=expected)
+    control.service = ""
+    assert await control.routes([Route("zk-0.zk:2181")]) == Routes()
 
 
 @pytest.mark.parametrize("steps", range(5))

@@ -368,7 +368,7 @@ async def test_released_target_reports_the_sessions_that_await_their_clients(
     source = with_a_lock()
     async with mirror_to(target) as mirror:
         await mirror.release(source.shadow, "done")
-        assert (await mirror.count_sessions()).awaited == {source.sessions[SESSION]: 1}
+        assert await mirror.count_awaited() == {source.sessions[SESSION]: 1}
         await mirror.conclude("clients missing", "0 of 1")
     assert phase(target) == "clients missing"
     with pytest.raises(AlreadyComplete):

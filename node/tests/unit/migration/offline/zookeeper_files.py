@@ -146,8 +146,8 @@ class Server:
     def time_ms(self) -> int:
         return 1_700_000_000_000 + self.zxid * 7
 
-    def record(self, kind: int, body: bytes, session: int = 0) -> None:
-        header = struct.pack(">qiqqi", session, 1, self.zxid, self.time_ms, kind)
+    def record(self, kind: int, body: bytes, session: int = 0, xid: int = 1) -> None:
+        header = struct.pack(">qiqqi", session, xid, self.zxid, self.time_ms, kind)
         suffix = (
             struct.pack(">iQ", 2, digest(self.tree))
             if self.writes_digest and kind != ERROR
@@ -197,13 +197,14 @@ class Server:
         self.sessions[session] = 30_000
         self.record(CREATE_SESSION, struct.pack(">i", 30_000), session)
 
-    def close_session(self, session: int) -> None:
+    def close_session(self, session: int, xid: int = 1) -> None:
+        """End a session. An expiry has the `xid` 0."""
         owned = [path for path, znode in self.tree.items() if znode.owner == session]
         for path in owned:
             self.delete(path)
         del self.sessions[session]
         body = struct.pack(">i", len(owned)) + b"".join(map(string, owned))
-        self.record(CLOSE_SESSION, body if self.writes_digest else b"", session)
+        self.record(CLOSE_SESSION, body if self.writes_digest else b"", session, xid)
 
     def number(self, acl: Acl) -> None:
         if acl != OPEN_ACL:

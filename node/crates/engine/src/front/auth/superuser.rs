@@ -12,9 +12,9 @@ use crate::jute::Writer;
 
 impl ReadContext<'_> {
     /// Writes the response to `IMPORT_STATUS`: whether the client is a superuser, the maximum import size, the path
-    /// of the superuser token file, the cluster ID and the public settings. If a superuser's request has the session ID
-    /// `since`, the arrivals follow.
-    pub fn put_import_status(&mut self, since: Option<i64>) {
+    /// of the superuser token file, the cluster ID and the public settings. If a superuser's request sets
+    /// `counts_awaited`, the awaited sessions follow.
+    pub fn put_import_status(&mut self, counts_awaited: bool) {
         let is_superuser = is_superuser(self.config, self.viewer.auth);
         self.out.put_bool(is_superuser);
         let bytes_max = self.config.large_request_bytes_max();
@@ -22,24 +22,21 @@ impl ReadContext<'_> {
         self.out.put_string(self.config.superuser_token.as_ref().map_or("", |token| &token.file));
         self.out.put_buf(Some(&self.machine.cluster_id().unwrap_or_default()));
         self.out.put_string(&self.config.public_settings);
-        if let Some(since) = since.filter(|_| is_superuser) {
-            self.put_arrivals(since);
+        if counts_awaited && is_superuser {
+            self.put_awaited();
         }
     }
 
-    /// Writes the number of live sessions that were created after `since`, and then pairs of a timeout and the number
-    /// of imported sessions with that timeout whose clients have not reconnected.
-    fn put_arrivals(&mut self, since: i64) {
-        let (mut new, mut awaited) = (0, BTreeMap::new());
-        for (session, view) in self.machine.sessions() {
+    /// Writes pairs of a timeout and the number of imported sessions with that timeout whose clients have not
+    /// reconnected.
+    fn put_awaited(&mut self) {
+        let mut awaited = BTreeMap::new();
+        for (_, view) in self.machine.sessions() {
             self.machine.meter().charge(1);
             if view.awaits_client() {
                 *awaited.entry(view.timeout_ms).or_insert(0) += 1;
-            } else if session > since && !view.has_zookeeper_password {
-                new += 1;
             }
         }
-        self.out.put_i32(new);
         for (timeout_ms, sessions) in awaited {
             self.out.put_i32(timeout_ms);
             self.out.put_i32(sessions);

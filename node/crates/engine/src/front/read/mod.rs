@@ -125,7 +125,7 @@ impl ReadContext<'_> {
                 Ok(())
             }
             ops::IMPORT_STATUS => {
-                self.put_import_status(body.i64().ok());
+                self.put_import_status(body.bool() == Ok(true));
                 Ok(())
             }
             ops::WHO_AM_I => {

@@ -1,0 +1,102 @@
+"""The source's clients during one cutover: their number, their addresses and their sessions' timeouts (ADR 31)."""
+
+import math
+import ssl
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from raftkeeper.client.errors import ClientError
+from raftkeeper.migration.learner.arrivals import Arrivals
+from raftkeeper.migration.learner.routes import Failures, Route, Routes, await_routes, probe_routes
+from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
+from raftkeeper.migration.live.client_settings import Objection
+from raftkeeper.migration.live.preflight import Preflight
+from raftkeeper.migration.live.shadow import Shadow
+from raftkeeper.wording import duration
+
+RECONNECT_S: Final = 1.0
+"""The part of a session's timeout that is left for reconnecting. The Java client first sleeps for up to a second."""
+
+
+class SourceClients:
+    """The fence's `Clients`. Call `survey` first, while every server of the source runs."""
+
+    def __init__(
+        self,
+        source: ZooKeeperEnsemble,
+        preflight: Preflight,
+        shadow: Shadow,
+        notify: Callable[[str], None],
+    ) -> None:
+        self._source = source
+        self._preflight = preflight
+        self._shadow = shadow
+        self._notify = notify
+        self._routes = Routes()
+        self._connections = math.inf
+        self._surveyed = shadow.session_counts
+
+    async def survey(self, membership: str) -> None:
+        """Count the clients, and find the addresses that the switch must redirect."""
+        servers = await self._source.client_routes(membership, self._preflight.settings)
+        self._routes = await self._source.control.routes(servers)
+        self._surveyed = self._shadow.session_counts
+        self._connections = await self._source.count_connections(membership)
+
+    def objections(self) -> list[Objection]:
+        """Return the reasons for which `check_routes` could not verify the switch."""
+        if not self._routes.all:
+            text = "nothing is switched, so every client must list the target's addresses, which cannot be verified"
+            return [Objection(text, is_warning=True)]
+        # With named routes, clients need not use the servers' own addresses.
+        routes = self._routes.named or self._routes.servers
+        secure = [route.address for route in routes if route.is_tls]
+        needs_certificate = self._preflight.settings.values.get("client.tls_client_auth") == "need"
+        if secure and needs_certificate and not self._contexts():
+            text = (
+                f"probing the switch of {', '.join(secure)} needs a client certificate. List the TLS ports in SOURCE,"
+                " and pass --ca and --certificate (ensemble.tls)"
+            )
+            return [Objection(text, "route")]
+        return []
+
+    def limits_s(self) -> dict[str, float]:
+        timeouts_ms = self._shadow.session_timeouts_ms()
+        if not timeouts_ms or "sessions" in self._preflight.accepted:
+            return {}
+        name = f"the shortest session timeout ({duration(timeouts_ms[0])}; to risk it, accept `sessions`)"
+        return {name: max(timeouts_ms[0] / 1000 - RECONNECT_S, 0)}
+
+    async def check_routes(self, timeout_s: float) -> None:
+        routes = self._routes
+        if not routes.all:
+            return
+        is_accepted = "route" in self._preflight.accepted
+        failures = await await_routes(routes, self._probe, 0 if is_accepted else timeout_s)
+        problem = routes.problem(failures)
+        if not problem:
+            verified = ", ".join(map(str, routes.required(failures)))
+            self._notify(f"from this host, these addresses now lead to the target: {verified}")
+            return
+        # If no address that we know has changed and no client is connected, nothing shows that the switch is wrong.
+        is_unknown = not routes.named and len(failures) == len(routes.all) and self._count() == 0
+        if not (is_accepted or is_unknown):
+            raise ClientError(problem)
+        self._notify(f"warning: the switch is not verified: {problem}")
+
+    def expect(self, pause_s: float) -> Arrivals:
+        """Return the arrivals to wait for after the release."""
+        expired = self._shadow.session_counts.since(self._surveyed).expired
+        return Arrivals(self._shadow.session_timeouts_ms(), pause_s, self._count(), expired)
+
+    def _count(self) -> float:
+        """Return the number of clients. An expiry does not lower it, because the cutover may have caused that."""
+        changes = self._shadow.session_counts.since(self._surveyed)
+        return max(self._connections + changes.opened - changes.closed, 0)
+
+    async def _probe(self, routes: Sequence[Route]) -> Failures:
+        return await probe_routes(self._preflight.target, self._contexts(), routes)
+
+    def _contexts(self) -> list[ssl.SSLContext]:
+        known = (self._source.clients.tls, self._preflight.target.tls, self._source.tls)
+        return [context for context in known if context is not None]

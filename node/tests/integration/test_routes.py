@@ -1,0 +1,231 @@
+"""Tests for the verification of a takeover's switch, against real targets."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from tests.unit.migration.live.test_mirror import SESSION, Source
+
+from harness.cluster import Node
+from harness.cluster.certificates import CertificateAuthority
+from harness.cluster.ports import free_port
+from harness.tcp_proxy import TcpProxy
+from raftkeeper.client.errors import ClientError
+from raftkeeper.client.session import Server
+from raftkeeper.migration.config.members import Member
+from raftkeeper.migration.learner import routes as routes_module
+from raftkeeper.migration.learner.clients import SourceClients
+from raftkeeper.migration.learner.control import ShellControl
+from raftkeeper.migration.learner.routes import Route, Routes, probe_routes
+from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
+from raftkeeper.migration.live.client_settings import SourceSettings
+from raftkeeper.migration.live.mirror import mirroring
+from raftkeeper.migration.live.preflight import Preflight
+
+A, B, BALANCER = Route("a:2181"), Route("b:2181"), Route("balancer:2181")
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """Return a target that requires a SASL login, and a client certificate on its TLS port."""
+    directory = tmp_path_factory.mktemp("target")
+    authority = CertificateAuthority(directory / "ca")
+    (directory / "users").write_text("a:1\n")
+    with Node(
+        directory,
+        tls=authority,
+        client_tls_ca=authority.file,
+        client_tls_client_auth="need",
+        auth_sasl_users_file=str(directory / "users"),
+        auth_required_schemes="sasl",
+    ) as started:
+        yield started
+
+
+@pytest.fixture
+async def target(node: Node) -> AsyncIterator[Server]:
+    """Return the address of `node`, which is held."""
+    server = Server(node.address, (("sasl", "a:1"),))
+    async with mirroring(server, print, resume=True):
+        yield server
+
+
+@pytest.fixture
+async def zookeeper() -> AsyncIterator[str]:
+    """Return the address of a server that answers `srvr` as a ZooKeeper with two clients does."""
+
+    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(4)
+        writer.write(b"Zookeeper version: 3.9.7\nConnections: 3\nMode: leader\n")
+        writer.close()
+
+    async with await asyncio.start_server(answer, "127.0.0.1") as server:
+        yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+
+
+async def surveyed(address: str, preflight: Preflight, source: Source) -> SourceClients:
+    control = ShellControl("", "", "true {to}")
+    ensemble = ZooKeeperEnsemble(Server(address), [Member(1, "zk", 2888)], control)
+    source.send_snapshot()
+    clients = SourceClients(ensemble, preflight, source.shadow, preflight.notify)
+    await clients.survey("")
+    return clients
+
+
+async def test_only_a_route_to_the_target_passes(
+    node: Node, target: Server, zookeeper: str
+) -> None:
+    closed = Route(f"127.0.0.1:{free_port()}")
+    with Node() as other:
+        async with TcpProxy((node.host, node.port)) as proxy:
+            good = Route(f"127.0.0.1:{proxy.port}")
+            routes = [good, closed, Route(zookeeper), Route(other.address)]
+            assert await probe_routes(target, [], routes) == {
+                closed: "Connection refused",
+                Route(zookeeper): "ZooKeeper still answers",
+                Route(other.address): "another ensemble answers",
+            }
+
+
+async def test_route_that_drops_packets_fails(
+    node: Node, target: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(routes_module, "PROBE_S", 0.05)
+    async with TcpProxy((node.host, node.port)) as proxy:
+        proxy.forward.freeze()
+        route = Route(f"127.0.0.1:{proxy.port}")
+        assert await probe_routes(target, [], [route]) == {route: "no response within 0.05 s"}
+
+
+async def test_tls_route_needs_a_certificate_and_the_tls_port(node: Node, target: Server) -> None:
+    authority = node.authority
+    context = authority.client_context(authority.issue("tool", authority.directory / "tool.pem"))
+    secure = Route(f"127.0.0.1:{node.tls_port}", is_tls=True)
+    crossed = [Route(node.address, is_tls=True), Route(secure.address)]
+    contexts = [authority.client_context(), context]
+    assert list(await probe_routes(target, contexts, [secure, *crossed])) == crossed
+    assert list(await probe_routes(target, [], [secure])) == [secure]
+
+
+@pytest.mark.parametrize(
+    ("named", "failing", "expected"),
+    [
+        ([], [], ""),
+        ([], [B], "target: b:2181: closed. Correct the switch"),
+        ([], [A, B], "pass those to --route"),
+        ([BALANCER], [], ""),
+        ([BALANCER], [A, B], ""),
+        ([BALANCER], [B], "target: b:2181: closed. Correct the switch"),
+        ([BALANCER], [BALANCER], "target: balancer:2181: closed. Correct the switch"),
+        ([BALANCER], [BALANCER, A, B], "target: balancer:2181: closed. Correct the switch"),
+    ],
+)
+def test_partial_switch_is_a_problem(
+    named: list[Route], failing: list[Route], expected: str
+) -> None:
+    problem = Routes(named, [A, B]).problem(dict.fromkeys(failing, "closed"))
+    assert expected in problem
+    assert bool(problem) == bool(expected)
+
+
+async def test_switch_that_does_nothing_must_be_accepted(target: Server, zookeeper: str) -> None:
+    lines: list[str] = []
+    preflight = Preflight(target, lines.append)
+    clients = await surveyed(zookeeper, preflight, Source())
+    with pytest.raises(ClientError, match=f"{zookeeper}: ZooKeeper still answers"):
+        await clients.check_routes(0)
+    preflight.accepted = ["route"]
+    await clients.check_routes(0)
+    assert [line for line in lines if "the switch is not verified" in line] == lines != []
+
+
+async def test_unlisted_ports_and_observers_are_routes(tmp_path: Path, zookeeper: str) -> None:
+    (tmp_path / "zoo.cfg").write_text("clientPort=2181\nsecureClientPort=2281\n")
+    settings = SourceSettings.of_file(tmp_path / "zoo.cfg")
+    members = [Member(1, "127.0.0.1", 2888), Member(4, "observer", 2888, votes=False)]
+    source = ZooKeeperEnsemble(Server(zookeeper), members, ShellControl("", ""))
+    assert set(map(str, await source.client_routes("server.1=a:2888:3888;7", settings))) == {
+        zookeeper,
+        zookeeper.replace("127.0.0.1", "observer"),
+        "127.0.0.1:2281 (TLS)",
+        "observer:2281 (TLS)",
+        "a:7",
+    }
+    context = CertificateAuthority(tmp_path).client_context()
+    secure = replace(source, clients=Server("a:2281", tls=context), members=members[:1])
+    assert await secure.client_routes("", settings) == [Route("a:2281", is_tls=True), A]
+
+
+async def test_preflight_requires_the_means_to_probe_a_tls_port(
+    tmp_path: Path, zookeeper: str
+) -> None:
+    (tmp_path / "zoo.cfg").write_text("clientPort=2181\nsecureClientPort=2281\n")
+    preflight = Preflight(
+        Server("rk"), print, settings=SourceSettings.of_file(tmp_path / "zoo.cfg")
+    )
+    clients = await surveyed(zookeeper, preflight, Source())
+    with pytest.raises(ClientError, match=r"127.0.0.1:2281 needs a client certificate.*\[route\]"):
+        preflight.require(clients.objections())
+    preflight.target = Server("rk", tls=CertificateAuthority(tmp_path).client_context())
+    assert clients.objections() == []
+
+
+@pytest.mark.parametrize(
+    ("event", "expected"), [("", 2), ("opened", 3), ("closed", 1), ("expired", 2)]
+)
+async def test_expected_clients_follow_the_sessions_during_the_cutover(
+    zookeeper: str, event: str, expected: int
+) -> None:
+    """The source has two clients, and except for an expiry, the session of one that has died."""
+    source = Source()
+    for number in range(2 if event == "expired" else 3):
+        source.begin()
+        source.open_session(SESSION + number)
+    clients = await surveyed(zookeeper, Preflight(Server("rk"), print), source)
+    source.begin()
+    if event == "opened":
+        source.open_session(SESSION + 9)
+    elif event:
+        source.close_session(SESSION, xid=0 if event == "expired" else 1)
+    source.transactions *= 2  # the observer and a witness both deliver them
+    source.send_transactions()
+    assert clients.expect(0.5).expected == expected
+
+
+async def test_switch_without_a_known_effect_is_a_warning_only_while_no_client_is_connected(
+    target: Server, zookeeper: str
+) -> None:
+    source = Source()
+    for number in range(2):
+        source.begin()
+        source.open_session(SESSION + number)
+    lines: list[str] = []
+    clients = await surveyed(zookeeper, Preflight(target, lines.append), source)
+    for number in range(2):
+        with pytest.raises(ClientError, match="pass those to --route"):
+            await clients.check_routes(0)
+        source.begin()
+        source.close_session(SESSION + number)
+        source.send_transactions()
+    await clients.check_routes(0)
+    assert "the switch is not verified" in lines[0]
+
+
+async def test_load_balancer_with_a_stray_backend_fails(node: Node, target: Server) -> None:
+    class Balancer(TcpProxy):
+        """Sends the third connection, which is the probe's second session, to a closed port."""
+
+        @property
+        def target(self) -> tuple[str, int]:
+            return node.host, closed if self.connections == 3 else node.port
+
+        @target.setter
+        def target(self, _: tuple[str, int]) -> None:
+            pass
+
+    closed = free_port()
+    async with Balancer((node.host, node.port)) as balancer:
+        route = Route(f"127.0.0.1:{balancer.port}")
+        assert list(await probe_routes(target, [], [route])) == [route]
