@@ -1,1 +1,1 @@
-"""Runs docs/migrating/takeover.md on three simulated servers."""
+"""Runs docs/migrating/takeover.md on simulated servers."""

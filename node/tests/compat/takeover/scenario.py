@@ -1,23 +1,27 @@
 """Follows docs/migrating/takeover.md while Curator and kazoo write, from the workstation and from a server.
 
-Arguments: an empty directory, and a suffix for the `server.N` lines that may contain `{host}`. This is a program,
+Arguments: an empty directory, and the name of one of the `SETUPS`. This is a program,
 because it moves into new namespaces, in which it plays the workstation.
 """
 
 from __future__ import annotations
 
+import json
 import logging
 import re
 import shlex
 import sys
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
+from itertools import product
 from pathlib import Path
 
 from tests.compat.java import curator_client
 from tests.compat.java.compiler import compile_into
 from tests.compat.learner.deployment import JAVA_OPTIONS
 from tests.compat.takeover.servers import HERE, NAMES, servers
+from tests.compat.takeover.setups import SESSION_TIMEOUT_S, SETUPS, Setup, create_certificates
 from tests.compat.takeover.writer import FOREVER
 
 from harness.cluster.process import InteractiveProcess, Process
@@ -28,16 +32,6 @@ from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 
 PAGE = "migrating/takeover.md"
-ENSEMBLE = ",".join(f"{name}:2181" for name in NAMES.values())
-SESSION_TIMEOUT_S = 180
-"""Long enough for the way back on a busy machine."""
-ZOO_CFG = f"""tickTime=2000
-initLimit=10
-syncLimit=5
-dataDir=/var/lib/zookeeper
-clientPort=2181
-maxSessionTimeout={SESSION_TIMEOUT_S * 1000}
-"""
 
 
 class Writer(Process):
@@ -45,9 +39,9 @@ class Writer(Process):
 
     kind = "writer"
 
-    def __init__(self, directory: Path, program: Sequence[str], hosts: str) -> None:
+    def __init__(self, directory: Path, program: Sequence[str], hosts: str, *options: str) -> None:
         super().__init__(directory)
-        self._command = [*program, hosts, directory.name, str(SESSION_TIMEOUT_S)]
+        self._command = [*program, hosts, directory.name, str(SESSION_TIMEOUT_S), *options]
 
     def command(self) -> Sequence[str]:
         return self._command
@@ -68,6 +62,10 @@ class Workstation(InteractiveProcess):
 
     kind = "workstation"
 
+    def __init__(self, directory: Path, setup: Setup) -> None:
+        super().__init__(directory)
+        self._setup = setup
+
     def command(self) -> Sequence[str]:
         return ["bash", "-e", "-o", "pipefail"]
 
@@ -75,7 +73,11 @@ class Workstation(InteractiveProcess):
         """Run a block where its first line says."""
         if block.startswith("# on each server"):
             remote = shlex.quote(f"bash -e -o pipefail -c {shlex.quote(block)}")
-            block = "".join(f"ssh {name} {remote}\n" for name in NAMES.values())
+            block = "".join(f"ssh {name} {remote}\n" for name in self._setup.hosts)
+        elif "cat > takeover.env" in block:
+            for name, value in self._setup.variables().items():
+                block, count = re.subn(rf"(?m)^{name}=.*", f'{name}="{value}"', block)
+                assert count == 1, f"the page does not set {name}"
         elif block.endswith("\ntakeover\n"):
             # `script` provides the terminal on which the confirmation is typed.
             block = f"""export -f takeover
@@ -85,7 +87,7 @@ class Workstation(InteractiveProcess):
         self.exchange(f"{{\n{block}}} >&2 < /dev/null; echo done")
 
 
-def check(writers: Sequence[Writer], *, is_raftkeeper: bool) -> None:
+def check(setup: Setup, directory: Path, writers: Sequence[Writer], *, is_raftkeeper: bool) -> None:
     """Check that all clients write in their first session, and that every server has every acknowledged write."""
     expected: set[str] = set()
     for writer in writers:
@@ -93,8 +95,10 @@ def check(writers: Sequence[Writer], *, is_raftkeeper: bool) -> None:
         written = writer.acknowledged()
         assert len(set(written.values())) == 1, f"{writer.directory.name} lost its session"
         expected.update(written)
-    for name in NAMES.values():
-        with kazoo_client(name, connection_retry=FOREVER) as client:
+    for name in setup.hosts:
+        with kazoo_client(
+            setup.address(name), connection_retry=FOREVER, **setup.kazoo_options(directory)
+        ) as client:
             assert (client.exists("/keeper/api_version") is not None) == is_raftkeeper
             client.sync("/writes")
             missing = expected - set(client.get_children("/writes"))
@@ -102,40 +106,59 @@ def check(writers: Sequence[Writer], *, is_raftkeeper: bool) -> None:
     print(f"all servers have the {len(expected)} acknowledged writes", flush=True)
 
 
-def create_writers(testbed: Testbed, own_host: str) -> list[Writer]:
+def create_writers(testbed: Testbed, setup: Setup) -> list[Writer]:
+    """Return two writers on the workstation, and two on servers. The latter avoid TLS if there is a plaintext port."""
     directory, jars = testbed.directory, curator_client.jars()
     compile_into(directory / "classes", HERE, jars)
-    curator = [java(), *JAVA_OPTIONS.split(), "-cp", f"{directory}/classes:{jars}/*"]
-    curator += ["raftkeeper.compat.Writer"]
+
+    def curator(client: Setup) -> list[str]:
+        options = [*JAVA_OPTIONS.split(), *client.java_options(directory)]
+        return [
+            java(),
+            *options,
+            "-cp",
+            f"{directory}/classes:{jars}/*",
+            "raftkeeper.compat.Writer",
+        ]
+
+    def kazoo_options(client: Setup) -> str:
+        return json.dumps(client.kazoo_options(directory))
+
     kazoo = [sys.executable, str(HERE / "writer.py")]
+    local = replace(setup, tls_port=0) if setup.port else setup
+    # This one knows only its own server, which is the observer if there is one.
+    last = testbed.slots[-1]
+    # A server whose line has a client address does not listen on loopback.
+    own = local.address(NAMES[last] if setup.suffix else "localhost")
     return [
-        Writer(directory / "remote-curator", curator, ENSEMBLE),
-        Writer(directory / "remote-kazoo", kazoo, ENSEMBLE),
-        Writer(directory / "local-curator", [*testbed.inside(2), *curator], ENSEMBLE),
-        Writer(directory / "local-kazoo", [*testbed.inside(3), *kazoo], own_host),
+        Writer(directory / "remote-curator", curator(setup), setup.ensemble),
+        Writer(directory / "remote-kazoo", kazoo, setup.ensemble, kazoo_options(setup)),
+        Writer(directory / "local-curator", [*testbed.inside(2), *curator(local)], local.ensemble),
+        Writer(
+            directory / "local-kazoo", [*testbed.inside(last), *kazoo], own, kazoo_options(local)
+        ),
     ]
 
 
-def main(directory: Path, suffix: str) -> None:
+def main(directory: Path, setup: Setup) -> None:
     logging.getLogger("kazoo").setLevel(logging.ERROR)
-    testbed = Testbed(directory, list(NAMES))
+    testbed = Testbed(directory, setup.slots)
     testbed.build()
-    members = "".join(
-        f"server.{slot}={name}:2888:3888{suffix.format(host=name)}\n"
-        for slot, name in NAMES.items()
-    )
-    # A server whose line has a client address does not listen on loopback.
-    writers = create_writers(testbed, NAMES[3] if suffix else "localhost")
-    with servers(testbed, ZOO_CFG + members), ExitStack() as stack:
-        with kazoo_client(ENSEMBLE, connection_retry=FOREVER) as client:
+    if setup.tls_port:
+        create_certificates(directory)
+    writers = create_writers(testbed, setup)
+    with servers(testbed, setup.zoo_cfg()), ExitStack() as stack:
+        with kazoo_client(
+            setup.ensemble, connection_retry=FOREVER, **setup.kazoo_options(directory)
+        ) as client:
             client.create("/writes")
         for writer in writers:
             stack.enter_context(writer)
-        workstation = Workstation(directory / "workstation")
+        workstation = Workstation(directory / "workstation", setup)
         workstation.environment["TMPDIR"] = str(workstation.directory)
         stack.enter_context(workstation)
         *preparations, cutover, rolling_restart = shell_blocks(PAGE, "Migrate")
-        check(writers, is_raftkeeper=False)
+        check(setup, directory, writers, is_raftkeeper=False)
         for blocks, is_raftkeeper in (
             (preparations, False),
             ([cutover], True),
@@ -144,8 +167,12 @@ def main(directory: Path, suffix: str) -> None:
         ):
             for block in blocks:
                 workstation.follow(block)
-            check(writers, is_raftkeeper=is_raftkeeper)
-        assert "4 of 4 sessions resumed" in workstation.log_path.read_text()
+            check(setup, directory, writers, is_raftkeeper=is_raftkeeper)
+        output = workstation.log_path.read_text()
+        assert "4 of 4 sessions resumed" in output
+        (verified,) = re.findall("now lead to the target: (.*)", output)
+        for host, port in product(setup.hosts, filter(None, (setup.port, setup.tls_port))):
+            assert f"{host}:{port}" in verified
 
 
 if __name__ == "__main__":
@@ -154,4 +181,4 @@ if __name__ == "__main__":
     except UnsupportedError as error:
         print(error, file=sys.stderr)
         sys.exit(EXIT_UNSUPPORTED)
-    main(Path(sys.argv[1]), sys.argv[2])
+    main(Path(sys.argv[1]), SETUPS[sys.argv[2]])

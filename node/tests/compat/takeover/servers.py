@@ -1,4 +1,4 @@
-"""Three simulated servers, each with its own network namespace, systemd and ZooKeeper."""
+"""Simulated servers, each with its own network namespace, systemd and ZooKeeper."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ from harness.guides import DOCUMENTS
 from harness.polling import wait_until
 
 HERE = Path(__file__).resolve().parent
-NAMES = {slot: f"zookeeper-{slot}" for slot in (1, 2, 3)}
+NAMES = {slot: f"zookeeper-{slot}" for slot in (1, 2, 3, 4)}
+OBSERVER = 4
 PROGRAMS = Path(sys.executable).parent
 
 SSH = """#!/bin/sh
@@ -77,6 +78,6 @@ def servers(testbed: Testbed, zoo_cfg: str) -> Iterator[None]:
     root = run("findmnt", "--types=cgroup2", "--first-only", "--noheadings", "--output=TARGET")
     own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2]
     with ExitStack() as stack:
-        for slot in NAMES:
+        for slot in testbed.slots:
             stack.enter_context(Server(testbed, slot, Path(root.strip() + own.strip())))
         yield

@@ -1,9 +1,12 @@
-"""Writes under a contended lock until it is killed. Arguments: connection string, name, session timeout in seconds.
+"""Writes under a contended lock until it is killed.
+
+Arguments: connection string, name, session timeout in seconds, and KazooClient's options as JSON.
 
 The holder also creates a file exclusively, so a second holder exits with an error.
 """
 
 import itertools
+import json
 import sys
 import time
 from contextlib import suppress
@@ -16,9 +19,13 @@ from harness.kazoo_client import kazoo_client
 FOREVER = {"max_tries": -1, "max_delay": 0.2}
 
 
-def main(hosts: str, writer: str, timeout_s: str) -> None:
+def main(hosts: str, writer: str, timeout_s: str, options: str) -> None:
     with kazoo_client(
-        hosts, timeout=float(timeout_s), connection_retry=FOREVER, command_retry=FOREVER
+        hosts,
+        timeout=float(timeout_s),
+        connection_retry=FOREVER,
+        command_retry=FOREVER,
+        **json.loads(options),
     ) as client:
         lock, held = client.Lock("/kazoo-lock"), Path("../kazoo-lock")
         for turn in itertools.count():
