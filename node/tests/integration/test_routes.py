@@ -194,6 +194,23 @@ async def test_expected_clients_follow_the_sessions_during_the_cutover(
     assert clients.expect(0.5).expected == expected
 
 
+async def test_highest_count_of_connections_is_expected(zookeeper: str) -> None:
+    source = Source()
+    for number in range(5):
+        source.begin()
+        source.open_session(SESSION + number)
+    clients = await surveyed(zookeeper, Preflight(Server("rk"), print), source)
+    ensemble = clients._source
+    # With one server stopped, nobody answers. Under a second name, the server's clients count twice.
+    for addresses, expected in (
+        (f"127.0.0.1:{free_port()}", 2),
+        (f"{zookeeper},{zookeeper.replace('127.0.0.1', 'localhost')}", 4),
+    ):
+        clients._source = replace(ensemble, clients=Server(addresses))
+        await clients.count(stopped=1)
+        assert clients.expect(0.5).expected == expected
+
+
 async def test_switch_without_a_known_effect_is_a_warning_only_while_no_client_is_connected(
     target: Server, zookeeper: str
 ) -> None:

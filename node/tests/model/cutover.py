@@ -378,8 +378,8 @@ class ModelEnsemble(ZooKeeperEnsemble):
         self._world.step()
         return self._world.tool.handlers[-1]
 
-    async def count_connections(self, membership: str) -> float:
-        return 1
+    async def count_connections(self, membership: str, stopped: int = 0) -> float:
+        return stopped  # the only client connects during the rehearsal
 
     async def running(self) -> set[str]:
         return {f"zk-{n}:2181" for n, peer in self._world.zab.peers.items() if peer.is_running}

@@ -1,6 +1,5 @@
 """The source's clients during one cutover: their number, their addresses and their sessions' timeouts (ADR 31)."""
 
-import math
 import ssl
 from collections.abc import Callable, Sequence
 from typing import Final
@@ -33,7 +32,9 @@ class SourceClients:
         self._shadow = shadow
         self._notify = notify
         self._routes = Routes()
-        self._connections = math.inf
+        self._membership = ""
+        self._initial_clients = 0.0
+        """The number of clients at the time of `_surveyed`, according to the highest count."""
         self._surveyed = shadow.session_counts
 
     async def survey(self, membership: str) -> None:
@@ -41,7 +42,15 @@ class SourceClients:
         servers = await self._source.client_routes(membership, self._preflight.settings)
         self._routes = await self._source.control.routes(servers)
         self._surveyed = self._shadow.session_counts
-        self._connections = await self._source.count_connections(membership)
+        self._membership = membership
+        await self.count(stopped=0)
+
+    async def count(self, *, stopped: int) -> None:
+        # One count would miss the clients that are reconnecting, as all are after a restore. A count during the
+        # rehearsal would miss those that know only a stopped server.
+        growth = self._growth()
+        connections = await self._source.count_connections(self._membership, stopped)
+        self._initial_clients = max(self._initial_clients, connections - growth)
 
     def objections(self) -> list[Objection]:
         """Return the reasons for which `check_routes` could not verify the switch."""
@@ -79,7 +88,7 @@ class SourceClients:
             self._notify(f"from this host, these addresses now lead to the target: {verified}")
             return
         # If no address that we know has changed and no client is connected, nothing shows that the switch is wrong.
-        is_unknown = not routes.named and len(failures) == len(routes.all) and self._count() == 0
+        is_unknown = not routes.named and len(failures) == len(routes.all) and self._clients() == 0
         if not (is_accepted or is_unknown):
             raise ClientError(problem)
         self._notify(f"warning: the switch is not verified: {problem}")
@@ -87,12 +96,15 @@ class SourceClients:
     def expect(self, pause_s: float) -> Arrivals:
         """Return the arrivals to wait for after the release."""
         expired = self._shadow.session_counts.since(self._surveyed).expired
-        return Arrivals(self._shadow.session_timeouts_ms(), pause_s, self._count(), expired)
+        return Arrivals(self._shadow.session_timeouts_ms(), pause_s, self._clients(), expired)
 
-    def _count(self) -> float:
+    def _clients(self) -> float:
         """Return the number of clients. An expiry does not lower it, because the cutover may have caused that."""
+        return max(self._initial_clients + self._growth(), 0)
+
+    def _growth(self) -> int:
         changes = self._shadow.session_counts.since(self._surveyed)
-        return max(self._connections + changes.opened - changes.closed, 0)
+        return changes.opened - changes.closed
 
     async def _probe(self, routes: Sequence[Route]) -> Failures:
         return await probe_routes(self._preflight.target, self._contexts(), routes)

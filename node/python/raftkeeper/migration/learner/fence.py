@@ -36,6 +36,9 @@ class Aborted(ClientError):
 class Clients(Protocol):
     """What the fence must know about the source's clients."""
 
+    async def count(self, *, stopped: int) -> None:
+        """Count them on the servers that run, while `stopped` others do not."""
+
     def limits_s(self) -> Mapping[str, float]:
         """Return each limit of the time without a server that their sessions survive, keyed by its description."""
 
@@ -102,6 +105,8 @@ class Fence:
 
     async def _stop_source(self) -> None:
         await self._stop_spare_followers()
+        async with within(CONTROL_S, "counting the clients"):
+            await self._clients.count(stopped=len(self._spare))
         async with within(STEP_S, "attaching in place of the stopped followers"):
             # These sockets predate the marker, so they cannot lead to a later leader, which would count their votes.
             sockets = [await self._dial() for _ in self._spare]

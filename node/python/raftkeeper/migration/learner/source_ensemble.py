@@ -130,13 +130,15 @@ class ZooKeeperEnsemble:
                 return True
         return False
 
-    async def count_connections(self, membership: str) -> float:
-        """Return the number of connected clients, or infinity unless every server reports it."""
+    async def count_connections(self, membership: str, stopped: int = 0) -> float:
+        """Return the number of connected clients, or infinity unless all but `stopped` servers report it."""
         servers = await self._with_observers(membership)
-        asked = (ask_server(servers, one, "srvr") for one in dict.fromkeys(servers.endpoints()))
+        asked = (ask_server(servers, one, "srvr", PROBE_S) for one in set(servers.endpoints()))
         found = re.findall(r"(?m)^Connections: (\d+)", "\n".join(await asyncio.gather(*asked)))
+        if len(found) < len(self.members) - stopped:
+            return math.inf
         # Each server also counts the connection that asks.
-        return sum(int(one) - 1 for one in found) if len(found) >= len(self.members) else math.inf
+        return sum(int(one) - 1 for one in found)
 
     async def check_observers(self, membership: str) -> None:
         """Raise ClientError unless every observer serves. One whose stop fails would abort the fence's last step."""
