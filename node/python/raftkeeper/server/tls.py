@@ -11,6 +11,7 @@ import re
 import ssl
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -216,6 +217,10 @@ class PeerTls(TlsFiles[tuple[ssl.SSLContext, ssl.SSLContext]]):
         )
 
     def _verify(self, chain: Sequence[bytes]) -> tuple[bytes, ...]:
+        # OpenSSL chooses among CAs of the same name by their dates, so a check without dates can fail for usable files.
+        server, client = self._build()
+        with suppress(HandshakeFailed):
+            return issuers_in_ca_file(client, shake_hands(server, client))
         try:
             issuers = self._verify_without_dates(chain)
             # The clock may be wrong, so dates never prevent a start. But a reload must not replace files that work.

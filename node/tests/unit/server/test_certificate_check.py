@@ -52,6 +52,7 @@ OTHER_ROOT = Issued("other root", is_ca=True)
 INTERMEDIATE = Issued("intermediate", ROOT, is_ca=True)
 SERVERS_CA = Issued("servers", ROOT, is_ca=True, usages=[SERVER])
 EXPIRED_ROOT = Issued("root", is_ca=True, days=(-9, -1), key=ROOT.key)
+REPLACED_ROOT = Issued("root", is_ca=True, days=(-9, -1))
 MEMBER = Issued("member", ROOT, usages=[SERVER, CLIENT])
 BELOW_INTERMEDIATE = Issued("member", INTERMEDIATE)
 SELF_SIGNED = Issued("member")
@@ -67,6 +68,8 @@ USABLE: dict[str, Files] = {
     "only the intermediate is trusted": ([BELOW_INTERMEDIATE], [INTERMEDIATE]),
     "CA rotation": ([MEMBER], [OTHER_ROOT, ROOT]),
     "renewed CA": ([MEMBER], [EXPIRED_ROOT, ROOT]),
+    "replaced CA of the same name, listed first": ([MEMBER], [REPLACED_ROOT, ROOT]),
+    "replaced CA of the same name, listed last": ([MEMBER], [ROOT, REPLACED_ROOT]),
     "own certificate is trusted": ([SELF_SIGNED], [SELF_SIGNED]),
     "only the peers are trusted": ([MEMBER], [Issued("peer", ROOT)]),
     "self-signed peers": (
