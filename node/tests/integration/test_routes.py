@@ -1,6 +1,7 @@
 """Tests for the verification of a takeover's switch, against real targets."""
 
 import asyncio
+import ssl
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -246,3 +247,26 @@ async def test_load_balancer_with_a_stray_backend_fails(node: Node, target: Serv
     async with Balancer((node.host, node.port)) as balancer:
         route = Route(f"127.0.0.1:{balancer.port}")
         assert list(await probe_routes(target, [], [route])) == [route]
+
+
+async def test_no_session_is_opened_on_a_zookeeper_whose_certificate_lacks_the_address(
+    target: Server, tmp_path: Path
+) -> None:
+    """No certificate names a Service's IP address. If ZooKeeper requires a login, a session would stay there."""
+    authority = CertificateAuthority(tmp_path)
+    certificate = authority.issue("zookeeper", tmp_path / "zookeeper.pem", hosts=["zookeeper"])
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=authority.file)
+    tls.load_cert_chain(certificate)
+    tls.verify_mode = ssl.CERT_REQUIRED
+    received = set()
+
+    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        received.add(await reader.read(4))
+        writer.write(b"Zookeeper version: 3.9.7\nMode: leader\n")
+        writer.close()
+
+    async with await asyncio.start_server(answer, "127.0.0.1", ssl=tls) as server:
+        route = Route(f"127.0.0.1:{server.sockets[0].getsockname()[1]}", is_tls=True)
+        failures = await probe_routes(target, [authority.client_context(certificate)], [route])
+    assert received == {b"srvr"}
+    assert failures == {route: "ZooKeeper still answers"}

@@ -9,11 +9,13 @@ module do not consume zxids themselves.
 
 import asyncio
 import re
+import ssl
 from contextlib import suppress
 from typing import Final
 
+from raftkeeper.client.dial import open_socket
 from raftkeeper.client.errors import ClientError, ConnectionLost
-from raftkeeper.client.health import ProbeError, send_command
+from raftkeeper.client.health import RESPONSE_BYTES_MAX
 from raftkeeper.client.session import CONNECT_S, Server, Session, connected
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import format_address
@@ -114,7 +116,33 @@ async def ask_server(
     server: Server, endpoint: tuple[str, int], command: str, timeout_s: float = CONNECT_S
 ) -> str:
     """Send a four-letter command to one address of `server`, and return its response, or '' if there is none."""
-    address = format_address(*endpoint)
-    with suppress(ProbeError):
-        return await asyncio.to_thread(send_command, address, command, timeout_s, server.tls)
+    for name in (*server.tls_names, endpoint[0]):
+        try:
+            return await _ask(server, endpoint, name, command, timeout_s)
+        except ssl.SSLCertVerificationError:
+            continue
+        except OSError:
+            break
     return ""
+
+
+async def _ask(
+    server: Server, endpoint: tuple[str, int], name: str, command: str, timeout_s: float
+) -> str:
+    # `send_command` cannot be used, because a blocking TLS socket rejects the empty name, which accepts any host.
+    sock = await asyncio.wait_for(open_socket(*endpoint), timeout_s)
+    async with asyncio.timeout(timeout_s):
+        reader, writer = await asyncio.open_connection(
+            sock=sock, ssl=server.tls, server_hostname=name if server.tls else None
+        )
+    try:
+        writer.write(command.encode())
+        response = b""
+        while len(response) < RESPONSE_BYTES_MAX:
+            chunk = await asyncio.wait_for(reader.read(RESPONSE_BYTES_MAX), timeout_s)
+            if not chunk:
+                break
+            response += chunk
+        return response.decode(errors="replace")
+    finally:
+        writer.transport.abort()
