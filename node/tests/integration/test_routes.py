@@ -270,3 +270,16 @@ async def test_no_session_is_opened_on_a_zookeeper_whose_certificate_lacks_the_a
         failures = await probe_routes(target, [authority.client_context(certificate)], [route])
     assert received == {b"srvr"}
     assert failures == {route: "ZooKeeper still answers"}
+
+
+async def test_silent_route_is_waited_for_only_once(
+    node: Node, target: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Clients may be without a server meanwhile, even if none of them uses this route."""
+    monkeypatch.setattr(routes_module, "PROBE_S", 0.2)
+    contexts = [node.authority.client_context()] * 3
+    async with TcpProxy((node.host, node.tls_port)) as proxy:
+        proxy.forward.freeze()
+        route = Route(proxy.address, is_tls=True)
+        assert await probe_routes(target, contexts, [route]) == {route: "no response within 0.2 s"}
+        assert proxy.connections <= 1

@@ -107,6 +107,14 @@ async def probe_routes(
 
 async def _probe(route: Route, contexts: Sequence[ssl.SSLContext]) -> list[int] | str:
     """Return the IDs of sessions that were opened through `route`, or why there are none."""
+    try:
+        return await _try_each_context(route, contexts)
+    except TimeoutError:
+        # Another certificate would not end the silence, and each wait counts against the clients' sessions.
+        return f"no response within {PROBE_S:g} s"
+
+
+async def _try_each_context(route: Route, contexts: Sequence[ssl.SSLContext]) -> list[int] | str:
     if not route.is_tls:
         return await _open_sessions(Server(route.address))
     reasons = []
@@ -121,15 +129,15 @@ async def _probe(route: Route, contexts: Sequence[ssl.SSLContext]) -> list[int] 
 
 async def _open_sessions(server: Server) -> list[int] | str:
     # A session on a ZooKeeper that requires a login could not be closed, and would be awaited after the release.
-    if set((await zookeeper_modes(server, PROBE_S)).values()) - {"other"}:
+    async with asyncio.timeout(PROBE_S):
+        modes = await zookeeper_modes(server)
+    if set(modes.values()) - {"other"}:
         return "ZooKeeper still answers"
     sessions = []
     for _ in range(SESSIONS_PER_ROUTE):
         try:
             async with asyncio.timeout(PROBE_S):
                 sessions.append(await _open_session(server, 0))
-        except TimeoutError:
-            return f"no response within {PROBE_S:g} s"
         except ClientError as error:
             return str(error).removeprefix(f"cannot reach {server.addresses}: ")
     return sessions
