@@ -7,23 +7,26 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.live.test_mirror import SESSION, Source
+from kazoo.security import make_digest_acl_credential
+from tests.unit.migration.live.test_mirror import SESSION, Source, is_release
 
 from harness.cluster import Node
 from harness.cluster.certificates import CertificateAuthority
 from harness.cluster.ports import free_port
-from harness.tcp_proxy import TcpProxy
+from harness.tcp_proxy import Direction, TcpProxy
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.session import Server
+from raftkeeper.client.session import CONNECT_S, Server
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.learner import routes as routes_module
 from raftkeeper.migration.learner.clients import SourceClients
 from raftkeeper.migration.learner.control import ShellControl
+from raftkeeper.migration.learner.handover import ClientsMissing, Handover
 from raftkeeper.migration.learner.routes import Route, Routes, probe_routes
 from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
 from raftkeeper.migration.live.client_settings import SourceSettings
 from raftkeeper.migration.live.mirror import mirroring
 from raftkeeper.migration.live.preflight import Preflight
+from raftkeeper.transfer.importer import connected_as_superuser, read_status
 
 A, B, BALANCER = Route("a:2181"), Route("b:2181"), Route("balancer:2181")
 
@@ -283,3 +286,39 @@ async def test_silent_route_is_waited_for_only_once(
         route = Route(proxy.address, is_tls=True)
         assert await probe_routes(target, contexts, [route]) == {route: "no response within 0.2 s"}
         assert proxy.connections <= 1
+
+
+async def test_session_that_expires_before_the_release_is_confirmed_has_not_arrived(
+    zookeeper: str,
+) -> None:
+    is_sent = asyncio.Event()
+
+    class Stalling(TcpProxy):
+        def on_data(self, connection: object, way: Direction, data: bytes) -> None:
+            if way is self.forward and is_release(data[8:]):
+                self.reverse.freeze()
+                is_sent.set()
+
+    login = (("digest", "super:secret"),)
+    source = Source()
+    source.begin()
+    source.open_session(SESSION, 1000)
+    preflight = Preflight(Server("rk"), print)
+    clients = await surveyed(zookeeper, preflight, source)
+    handover = Handover(
+        clients._source, preflight, print, shadow=source.shadow, pause_s=0, _clients=clients
+    )
+    with Node(auth_super_digest=make_digest_acl_credential("super", "secret")) as node:
+        async with (
+            Stalling((node.host, node.port)) as proxy,
+            mirroring(Server(proxy.address, login), print, resume=False) as mirror,
+        ):
+            release = asyncio.create_task(mirror.release(source.shadow, ""))
+            await is_sent.wait()
+            async with connected_as_superuser(Server(node.address, login), CONNECT_S) as session:
+                while (await read_status(session, counts_awaited=True)).awaited:  # noqa: ASYNC110
+                    await asyncio.sleep(0.05)
+            proxy.thaw()
+            await release
+            with pytest.raises(ClientsMissing, match=r"0 of 1 .* confirmed the release only after"):
+                await handover._await_clients(mirror)

@@ -23,6 +23,7 @@ class Arrivals:
         pause_s: The pause until the release.
         clients: How many clients the source had. It has more sessions if a client has died recently.
         expired: How many sessions expired on the source during the cutover, which may have cut their clients off.
+        unconfirmed_s: The time from sending the release until its confirmation. The target may have served meanwhile.
     """
 
     def __init__(
@@ -31,6 +32,7 @@ class Arrivals:
         pause_s: float,
         clients: float = math.inf,
         expired: int = 0,
+        unconfirmed_s: float = 0,
     ) -> None:
         self.sessions = len(timeouts_ms)
         self.expired = expired
@@ -42,13 +44,15 @@ class Arrivals:
         """The time from the end of the source's quorum until the latest arrival was seen."""
         self._awaited = Counter(timeouts_ms)
         self._elapsed_ms = 0.0
+        self._unconfirmed_ms = unconfirmed_s * 1000
 
     def update(self, elapsed_s: float, awaited: Mapping[int, int]) -> None:
         """Record the target's counts, `elapsed_s` after the release. `awaited` is keyed by timeout."""
         before = self.resumed
         self._elapsed_ms = elapsed_s * 1000
+        age_ms = self._unconfirmed_ms + self._elapsed_ms
         for timeout_ms in self._awaited:
-            if self._elapsed_ms < timeout_ms * 0.9:  # later, an expiry would look like an arrival
+            if age_ms < timeout_ms * 0.9:  # later, an expiry would look like an arrival
                 self._awaited[timeout_ms] = awaited.get(timeout_ms, 0)
         if self.resumed > before:
             self.pause_s = round(self._release_pause_s + elapsed_s, 3)
@@ -81,7 +85,13 @@ class Arrivals:
 
     def advise(self) -> str:
         """Return what to do about the missing clients."""
-        if waiting := +self._awaited:
+        waiting = +self._awaited
+        if waiting and self._unconfirmed_ms >= min(waiting) / 2:
+            action = (
+                f"The target confirmed the release only after {self._unconfirmed_ms / 1000:.1f} s, so the others may"
+                " have resumed or expired unseen. Check that their applications work, and accept `clients`"
+            )
+        elif waiting:
             action = (
                 f"The others expire from {duration(min(waiting))} after the release. Repair their route to the"
                 " target now. ClickHouse never resumes its session, so check it, and accept `clients`"

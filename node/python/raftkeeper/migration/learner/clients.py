@@ -93,10 +93,11 @@ class SourceClients:
             raise ClientError(problem)
         self._notify(f"warning: the switch is not verified: {problem}")
 
-    def expect(self, pause_s: float) -> Arrivals:
+    def expect(self, pause_s: float, unconfirmed_s: float = 0) -> Arrivals:
         """Return the arrivals to wait for after the release."""
         expired = self._shadow.session_counts.since(self._surveyed).expired
-        return Arrivals(self._shadow.session_timeouts_ms(), pause_s, self._clients(), expired)
+        timeouts_ms = self._shadow.session_timeouts_ms()
+        return Arrivals(timeouts_ms, pause_s, self._clients(), expired, unconfirmed_s)
 
     def _clients(self) -> float:
         """Return the number of clients. An expiry does not lower it, because the cutover may have caused that."""

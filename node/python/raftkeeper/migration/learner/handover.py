@@ -241,7 +241,9 @@ class Handover:
         )
         now = asyncio.get_running_loop().time
         released_at = now()
-        arrivals = self.arrivals = self._clients.expect(self.pause_s)
+        assert mirror.release_sent_at is not None
+        unconfirmed_s = released_at - mirror.release_sent_at
+        arrivals = self.arrivals = self._clients.expect(self.pause_s, unconfirmed_s)
         while not arrivals.is_decided:
             await asyncio.sleep(COUNT_S)
             awaited = await mirror.count_awaited()

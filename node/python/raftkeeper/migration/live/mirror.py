@@ -118,6 +118,8 @@ class Mirror:
         """The shadow whose journal, after `_unconfirmed`, holds all that the target lacks."""
         self._unconfirmed: deque[list[Write]] = deque()
         self._reported: tuple[Phase, int, str] = ("copying", 0, "")
+        self.release_sent_at: float | None = None
+        """The event loop's time of the first attempt to release. Imported sessions may have been aging since."""
 
     async def hold(self) -> None:
         """Keep clients out of the target."""
@@ -153,10 +155,11 @@ class Mirror:
         async def attempt(importer: Importer) -> None:
             nonlocal is_sent
             await self._push(importer, shadow)
+            contents = shadow.state.contents()
             is_sent = True
-            await self._ownership.release(
-                importer, shadow.znodes, summary, shadow.zxid, shadow.state.contents()
-            )
+            if self.release_sent_at is None:
+                self.release_sent_at = asyncio.get_running_loop().time()
+            await self._ownership.release(importer, shadow.znodes, summary, shadow.zxid, contents)
 
         shadow.verify()
         shadow.state.end_dead_sessions()

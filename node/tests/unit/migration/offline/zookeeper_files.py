@@ -193,9 +193,9 @@ class Server:
         self.number(acl)
         return SET_ACL, string(path) + acl_bytes(acl) + struct.pack(">i", before.aversion + 1)
 
-    def open_session(self, session: int) -> None:
-        self.sessions[session] = 30_000
-        self.record(CREATE_SESSION, struct.pack(">i", 30_000), session)
+    def open_session(self, session: int, timeout_ms: int = 30_000) -> None:
+        self.sessions[session] = timeout_ms
+        self.record(CREATE_SESSION, struct.pack(">i", timeout_ms), session)
 
     def close_session(self, session: int, xid: int = 1) -> None:
         """End a session. An expiry has the `xid` 0."""
