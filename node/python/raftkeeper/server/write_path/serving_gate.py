@@ -36,7 +36,7 @@ def explain_no_leader(core: RaftCore) -> Serving:
     else:
         reason = (
             "no leader is known: a majority of the voters must be running and able to reach each other. "
-            "If they are, `raftkeeper status` shows what prevents the election"
+            "The log event ensemble.no_leader says why a peer is unreachable; see docs/runbook/no-leader.md"
         )
     return Serving(ServingState.NO_QUORUM, reason)
 
