@@ -38,7 +38,7 @@ def find_problems(view: NodeView) -> list[Problem]:
     member_id = view.identity.member_id if view.identity else view.member_id
     own = [
         Problem(runbook=runbook, message=f"member {member_id} {phrase}", member_id=member_id)
-        for runbook, phrase in (*_truncation(view), *_resources(view), *_files(view))
+        for runbook, phrase in (*_truncation(view), *_links(view), *_resources(view), *_files(view))
     ]
     return [*own, *_grant(view), *(_state(view.parts.engine) if view.parts else ())]
 
@@ -78,6 +78,17 @@ def _truncation(view: NodeView) -> Iterator[tuple[Runbook, str]]:
     # With a leader, the member merely catches up.
     if core is not None and core.has_lost_entries and core.leader_id == NO_MEMBER:
         yield Runbook.LOG_TRUNCATED, describe_truncation(core)
+
+
+def _links(view: NodeView) -> Iterator[tuple[Runbook, str]]:
+    # Without a leader, the lost quorum is the problem. The leader's own missing links appear as members that are down.
+    if view.parts is None or view.parts.core.leader_id in {
+        NO_MEMBER,
+        view.parts.core.config.member_id,
+    }:
+        return
+    for voter in sorted(view.parts.driver.peering.voter_links.missing()):
+        yield Runbook.NO_LEADER, f"has no link to member {voter}, which an election may need"
 
 
 def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:

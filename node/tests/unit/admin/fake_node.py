@@ -148,7 +148,7 @@ def build_view(**four_letter: Any) -> NodeView:
         peering=SimpleNamespace(
             elections=ElectionMetrics(),
             may_serve=True,
-            voter_links=SimpleNamespace(awaited=lambda _now_us: ()),
+            voter_links=SimpleNamespace(awaited=lambda _now_us: (), missing=frozenset),
         ),
         consistency=SimpleNamespace(mismatches=0),
         serving_gate=SimpleNamespace(times=Histogram.for_durations(), why_closed=lambda: None),

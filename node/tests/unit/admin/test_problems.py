@@ -3,6 +3,7 @@
 import shutil
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 from tests.unit.admin.fake_node import build_view
@@ -49,6 +50,17 @@ def test_nearly_full_disk_is_reported_once(
     monkeypatch.chdir(tmp_path)
     (view.config.storage.data_dir / "log").mkdir(parents=True)
     monkeypatch.setattr(shutil, "disk_usage", lambda _path: (100, 100 - free, free))
+    assert found(view) == expected
+
+
+@pytest.mark.parametrize(("leader_id", "expected"), [(2, ["no-leader"]), (1, []), (0, [])])
+def test_follower_reports_its_missing_link_to_another_voter(
+    leader_id: int, expected: list[str]
+) -> None:
+    view = build_view()
+    parts: Any = view.parts
+    parts.core.leader_id = leader_id
+    parts.driver.peering.voter_links.missing = lambda: frozenset({3})
     assert found(view) == expected
 
 
