@@ -211,7 +211,12 @@ class _Connection:
         for task in self.tasks:
             if task is not asyncio.current_task():
                 task.cancel()
+        loop = asyncio.get_running_loop()
         for sock in (self.near, self.far):
+            # A canceled task stops polling its socket only later, when another one may have the same descriptor.
+            if sock.fileno() >= 0:
+                loop.remove_reader(sock)
+                loop.remove_writer(sock)
             if reset:
                 with suppress(OSError):
                     sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)
