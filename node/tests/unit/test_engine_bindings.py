@@ -169,6 +169,7 @@ def test_invalid_frame_length_closes_only_its_connection(node: Node) -> None:
 def test_oversized_write_of_a_superuser_closes_its_connection() -> None:
     node = Node(frame_bytes_max=5000)
     node.engine.set_superuser_token(b"s" * 16, "")
+    node.engine.allow_large_writes(50_000)
     conn, _, _ = node.client()
     node.engine.feed(conn, auth_frame("token", "s" * 16), 1000)
     assert node.engine.feed(conn, create(1, "/a", bytes(20_000)), 1000) == b""
