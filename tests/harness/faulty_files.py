@@ -141,6 +141,9 @@ class FaultyFiles:
 
     # Implementation of the `Files` protocol
 
+    def pause(self, seconds: float) -> None:
+        """Return at once, because this disk takes no time."""
+
     def lock(self, path: Path) -> int:
         if path in self._locked.values():
             raise BlockingIOError(errno.EWOULDBLOCK, "locked")

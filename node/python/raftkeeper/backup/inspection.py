@@ -44,6 +44,7 @@ from raftkeeper.storage.recovery import recover
 from raftkeeper.storage.segments import HEADER_BYTES, Segment, SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore, check_snapshot
 from raftkeeper.storage.wal import Record, read_entries
+from raftkeeper.storage.zero_fill import ZeroFill
 
 
 class InspectionError(Exception):
@@ -107,7 +108,7 @@ class Inspection:
 
 
 class _ReadOnlySegmentMaker(SegmentAllocator):
-    def make(self, sequence: int, size: int = 0) -> Segment:
+    def make(self, sequence: int, size: int = 0, fill: ZeroFill | None = None) -> Segment:
         return Segment(self._directory / segment_name(sequence), -1, sequence, 0, HEADER_BYTES)
 
 

@@ -9,6 +9,7 @@ import fcntl
 import mmap
 import os
 import shutil
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -109,6 +110,9 @@ class Files(Protocol):
     def remove(self, path: Path) -> None: ...
     def remove_directory(self, path: Path) -> None:
         """Remove an empty directory."""
+
+    def pause(self, seconds: float) -> None:
+        """Leave the disk to other threads for a while."""
 
 
 class RealFiles:
@@ -219,6 +223,9 @@ class RealFiles:
 
     def remove_directory(self, path: Path) -> None:
         path.rmdir()
+
+    def pause(self, seconds: float) -> None:
+        time.sleep(seconds)
 
 
 def _is_direct(fd: int) -> bool:

@@ -25,7 +25,7 @@ from raftkeeper.storage.storage_errors import (
     corruption_error,
     version_error,
 )
-from raftkeeper.storage.storage_options import ZERO_CHUNK_BYTES
+from raftkeeper.storage.zero_fill import ZeroFill
 
 HEADER_BYTES = SECTOR_BYTES
 _HEADER = struct.Struct("<4sIQQQ16sB")
@@ -118,12 +118,12 @@ class SegmentAllocator:
         self._cluster_id = cluster_id
         self._random_bytes = random_bytes
 
-    def make(self, sequence: int, size: int = 0) -> Segment:
+    def make(self, sequence: int, size: int = 0, fill: ZeroFill | None = None) -> Segment:
         """Create a durable, empty segment of `size` bytes, or of the configured size if `size` is 0.
 
         The file is filled with zeros so that appending a block is a single disk write. With
         `fallocate` alone, every fdatasync would also wait for the file system journal: 2 to 4 ms
-        instead of 110 µs on a busy ext4.
+        instead of 110 µs on a busy ext4. Without `fill`, the zeros are written at full speed.
 
         Raises:
             OSError: The segment cannot be created, usually with ENOSPC. The temporary file is
@@ -136,9 +136,7 @@ class SegmentAllocator:
         fd = files.create(temporary)
         try:
             files.preallocate(fd, size)
-            for offset in range(0, size, ZERO_CHUNK_BYTES):
-                files.write(fd, bytes(min(ZERO_CHUNK_BYTES, size - offset)), offset)
-                files.sync(fd)
+            (fill or ZeroFill()).run(files, fd, size)
             sector_bytes = files.direct_sector_bytes(temporary) or SECTOR_BYTES_MAX
             shift = (sector_bytes // SECTOR_BYTES).bit_length() - 1
             header = _HEADER.pack(

@@ -17,12 +17,6 @@ EXTENT_BYTES = 256 * 1024
 SCAN_READ_BYTES = 1 * MIB
 """The size of each read of the startup log scan. Reading whole segments would spend most of the time on page faults."""
 
-ZERO_CHUNK_BYTES = 1 * MIB
-"""Number of bytes to write between fsyncs when zero-filling a new log segment.
-
-The limit keeps log writes from queueing behind a whole segment.
-"""
-
 SNAPSHOT_SYNC_BYTES = 4 * MIB
 """Bytes written between fsyncs of a snapshot file. Frequent fsyncs keep log writes from waiting for one large flush."""
 

@@ -27,6 +27,7 @@ from raftkeeper.storage.storage_errors import StorageFailed
 from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX, StorageOptions
 from raftkeeper.storage.wal import Record, Wal, read_extents
 from raftkeeper.storage.write_depth import Fsync, WriteDepth
+from raftkeeper.storage.zero_fill import ZeroFill
 
 _log = logging.getLogger("raftkeeper.storage")
 
@@ -139,6 +140,8 @@ class Writer(LogWriter):
         self._write_depth = WriteDepth(options.write_depth_max)
         self._ticks = self._shortage_tick = self._freeing_until_tick = 0
         self._making: Future[Segment] | None = None
+        self._fill = ZeroFill()
+        """The pace of the segment that is being made."""
         self._removing: Future[None] | None = None
         self._to_remove: list[Segment] = []
         """Segments awaiting removal.
@@ -192,11 +195,19 @@ class Writer(LogWriter):
     def is_removing(self) -> bool:
         return bool(self._to_remove)
 
-    def release_spare(self) -> None:
-        """Remove the preallocated segment in the background. It is allocated again as soon as `space` allows."""
+    def release_spare(self) -> bool:
+        """Remove the preallocated segment in the background. It is allocated again as soon as `space` allows.
+
+        Returns:
+            Whether waiting will yield space: segments are being removed, or the spare is still being filled, and can
+            be released once `space` is told of it.
+        """
         if not self._to_remove and self._making is None:
             self._to_remove = self.wal.detach_spare()
             self._remove()
+        # A retry after a shortage is likely to fail again, so it holds no space to wait for.
+        is_filling = self._making is not None and not self.allocation_error
+        return self.is_removing or is_filling
 
     @property
     def first_index(self) -> int:
@@ -238,6 +249,9 @@ class Writer(LogWriter):
         if self._failure is None:
             self.sync_mark(closed=True)
         self._disk.close()
+        self._fill.log_room_bytes = (
+            0  # No log write is left to disturb, and the shutdown waits for the fill.
+        )
         self._executor.shutdown(wait=True)
         if self._making is not None and self._making.exception() is None:
             self._making.result().close(self._files)
@@ -245,6 +259,8 @@ class Writer(LogWriter):
         self._files.close(self._hard_state.fd)
 
     def _make_spare(self) -> None:
+        # Until the spare exists, every completed write leads here. After a shortage, writes may be waiting for it.
+        self._fill.log_room_bytes = 0 if self.allocation_error else self.available_bytes
         # Wait for removals, which free space and may include a file of the same name.
         if self._making or self._to_remove or self._failure or not self.needed_segment_bytes:
             return
@@ -258,7 +274,7 @@ class Writer(LogWriter):
         """Create a segment and open its descriptors. Runs in the background."""
         if reserved_bytes and self._files.free_bytes(self._directory / LOG) < size + reserved_bytes:
             raise OSError(errno.ENOSPC, "the remaining space is reserved")
-        segment = self._allocator.make(sequence, size)
+        segment = self._allocator.make(sequence, size, self._fill)
         try:
             segment.open_for_writing(self._files, self._write_depth.maximum)
         except OSError:

@@ -219,10 +219,9 @@ class Retention:
         has_shrunk = self.snapshot_bytes > engine.state_size()[0] + limits.SNAPSHOT_PIECE_BYTES
         if snapshotter.running or not (writer.bytes_until(engine.applied_index) or has_shrunk):
             return
-        if self._volumes[0].free_bytes < self.reserved_bytes():
-            writer.release_spare()  # Something else has taken the snapshot's room.
-            if writer.is_removing:
-                return
+        # Something else may have taken the snapshot's room. If the spare segment can make up for it, wait for that.
+        if self._volumes[0].free_bytes < self.reserved_bytes() and writer.release_spare():
+            return
         snapshotter.start_if_available()
 
     def _shortfall(self, volume: DiskSpace, log_bytes: int, snapshot_bytes: int) -> int:
