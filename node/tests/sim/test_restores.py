@@ -55,7 +55,7 @@ def test_forced_recovery_of_the_newest_member_brings_the_service_back() -> None:
     ("bug", "elections", "message"),
     [
         ("committed_entries_not_compared", 0, "must be in the leader's log"),
-        ("terms_reused_after_a_restore", 1, "OneHistory"),
+        ("terms_reused_after_a_restore", 2, "OneHistory"),
         ("terms_reused_after_a_restore", 3, "OneHistory"),
     ],
 )

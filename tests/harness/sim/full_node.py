@@ -45,6 +45,7 @@ FRAME_BYTES_MAX = 4_000
 SESSION_MIN_MS = 400
 SESSION_MAX_MS = 40_000
 CHUNK_BYTES = 600
+BUSY_FACTOR = 1_000
 COMPARE_EVERY_S = 1.0
 SECRET = b"the simulated ensemble's secret."
 PEER_SECRET_FILE = Path(__file__).with_name("peer_secret.txt")
@@ -282,6 +283,9 @@ class FullNode:
             ),
         )
         self.driver = driver
+        if self.world.options.is_busy:
+            # The simulated clients write too slowly for pacing, without which few entries mix several connections.
+            driver.peering.entry_interval._last_zxid = lambda: BUSY_FACTOR * engine.last_zxid
         driver.installer.load_faults(self.data)
         driver.consistency.on_mismatch = self._on_divergence
         self.peers = PeerMessageHandler(driver)

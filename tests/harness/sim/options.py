@@ -90,6 +90,8 @@ class Options:
     linearizable_reads: bool
     read_only_mode: bool
     """Whether members without a lease serve read-only clients, and lock clients try to resume their sessions."""
+    is_busy: bool
+    """Whether leaders pace their entries as under a high load. Used only in simulations of full nodes."""
     mixed_releases: bool
     """Whether some machines start on an older release and are upgraded. Used only in simulations of full nodes."""
     mark_ticks: int
@@ -197,6 +199,7 @@ def draw_options(seed: int) -> Options:
         clients=rng.between(2, 6),
         linearizable_reads=rng.happens(250),
         read_only_mode=RandomStream(seed).stream("options of read-only mode").happens(250),
+        is_busy=RandomStream(seed).stream("pacing").happens(333),
         mixed_releases=RandomStream(seed).stream("draw of neighbouring releases").happens(200),
         mark_ticks=RandomStream(seed).stream("options of quiet logs").pick([0, 0, 1, 4]),
         compare_every=compare_every,

@@ -189,10 +189,7 @@ If the snapshot is aborted, the next start replays the log instead.
 # Limits on replication and membership
 
 ENTRY_INTERVAL_US_MAX: Final = 3_000
-"""Maximum interval between log entries while writes are waiting.
-
-On a high-latency network, entries are pipelined at this interval.
-"""
+"""Maximum interval between log entries while writes are waiting."""
 
 ENTRIES_IN_FLIGHT_MAX: Final = 1024
 """Maximum number of uncommitted entries. At the maximum interval, this covers a commit latency of 3 s."""

@@ -7,32 +7,24 @@ calls the current one whenever the engine has writes.
 
 Batching policy
 ---------------
-An entry with one write costs almost as much as an entry with a hundred, on every member. So the
-leader proposes at most one entry per *interval*: the time for which a recent entry occupied what
-entries cannot share, up to `ENTRY_INTERVAL_US_MAX`.
-
-- If the disk takes one block at a time, that is the whole commit. The interval is doubled, so that
-  clients that waited for this entry can join the next one instead of queueing behind it.
-- If blocks overlap (`storage/write_depth.py`), it is the commit without its fsync: CPU time and queueing.
-
-A busy CPU or disk lengthens the interval, and entries grow. A slow disk that keeps up causes no
-waiting. The leader proposes sooner only if waiting gains nothing: the previous entry is committed,
-and its writes have been replaced by as many new ones (`front/proposal/expected_writes.rs`).
+The leader proposes at most one entry per interval, which `entry_interval.py` computes. It proposes
+sooner if waiting gains nothing: the previous entry is committed, and its writes have been replaced
+by as many new ones (`front/proposal/expected_writes.rs`).
 
 Followers forward writes immediately, so that a write does not wait twice. They slow down only while
 many of their batches are in flight, which bounds the leader's message rate. See ADR 28.
 """
 
 from collections.abc import Callable
-from statistics import median_low
 from typing import Protocol
 
 from raftkeeper._engine import Engine
-from raftkeeper.raft import NO_MEMBER, Index, MemberId, RaftCore
+from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
+from raftkeeper.server.write_path.entry_interval import EntryInterval
 from raftkeeper.server.write_path.interfaces import (
     WANTS_WHOLE_BATCH,
     ForwardedBatch,
@@ -50,42 +42,6 @@ class Batcher(Protocol):
 
     def propose(self) -> bool:
         """Submit the next batch of writes if one is ready and not being delayed. Return whether one was submitted."""
-
-
-class EntryInterval:
-    """Computes the leader's interval between entries, by timing one entry at a time."""
-
-    def __init__(self) -> None:
-        self.us = 0
-        self.timed_index: Index = 0
-        """The entry that is being timed, or 0."""
-        self._proposed_us = 0
-        self._shared_fsync_us = 0
-        """The duration of an fsync if several can be in flight, and otherwise 0."""
-
-    def on_fsyncs(self, lone_us: list[int], depth: int) -> None:
-        """Record the durations of the latest fsyncs that overlapped no other, and how many may be in flight."""
-        if depth == 1:
-            self._shared_fsync_us = 0
-        elif lone_us:
-            self._shared_fsync_us = median_low(lone_us)
-
-    def on_proposed(self, index: Index, now_us: int) -> None:
-        # A lower index means that the timed entry was discarded by another leader.
-        if not 0 < self.timed_index < index:
-            self.timed_index, self._proposed_us = index, now_us
-
-    def on_committed(self, index: Index, applied_us: int) -> None:
-        """Update the interval if the timed entry is among the entries up to `index`, applied at `applied_us`.
-
-        The delivery of the responses is left out. It wakes other threads, which may preempt this one.
-        """
-        if not 0 < self.timed_index <= index:
-            return
-        self.timed_index = 0
-        commit_us = applied_us - self._proposed_us
-        occupied_us = commit_us - self._shared_fsync_us if self._shared_fsync_us else 2 * commit_us
-        self.us = min(occupied_us, limits.ENTRY_INTERVAL_US_MAX)
 
 
 class _Pacer:
@@ -139,7 +95,7 @@ class LeaderBatcher:
         log_bytes_max: int,
     ) -> None:
         self.has_followers = False
-        self.interval = EntryInterval()
+        self.interval = EntryInterval(lambda: engine.last_zxid)
         self.pending_bytes_max = 0
         """Maximum total size of this node's batches in flight, or 0 while no batch may be submitted."""
         self._engine = engine
@@ -168,7 +124,7 @@ class LeaderBatcher:
         if in_flight >= in_flight_max:
             return False
         may_gain = in_flight or not self._engine.pending_work & WANTS_WHOLE_BATCH
-        if may_gain and pacer.should_wait(self.interval.us):
+        if may_gain and pacer.should_wait(self.interval.with_in_flight(in_flight)):
             return False
         now_us = self._clock.now_us()
         if now_us >= self._deadlines.due_us:

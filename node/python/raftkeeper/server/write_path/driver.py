@@ -280,7 +280,6 @@ class Driver:
         # An overlapping fsync may have queued behind our own writes, which says nothing about the disk's health.
         lone_us = [us for us, overlapped in fsyncs if not overlapped]
         self.disk_latency.record(lone_us)
-        self.peering.entry_interval.on_fsyncs(lone_us, self.writer.depth)
 
     @property
     def is_idle(self) -> bool:

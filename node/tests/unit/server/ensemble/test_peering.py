@@ -30,6 +30,7 @@ from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.voter_links import encode_members
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
+from raftkeeper.server.write_path.entry_interval import ENTRIES_UNPACED
 from raftkeeper.server.write_path.interfaces import WANTS_WHOLE_BATCH, ForwardedBatch
 
 
@@ -218,27 +219,11 @@ def test_queued_batches_are_discarded_on_link_change(fixture: Fixture) -> None:
     assert fixture.engine.queued == []
 
 
-@pytest.mark.parametrize(
-    ("commit_us", "fsync_us", "depth", "interval_us"),
-    [
-        (600, 200, 1, 1_200),
-        (2_600, 2_000, 1, 3_000),
-        (2_600, 2_000, 2, 600),
-        (4_000, 2_000, 4, 2_000),
-        (200_000, 2_000, 4, 3_000),
-    ],
-)
-def test_interval_between_entries_excludes_an_fsync_only_if_blocks_overlap(
-    fixture: Fixture, commit_us: int, fsync_us: int, depth: int, interval_us: int
-) -> None:
+def test_leader_proposes_one_entry_per_interval(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
-    interval = fixture.peering.entry_interval
-    interval.on_fsyncs([500], 4)
-    interval.on_fsyncs([fsync_us, fsync_us, 1_000_000], depth)
-    interval.on_proposed(1, fixture.clock.us)
-    fixture.clock.us += commit_us
-    interval.on_committed(1, fixture.clock.us)
+    interval_us = 1_200
+    fixture.peering.entry_interval.us = interval_us
     assert fixture.propose(b"a")
     fixture.clock.us += interval_us - 1
     assert not fixture.propose(b"b")
@@ -257,21 +242,18 @@ def test_leader_keeps_proposing_throughout_a_long_round_trip(fixture: Fixture) -
     assert not fixture.propose(b"b")
 
 
-@pytest.mark.parametrize("latency_us", [100_000, 500_000])
-def test_new_leader_measures_its_commit_latency_with_many_entries_in_flight(
-    fixture: Fixture, latency_us: int
-) -> None:
+def test_burst_is_paced_before_its_first_entry_has_committed(fixture: Fixture) -> None:
     fixture.core.lead(term=6)
     fixture.peering.sync_role()
-    proposed: dict[int, int] = {}
-    for _ in range(1_000):
-        if fixture.propose(b"a"):
-            proposed[fixture.clock.us] = fixture.core.last_index
-        fixture.clock.us += 1_000
-        if index := proposed.get(fixture.clock.us - latency_us):
-            fixture.core.commit_index = index
-            fixture.peering.entry_interval.on_committed(index, fixture.clock.us)
-    assert len(proposed) < 700, "the leader paces its entries after the first commit"
+    fixture.core.commit_index = fixture.core.last_index
+    for _ in range(ENTRIES_UNPACED):
+        assert fixture.propose(b"a")
+    assert not fixture.propose(b"b")
+    fixture.core.commit_index += 1
+    assert fixture.propose()
+    assert not fixture.propose(b"c")
+    fixture.clock.us += limits.ENTRY_INTERVAL_US_MAX
+    assert fixture.propose()
 
 
 @pytest.mark.parametrize("depth", [1, 4])
