@@ -327,12 +327,13 @@ BENCH_failover     := -m failover
 BENCH_availability := -m failover.availability
 BENCH_trees        := trees.py
 BENCH_clients      := many_clients.py
-BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected latency, failover, availability, trees or clients))
+BENCH_page         := -m page
+BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected latency, failover, availability, trees, clients or page))
 .PHONY: bench need-benchmark
 need-benchmark:
 	@: $(BENCH)
-bench: need-benchmark need-java engine ## Measure a release build, and update its page (bench/README.md)
-#: NAME=latency, failover, availability, trees or clients
+bench: need-benchmark need-java engine ## Measure a release build, or write the performance page (bench/README.md)
+#: NAME=latency, failover, availability, trees, clients or page
 	cd bench && $(abspath $(BIN))/python $(BENCH) $(ARGS)
 
 .PHONY: release-check

@@ -6,7 +6,6 @@ import os
 import platform
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 from servers import REPOSITORY
@@ -47,15 +46,6 @@ def commit(checkout: Path) -> str:
         [*git, "diff", "--quiet", "HEAD", "--", ":!docs"], check=False
     ).returncode
     return _first_line([*git, "describe", "--always"]) + ("-dirty" if changed else "")
-
-
-def provenance(command: str) -> str:
-    """Return a sentence for a generated page that states the date, the command, the commit and the machine."""
-    return (
-        f"Measured on {time.strftime('%Y-%m-%d', time.gmtime())} with `{command}` at commit {commit(REPOSITORY)}, on "
-        f"{os.cpu_count()} x {_processor()} ({platform.system()} {platform.release()}, "
-        f"load average {os.getloadavg()[0]:.1f} at the start)."
-    )
 
 
 def _processor() -> str:

@@ -30,15 +30,22 @@ def _fault_rows(results: Mapping[System, Results]) -> Iterator[list[str]]:
         for system, own in results.items():
             if (gaps := getattr(own, name)).raw:
                 runs = str(len(gaps.raw))
-                yield [fault, system.title, runs, _spread(gaps.raw), _spread(gaps.kazoo)]
+                yield [
+                    fault,
+                    system.title,
+                    runs,
+                    format_spread(gaps.raw),
+                    format_spread(gaps.kazoo),
+                ]
 
 
 def _transfer_rows(results: Mapping[System, Results]) -> Iterator[list[str]]:
     for system, own in results.items():
         if gaps_ms := own.transfers.gaps_ms:
             counts = (f"{own.transfers.acknowledged:,}", str(own.transfers.failed))
-            yield [system.title, str(len(gaps_ms)), _spread(gaps_ms), *counts]
+            yield [system.title, str(len(gaps_ms)), format_spread(gaps_ms), *counts]
 
 
-def _spread(values: list[float]) -> str:
+def format_spread(values: list[float]) -> str:
+    """Return the median and the worst of times in milliseconds."""
     return f"{statistics.median(values):,.0f} / {max(values):,.0f} ms"

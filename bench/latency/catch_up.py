@@ -16,7 +16,6 @@ from pathlib import Path
 
 import load
 import servers
-from pages import table
 
 from harness.polling import wait_until
 from raftkeeper.bench.options import Load, Workload
@@ -107,28 +106,24 @@ class Others:
         return tuple(member.pid for member in self.members)
 
 
-def measure(directory: Path, *, quick: bool) -> str:
-    """Measure each catch-up method on a new ensemble, and return the results as Markdown."""
+def measure(directory: Path, *, quick: bool) -> dict[str, dict[str, float]]:
+    """Measure each catch-up method on a new ensemble, and return the figures by method and name.
+
+    The figures of a phase are the medians of its windows.
+    """
     znodes = 100_000 if quick else 1_000_000
-    rows = []
-    for method in METHODS:
-        result = _measure_one(directory, method, znodes)
-        phases = (result.before, result.during, result.after)
-        errors = sum(window.failures for phase in phases for window in phase)
-        rows.append(
-            [method.title, f"{result.catch_up_s:.1f} s", *map(_describe, phases), str(errors)]
-        )
-    header = ("system", "caught up in", "p99 before", "p99 during", "p99 after", "errors")
-    return (
-        f"One member is stopped while {znodes:,} znodes are created, then restarted. The closed-loop mixed workload "
-        f"runs against the other two. Each p99 is the median of {WINDOW_S:g} s windows.\n\n{table(header, rows)}"
-    )
+    return {one.title: _figures(_measure_one(directory, one, znodes)) for one in METHODS}
 
 
-def _describe(windows: Sequence[Result]) -> str:
-    p99_us = statistics.median(window.latency.percentile_us(99) for window in windows)
-    per_second = statistics.median(window.per_second for window in windows)
-    return f"{p99_us / 1000:.2f} ms at {per_second:,.0f}/s"
+def _figures(result: CatchUpResult) -> dict[str, float]:
+    figures = {"catch_up_s": result.catch_up_s}
+    phases = {"before": result.before, "during": result.during, "after": result.after}
+    for phase, windows in phases.items():
+        p99_us = statistics.median(window.latency.percentile_us(99) for window in windows)
+        figures[f"p99_ms_{phase}"] = p99_us / 1000
+        figures[f"per_second_{phase}"] = statistics.median(window.per_second for window in windows)
+        figures[f"errors_{phase}"] = sum(window.failures for window in windows)
+    return figures
 
 
 def _measure_one(directory: Path, method: Method, znodes: int) -> CatchUpResult:

@@ -8,7 +8,6 @@ from pathlib import Path
 import load
 import processes
 import servers
-from pages import table
 
 from . import systems
 from .parts import Setup
@@ -17,39 +16,41 @@ TIMEOUT_MS = 30_000
 """The session timeout. Each session sends three pings per timeout period."""
 
 
-def measure(directory: Path, *, quick: bool, baseline: Path | None) -> str:
-    """Measure an ensemble and a standalone server of each system, and return the results as Markdown.
+def measure(directory: Path, *, quick: bool, baseline: Path | None) -> dict[str, dict[str, float]]:
+    """Measure an ensemble without clients, and a standalone server whose sessions only ping, of each system.
 
     `baseline` is the Python interpreter of another RaftKeeper version, whose ensemble is measured too.
+
+    Returns:
+        The figures by server and name. `cpus` is the CPU time per second, of all members together.
     """
-    sessions, seconds = (1_000, 10.0) if quick else (10_000, 30.0)
-    header = ("system", "CPU", "memory per session", "ping p99", "time to open", "lost")
-    rows = [_measure_one(directory, kind, sessions, seconds) for kind in servers.KINDS]
-    return (
-        f"{_measure_ensembles(directory, seconds, baseline)}\n"
-        f"One server holds {sessions:,} sessions that only ping, every 10 s.\n\n{table(header, rows)}"
-    )
+    sessions = 1_000 if quick else 10_000
+    seconds = 10.0 if quick else 30.0
+    figures = _measure_ensembles(directory, seconds, baseline)
+    for kind in servers.KINDS:
+        title = f"{kind}, {sessions:,} sessions"
+        figures[title] = _measure_one(directory, kind, sessions, seconds)
+    return figures
 
 
-def _measure_ensembles(directory: Path, seconds: float, baseline: Path | None) -> str:
+def _measure_ensembles(
+    directory: Path, seconds: float, baseline: Path | None
+) -> dict[str, dict[str, float]]:
     with systems.running(Setup((), jvm_warm_up_s=0), directory / "idle", baseline) as running:
         time.sleep(seconds / 2)  # the JVMs are still compiling their startup code
         pids = {system.name: system.ensemble.pids for system in running}
         before_s = {name: processes.cpu_seconds(*members) for name, members in pids.items()}
         time.sleep(seconds)
-        rows = [
-            [
-                name,
-                f"{(processes.cpu_seconds(*members) - before_s[name]) / seconds:.1%}",
-                f"{max(map(processes.resident_bytes, members)) >> 20:,} MiB",
-            ]
+        return {
+            f"{name}, three members": {
+                "cpus": (processes.cpu_seconds(*members) - before_s[name]) / seconds,
+                "resident_mib_max": max(map(processes.resident_bytes, members)) >> 20,
+            }
             for name, members in pids.items()
-        ]
-    header = ("system", "CPU of all members", "resident memory of the largest")
-    return f"Three members have no clients for {seconds:g} s. 100% is one core.\n\n{table(header, rows)}"
+        }
 
 
-def _measure_one(directory: Path, kind: str, sessions: int, seconds: float) -> list[str]:
+def _measure_one(directory: Path, kind: str, sessions: int, seconds: float) -> dict[str, float]:
     readings: list[tuple[float, int]] = []
     with servers.make(kind, directory) as peer:
         before = processes.resident_bytes(peer.pid)
@@ -64,11 +65,10 @@ def _measure_one(directory: Path, kind: str, sessions: int, seconds: float) -> l
                 )
             )
     (cpu_before_s, _), (cpu_after_s, resident) = readings
-    return [
-        kind,
-        f"{(cpu_after_s - cpu_before_s) / result.seconds:.1%}",
-        f"{(resident - before) / sessions / 1024:.1f} KiB",
-        f"{result.latency.percentile_us(99) / 1000:.2f} ms",
-        f"{open_s:.1f} s",
-        str(sum(result.lost_connections.values())),
-    ]
+    return {
+        "cpus": (cpu_after_s - cpu_before_s) / result.seconds,
+        "bytes_per_session": (resident - before) / sessions,
+        "ping_p99_ms": result.latency.percentile_us(99) / 1000,
+        "open_s": open_s,
+        "lost_connections": sum(result.lost_connections.values()),
+    }

@@ -11,10 +11,11 @@ from harness.block_device import Speed
 from raftkeeper.bench.options import Load, Workload
 
 from .parts import CONNECTIONS, Case, Part, Setup
-from .results import BASELINE, ZOOKEEPER, Results, describe_change, summarize
+from .summaries import ZOOKEEPER, Results, Summary, describe, summarize
 from .systems import System
 
-NODE_WARM_UP_S = 2.0
+NODE_WARM_UP_S = 5.0
+"""The time that RaftKeeper's flow control needs to measure a long link."""
 WARM_UP_ROUNDS = 3
 """How many times the warm-up runs through its workloads.
 
@@ -22,8 +23,7 @@ One round is not enough: each new workload makes the JVM discard code that it co
 """
 PROBE_DELAY_MS = 50
 """The device latency used to check that writes wait for the device. It is far above normal write latency."""
-NEW_RTT_WARM_UP_S = 5.0
-"""The time that RaftKeeper's flow control needs to measure a changed round-trip time."""
+PROBE_S = 1.0
 
 
 def warm_up(setup: Setup, systems: Sequence[System]) -> None:
@@ -39,37 +39,38 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
     """Measure all cases of a part.
 
     Raises:
-        RuntimeError: The device latency has no effect on one of the systems.
+        RuntimeError: The device latency or the network delay has no effect on one of the systems.
     """
-    if any(case.disk.latency_ms for case in part.cases):
-        for system in systems:
-            _verify_device_latency(system)
-    if part.znodes:
-        for system in systems:
+    for system in systems:
+        if system.devices:
+            _verify_delay(system, Speed(PROBE_DELAY_MS), PROBE_DELAY_MS + part.setup.rtt_ms)
+        if system.proxy:
+            _verify_delay(system, part.setup.disk, part.setup.disk.latency_ms + part.setup.rtt_ms)
+        system.set_disk_speed(part.setup.disk)
+        if part.znodes:
             system.preload(part.znodes)
     results: Results = {}
-    rtt_ms = 0
     for case in part.cases:
-        if case.rtt_ms != rtt_ms:
-            rtt_ms = case.rtt_ms
-            # Let the systems settle at the new round-trip time. They share one delay proxy, so the new delay applies
-            # to all of them at once, and each needs load for only part of the warm-up period.
-            for system in systems:
-                system.run(case, _load(case, NEW_RTT_WARM_UP_S / len(systems)))
-        earlier = {system.name: system.snapshots() for system in systems}
-        samples = _sample(part, case, systems)
-        results[case] = {
-            one.name: summarize(case, samples[one.name], len(one.snapshots() - earlier[one.name]))
-            for one in systems
-        }
-        for name, one in results[case].items():
-            log(
-                f"{case.title}: {name} {one.per_second:,.0f}/s, p50 {one.p50_ms:.2f} ms,"
-                f" p99 {one.p99_ms:.2f} ms, CPU {one.cpu_us:,.0f} µs, {one.errors} errors"
-            )
-        if BASELINE in results[case]:
-            log(f"{case.title}: {describe_change(results[case])}")
+        results[case] = _measure_case(part, case, systems)
+        log(case.title)
+        for line in describe(results[case]):
+            log(f"  {line}")
     return results
+
+
+def _measure_case(part: Part, case: Case, systems: Sequence[System]) -> dict[str, Summary]:
+    earlier = {system.name: system.snapshots() for system in systems}
+    for system in systems:
+        system.take_excess_rtt_ms()
+    samples = _sample(part, case, systems)
+    return {
+        system.name: replace(
+            summarize(case, samples[system.name]),
+            snapshots=len(system.snapshots() - earlier[system.name]),
+            excess_rtt_ms=system.take_excess_rtt_ms(),
+        )
+        for system in systems
+    }
 
 
 def _sample(part: Part, case: Case, systems: Sequence[System]) -> dict[str, list[Measurement]]:
@@ -87,14 +88,15 @@ def _sample(part: Part, case: Case, systems: Sequence[System]) -> dict[str, list
     return samples
 
 
-def _verify_device_latency(system: System) -> None:
-    case = Case(Workload.SET, 20, Speed(PROBE_DELAY_MS))
-    latency = system.run(case, _load(case, 0.5)).result.latency
+def _verify_delay(system: System, disk: Speed, expected_ms: float) -> None:
+    system.set_disk_speed(disk)
+    case = Case(Workload.SET, 20)
+    latency = system.run(case, _load(case, PROBE_S)).result.latency
     fastest_ms = latency.percentile_us(1) / 1000
-    if fastest_ms < PROBE_DELAY_MS:
+    if fastest_ms < expected_ms:
         raise RuntimeError(
-            f"the device latency has no effect on {system.name}: a write took {fastest_ms:.1f} ms,"
-            f" expected at least {PROBE_DELAY_MS} ms. Check that its servers sync their logs."
+            f"a write to {system.name} took {fastest_ms:.1f} ms, expected at least {expected_ms:g} ms."
+            " Check that its servers sync their logs, and connect through the proxy."
         )
 
 

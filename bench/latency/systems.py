@@ -15,18 +15,20 @@ import load
 import processes
 import servers
 
-from harness.block_device import BlockDevice
+from harness.block_device import BlockDevice, Speed
 from harness.cluster import SERVERS, Ensemble, ServerProfile
 from raftkeeper.bench.options import Load, Tls
 from raftkeeper.client.errors import ClientError
 from raftkeeper.server.settings.config import Config
 
-from .parts import ROUND_TRIPS_MS, WAN_OUTSTANDING_LIMIT, Case, Setup
-from .results import BASELINE, RAFTKEEPER, ZOOKEEPER
-from .wan import WanProxy
+from .delay_proxy import DelayProxy
+from .parts import DISTANT_RTT_MS, Case, Setup
+from .summaries import BASELINE, RAFTKEEPER, ZOOKEEPER
 
 ELECTION_ROUND_TRIPS = 10
 """The election timeout for multi-region ensembles, in round trips. See docs/operating/sizing.md."""
+DISTANT_OUTSTANDING_LIMIT = 10_000
+"""ZooKeeper's `globalOutstandingLimit` on long links. The default allows only 500 requests in flight per follower."""
 VOLUME_MIB = 4096
 IDLE_DEADLINE_S = 10.0
 
@@ -44,15 +46,19 @@ class System:
     name: str
     ensemble: Ensemble[Any]
     devices: list[BlockDevice]
-    proxy: WanProxy | None
+    proxy: DelayProxy | None
     tls: Tls | None
 
-    def run(self, case: Case, applied: Load) -> load.Measurement:
-        """Apply a load under the conditions of `case`, and wait until the servers are idle again."""
+    def set_disk_speed(self, speed: Speed) -> None:
         for device in self.devices:
-            device.set_speed(case.disk)
-        if self.proxy:
-            self.proxy.rtt_ms = case.rtt_ms
+            device.set_speed(speed)
+
+    def take_excess_rtt_ms(self) -> float:
+        """Return the average error of the network delay since the last call."""
+        return self.proxy.take_excess_rtt_ms() if self.proxy else 0.0
+
+    def run(self, case: Case, applied: Load) -> load.Measurement:
+        """Apply a load to the members that `case` names, and wait until the servers are idle again."""
         try:
             measurement = load.run(self.target(case.member), applied, tls=self.tls)
         except ClientError as error:
@@ -108,15 +114,13 @@ def running(setup: Setup, directory: Path, baseline: Path | None) -> Iterator[li
     directory.mkdir(parents=True)
     names = (RAFTKEEPER, BASELINE, ZOOKEEPER) if baseline else (RAFTKEEPER, ZOOKEEPER)
     with ExitStack() as stack:
-        proxy = WanProxy() if setup.wan else None
-        systems = [
-            _create(name, setup, directory, proxy=proxy, baseline=baseline) for name in names
-        ]
-        if proxy:
-            stack.enter_context(proxy)
+        systems = [_create(name, setup, directory, baseline) for name in names]
         for system in systems:
+            if system.proxy:
+                stack.enter_context(system.proxy)
             for device in system.devices:
                 stack.enter_context(device)
+            system.set_disk_speed(setup.disk)
             stack.enter_context(system.ensemble)
             # Kill the members on exit. Their data is deleted afterward, so a graceful shutdown would only waste
             # time.
@@ -126,14 +130,9 @@ def running(setup: Setup, directory: Path, baseline: Path | None) -> Iterator[li
     shutil.rmtree(directory)
 
 
-def _create(
-    name: str,
-    setup: Setup,
-    directory: Path,
-    *,
-    proxy: WanProxy | None,
-    baseline: Path | None,
-) -> System:
+def _create(name: str, setup: Setup, directory: Path, baseline: Path | None) -> System:
+    proxy = DelayProxy(setup.rtt_ms) if setup.rtt_ms else None
+    is_distant = setup.rtt_ms >= DISTANT_RTT_MS
     ensemble: Ensemble[Any] = Ensemble(
         directory / name.lower(),
         server=SERVERS["zookeeper" if name == ZOOKEEPER else "raftkeeper"],
@@ -144,13 +143,13 @@ def _create(
     for member in ensemble.members:
         if name == BASELINE:
             member.python = str(baseline)
-        if setup.wan and name == ZOOKEEPER:
-            option = f"-Dzookeeper.globalOutstandingLimit={WAN_OUTSTANDING_LIMIT}"
+        if is_distant and name == ZOOKEEPER:
+            option = f"-Dzookeeper.globalOutstandingLimit={DISTANT_OUTSTANDING_LIMIT}"
             member.environment["JAVA_TOOL_OPTIONS"] = option
-        elif setup.wan:
-            timeout_ms = ELECTION_ROUND_TRIPS * max(ROUND_TRIPS_MS)
-            ticks = math.ceil(timeout_ms / Config().ensemble.tick_ms)
-            member.settings["ensemble_election_ticks"] = ticks
+        elif is_distant:
+            defaults = Config().ensemble
+            ticks = math.ceil(ELECTION_ROUND_TRIPS * setup.rtt_ms / defaults.tick_ms)
+            member.settings["ensemble_election_ticks"] = max(ticks, defaults.election_ticks)
     tls = Tls(ensemble.authority.file) if setup.tls else None
     devices = [
         BlockDevice(member.data_directory, setup.file_system, size_mib=VOLUME_MIB)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, dataclass, field
 from statistics import median
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from load import Measurement
 
@@ -15,6 +15,8 @@ from .parts import Case
 RAFTKEEPER, BASELINE, ZOOKEEPER = "RaftKeeper", "Baseline", "ZooKeeper"
 SUSTAINED_SHARE = 0.95
 """A system counts as saturated if it completes less than this fraction of the offered operations."""
+EXCESS_RTT_MS_MAX = 0.1
+"""A greater error of the network delay is reported."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +33,8 @@ class Summary:
     errors: int
     snapshots: int = 0
     """The number of snapshots that the three servers took during the case."""
+    excess_rtt_ms: float = 0.0
+    """By how much the round trips between members exceeded those of the setup, on average."""
     samples: tuple[Summary, ...] = field(default=(), compare=False)
     """The summary of each sample, in the order of the turns."""
 
@@ -39,7 +43,7 @@ Results: TypeAlias = dict[Case, dict[str, Summary]]
 """The summaries of a part, by case and system name."""
 
 
-def summarize(case: Case, samples: Sequence[Measurement], snapshots: int = 0) -> Summary:
+def summarize(case: Case, samples: Sequence[Measurement]) -> Summary:
     """Summarize the samples as one long run, so that a rare pause counts in proportion to its duration."""
     total = sum(samples[1:], samples[0])
     results = [sample.result for sample in samples]
@@ -56,7 +60,6 @@ def summarize(case: Case, samples: Sequence[Measurement], snapshots: int = 0) ->
         cpu_us=total.cpu_us_per_operation,
         saturated=case.rate is not None and shortfall > tolerance,
         errors=total.result.failures,
-        snapshots=snapshots,
         samples=tuple(summarize(case, [one]) for one in samples if len(samples) > 1),
     )
 
@@ -72,11 +75,29 @@ def paired_ratio(ours: Summary, theirs: Summary, metric: str) -> float:
     return float(median(getattr(a, metric) / getattr(b, metric) for a, b in pairs))
 
 
-def describe_change(summaries: dict[str, Summary]) -> str:
-    """Compare RaftKeeper with the baseline in one case."""
-    metrics = {"throughput": "per_second", "p50": "p50_ms", "p99": "p99_ms", "CPU": "cpu_us"}
-    ratios = (
-        f"{title} {paired_ratio(summaries[RAFTKEEPER], summaries[BASELINE], metric):.2f}"
-        for title, metric in metrics.items()
-    )
-    return f"ratios to the baseline: {', '.join(ratios)}"
+def describe(summaries: dict[str, Summary]) -> Iterator[str]:
+    """Yield a line for each system in one case, and then RaftKeeper's paired ratios to each other system."""
+    for name, one in summaries.items():
+        yield (
+            f"{name:<13}{one.per_second:>7,.0f}/s  p50 {one.p50_ms:5.2f} ms  p99 {one.p99_ms:5.2f} ms"
+            f"  CPU {one.cpu_us:>5,.0f} µs"
+        )
+        if one.errors or one.saturated:
+            yield f"  {one.errors} errors{', saturated' if one.saturated else ''}"
+        if one.excess_rtt_ms > EXCESS_RTT_MS_MAX:
+            yield f"  the round trips were {one.excess_rtt_ms:.2f} ms too long"
+    for name, other in summaries.items():
+        if name != RAFTKEEPER:
+            rate, p50, p99, cpu = (
+                paired_ratio(summaries[RAFTKEEPER], other, metric)
+                for metric in ("per_second", "p50_ms", "p99_ms", "cpu_us")
+            )
+            yield f"{'÷ ' + name:<13}{rate:>7.2f}    p50 {p50:5.2f}     p99 {p99:5.2f}     CPU {cpu:>5.2f}"
+
+
+def to_data(results: Results) -> dict[str, Any]:
+    """Return the summaries as JSON data, by case title and system name."""
+    return {
+        case.title: {name: asdict(one) for name, one in summaries.items()}
+        for case, summaries in results.items()
+    }

@@ -1,0 +1,1 @@
+"""Writes docs/internals/performance.md, its charts and the README's table from the newest runs in bench/runs."""

@@ -1,0 +1,25 @@
+"""Write the performance page from the newest runs (`make bench NAME=page`)."""
+
+import sys
+
+from servers import REPOSITORY
+
+from . import charts, text
+
+
+def main() -> None:
+    try:
+        runs = text.load_runs()
+    except (FileNotFoundError, ValueError) as error:
+        sys.exit(str(error))
+    for path, content in text.render(runs).items():
+        path.write_text(content, "utf-8")
+        print(f"wrote {path.relative_to(REPOSITORY)}")
+    for name in ("zones", "local"):
+        path = text.PAGE.with_name(f"performance-{name}.svg")
+        charts.save(charts.draw(runs[name]["data"]), path)
+        print(f"wrote {path.relative_to(REPOSITORY)}")
+
+
+if __name__ == "__main__":
+    main()

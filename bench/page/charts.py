@@ -1,0 +1,51 @@
+"""Draws the latency and the throughput of one deployment."""
+
+from __future__ import annotations
+
+import io
+from pathlib import Path
+
+import matplotlib as mpl
+from latency.summaries import RAFTKEEPER, ZOOKEEPER
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
+
+from .tables import LOADS, SATURATED, Part, format_number
+
+COLORS = {RAFTKEEPER: "#3f51b5", ZOOKEEPER: "#a9adb8"}
+BAR_WIDTH = 0.4
+
+
+def draw(part: Part) -> Figure:
+    """Return bar charts of the p50 and p99 latency at each offered load, and of the throughput."""
+    figure = Figure(figsize=(9, 2.9), layout="constrained")
+    p50, p99, throughput = figure.subplots(1, 3, width_ratios=(3, 3, 1.5))
+    labels = {title: f"{rate:,} writes/s" for title, rate in LOADS.items()}
+    _draw_bars(p50, "Median latency, ms", part, labels, "p50_ms")
+    _draw_bars(p99, "p99 latency, ms", part, labels, "p99_ms")
+    _draw_bars(throughput, "Writes per second", part, {SATURATED: "Saturated"}, "per_second")
+    handles, names = p50.get_legend_handles_labels()
+    figure.legend(handles, names, loc="outside lower center", ncols=len(names), frameon=False)
+    return figure
+
+
+def _draw_bars(axes: Axes, title: str, part: Part, labels: dict[str, str], figure: str) -> None:
+    for position, (system, color) in enumerate(COLORS.items()):
+        values = [part[case][system][figure] for case in labels]
+        centers = [group + (position - 0.5) * BAR_WIDTH for group in range(len(labels))]
+        bars = axes.bar(centers, values, BAR_WIDTH, color=color, label=system)
+        axes.bar_label(bars, [format_number(value) for value in values], padding=2, fontsize=9)
+    axes.set_xticks(range(len(labels)), list(labels.values()), fontsize=9)
+    axes.set_yticks([])
+    axes.margins(y=0.15)
+    axes.tick_params(bottom=False)
+    axes.set_title(title, loc="left", fontweight="bold", fontsize=10)
+    axes.spines[["top", "right", "left"]].set_visible(False)
+
+
+def save(figure: Figure, path: Path) -> None:
+    """Write a chart as SVG on one line, so that it does not dominate diffs."""
+    # Omit the date and use a constant salt for the element IDs, so that the same results produce an identical file.
+    with mpl.rc_context({"svg.hashsalt": "raftkeeper"}), io.StringIO() as svg:
+        figure.savefig(svg, format="svg", metadata={"Date": None})
+        path.write_text(" ".join(svg.getvalue().split()).replace("> <", "><") + "\n", "utf-8")

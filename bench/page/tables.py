@@ -1,0 +1,157 @@
+"""Turns the saved data of the benchmarks into Markdown tables."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from failover.availability import budget
+from failover.availability.events import EVENTS
+from failover.availability.measure import Data, find_effects
+from failover.report import format_spread
+from latency.parts import Case
+from latency.summaries import RAFTKEEPER, ZOOKEEPER
+
+from raftkeeper.bench.options import Workload
+
+Part = dict[str, dict[str, dict[str, Any]]]
+"""The fields of a latency `Summary`, by case title and system."""
+
+SYSTEMS = (RAFTKEEPER, ZOOKEEPER)
+LOADS = {Case(Workload.SET, rate).title: rate for rate in (200, 1_000, 5_000)}
+SATURATED = Case(Workload.SET).title
+MIXED = Case(Workload.MIXED).title
+MIB = 1 << 20
+
+
+def format_number(value: float) -> str:
+    """Round to three significant digits, and format without an exponent."""
+    rounded = float(f"{value:.3g}")
+    return f"{rounded:,.0f}" if rounded >= 100 else f"{value:#.3g}"
+
+
+def deployment(part: Part, *more_rows: Sequence[str]) -> str:
+    """Return the latency at each offered load, the throughput and the CPU time of one deployment."""
+    rows = [
+        [f"Latency at {rate:,} writes/s, p50 / p99", *_latencies(part, title)]
+        for title, rate in LOADS.items()
+    ]
+    rows.append(throughput_row("Writes per second, saturated", part))
+    rows += [list(row) for row in more_rows]
+    for label, title in (("at 1,000 writes/s", _at(1_000)), ("saturated", SATURATED)):
+        cpu = (f"{format_number(part[title][system]['cpu_us'])} µs" for system in SYSTEMS)
+        rows.append([f"CPU per write, {label}", *cpu])
+    return _table(["", *SYSTEMS], rows)
+
+
+def throughput_row(label: str, part: Part, title: str = SATURATED) -> list[str]:
+    return [label, *(format_number(part[title][system]["per_second"]) for system in SYSTEMS)]
+
+
+def regions(part: Part) -> str:
+    rows = [
+        [f"Clients at {label}, p50 / p99", *_latencies(part, title)]
+        for label, title in zip(("the leader", "a follower"), part, strict=True)
+    ]
+    return _table(["", *SYSTEMS], rows)
+
+
+def failover(data: dict[str, Any]) -> str:
+    transfers = format_spread(data[RAFTKEEPER]["transfers"]["gaps_ms"])
+    rows = [
+        ["Killed", *_gaps(data, "kills")],
+        ["Frozen", *_gaps(data, "freezes")],
+        ["Partitioned", *_gaps(data, "partitions")],
+        ["Transfers its leadership", transfers, "not available"],
+    ]
+    return _table(["The leader", *SYSTEMS], rows)
+
+
+def availability(data: Data) -> str:
+    """Return the longest stall of each application in each event, and the downtime of the example year."""
+    applications = list(data["session_timeouts_s"])
+    rows = []
+    for event, times in budget.EVENTS_PER_YEAR.items():
+        stalls = (_longest_stalls(data, event, application) for application in applications)
+        rows.append([EVENTS[event].title, str(times), *stalls])
+    losses = (
+        f"{data['session_timeouts_s'][name] * budget.SILENCE_TOLERATED[name]:.0f} s"
+        for name in applications
+    )
+    rows.append(["Zone loss, calculated", str(budget.ZONE_LOSSES_PER_YEAR), *losses])
+    downtime_s = budget.estimate_year(data).downtime_s
+    totals = (
+        f"**{downtime_s[RAFTKEEPER][name]:.0f} s** ({downtime_s[ZOOKEEPER][name]:.0f} s)"
+        for name in applications
+    )
+    rows.append(["**Downtime per year**", "", *totals])
+    return _table(["Event", "Per year", *applications], rows)
+
+
+def trees(data: dict[str, Any]) -> str:
+    rows = [
+        [
+            f"{tree['znodes']:,}",
+            tree["server"],
+            _memory(tree),
+            f"{tree['after_kill']['wall_s']:.1f} s",
+        ]
+        for tree in sorted(data["trees"], key=lambda tree: (tree["znodes"], tree["server"]))
+    ]
+    return _table(["Znodes", "Server", "Memory", "Restart after a crash"], rows)
+
+
+def readme(zones: Part, local: Part, gaps: dict[str, Any], sizes: dict[str, Any]) -> str:
+    million = {tree["server"]: tree for tree in sizes["trees"] if tree["znodes"] == 1_000_000}
+    cpu = (f"{format_number(zones[_at(1_000)][system]['cpu_us'])} µs" for system in SYSTEMS)
+    rows = [
+        ["Latency at 200 writes per second, p50 / p99", *_latencies(zones, _at(200))],
+        ["Latency at 1,000 writes per second, p50 / p99", *_latencies(zones, _at(1_000))],
+        throughput_row("Writes per second, saturated by 30 clients", zones),
+        ["CPU per write, at 1,000 per second", *cpu],
+        ["One zone and a local disk: 1,000 writes per second", *_latencies(local, _at(1_000))],
+        ["Failover of a killed leader, median / worst", *_gaps(gaps, "kills")],
+        ["Failover of a frozen leader, median / worst", *_gaps(gaps, "freezes")],
+        ["Memory for a million znodes", *(_memory(million[system]) for system in SYSTEMS)],
+    ]
+    return _table(["Three members in three zones", RAFTKEEPER, "ZooKeeper 3.9.7"], rows)
+
+
+def _at(rate: int) -> str:
+    return Case(Workload.SET, rate).title
+
+
+def _latencies(part: Part, title: str) -> list[str]:
+    cells = []
+    for system in SYSTEMS:
+        one = part[title][system]
+        note = " (saturated)" if one["saturated"] else ""
+        cells.append(f"{format_number(one['p50_ms'])} / {format_number(one['p99_ms'])} ms{note}")
+    return cells
+
+
+def _gaps(data: dict[str, Any], fault: str) -> list[str]:
+    measured = (data[system][fault]["raw"] for system in SYSTEMS)
+    return [format_spread(gaps_ms) if gaps_ms else "not measured" for gaps_ms in measured]
+
+
+def _longest_stalls(data: Data, event: str, application: str) -> str:
+    ours, theirs = (
+        max(effect.longest_s for effect in find_effects(data, system, event, application))
+        for system in SYSTEMS
+    )
+    return f"{ours:.1f} s ({theirs:.1f} s)"
+
+
+def _memory(tree: dict[str, Any]) -> str:
+    memory = tree["memory"]
+    # A JVM's resident memory includes garbage, and depends on its heap limit.
+    if memory["live_heap"] is not None:
+        return f"{memory['live_heap'] / MIB:,.0f} MiB of live heap"
+    return f"{memory['resident_full'] / MIB:,.0f} MiB"
+
+
+def _table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    lines = ["| " + " | ".join(header) + " |", "|" + "---|" * len(header)]
+    lines += ["| " + " | ".join(row) + " |" for row in rows]
+    return "\n".join(lines)
