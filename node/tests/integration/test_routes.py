@@ -111,6 +111,7 @@ async def test_tls_route_needs_a_certificate_and_the_tls_port(node: Node, target
     contexts = [authority.client_context(), context]
     assert list(await probe_routes(target, contexts, [secure, *crossed])) == crossed
     assert list(await probe_routes(target, [], [secure])) == [secure]
+    assert context.check_hostname
 
 
 @pytest.mark.parametrize(

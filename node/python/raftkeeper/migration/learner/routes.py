@@ -9,7 +9,7 @@ import asyncio
 import ssl
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple, Self
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CONNECT_S, Server, connected
@@ -119,8 +119,8 @@ async def _try_each_context(route: Route, contexts: Sequence[ssl.SSLContext]) ->
         return await _open_sessions(Server(route.address))
     reasons = []
     for context in (*contexts, _anonymous_context()):
-        # The empty name accepts a certificate for any host. The session's ID identifies the server.
-        result = await _open_sessions(Server(route.address, tls=context, tls_names=("",)))
+        # The certificate need not name the route, such as a Service's IP address. The session's ID names the server.
+        result = await _open_sessions(Server(route.address, tls=_AnyHostContext.like(context)))
         if not isinstance(result, str):
             return result
         reasons.append(result)
@@ -146,6 +146,29 @@ async def _open_sessions(server: Server) -> list[int] | str:
 async def _open_session(server: Server, timeout_s: float) -> int:
     async with connected(replace(server, identities=(), passes_hold=True), timeout_s) as session:
         return session.granted.session
+
+
+class _AnyHostContext(ssl.SSLContext):
+    """Uses the CA and the client certificate of another context, which cannot be copied, but checks no host name."""
+
+    _original: ssl.SSLContext
+
+    @classmethod
+    def like(cls, original: ssl.SSLContext) -> Self:
+        context = cls(ssl.PROTOCOL_TLS_CLIENT)
+        context._original = original
+        return context
+
+    def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
+        # A connection reads the flag only when it is created. During a cutover, only the event loop's thread uses
+        # the original, so no other connection can see the change.
+        original = self._original
+        checks_host_name = original.check_hostname
+        original.check_hostname = False
+        try:
+            return original.wrap_bio(*arguments, **options)
+        finally:
+            original.check_hostname = checks_host_name
 
 
 def _anonymous_context() -> ssl.SSLContext:

@@ -129,7 +129,7 @@ async def ask_server(
 async def _ask(
     server: Server, endpoint: tuple[str, int], name: str, command: str, timeout_s: float
 ) -> str:
-    # `send_command` cannot be used, because a blocking TLS socket rejects the empty name, which accepts any host.
+    # `send_command` cannot be used, because it cannot be canceled, and verifies only the address's own name.
     sock = await asyncio.wait_for(open_socket(*endpoint), timeout_s)
     async with asyncio.timeout(timeout_s):
         reader, writer = await asyncio.open_connection(
