@@ -69,7 +69,8 @@ class AdminNode:
             serving_gate=SimpleNamespace(why_closed=lambda: None),
             storage_health=SimpleNamespace(stalled="", reported=""),
             peering=SimpleNamespace(
-                may_serve=True, voter_links=SimpleNamespace(awaited=lambda _now_us: ())
+                may_serve=True,
+                voter_links=SimpleNamespace(awaited=lambda _now_us: (), missing=frozenset),
             ),
             clock=self.view.clock,
             draining=False,
@@ -82,6 +83,7 @@ class AdminNode:
             links=self.ensemble,
             core=SimpleNamespace(
                 membership=self.ensemble.membership,
+                config=SimpleNamespace(member_id=self.ensemble.own),
                 leader_id=self.ensemble.leader,
                 first_index=1,
                 lost_tail=(0, 0),
