@@ -194,6 +194,11 @@ class Administrator:
         # The admin API gives no vote to a member that reports a divergence, and keeps the voters that can repair it.
         if any(is_known_diverged(at[member]) for member in joining):
             return
+        # No snapshot carries the injected divergence. If the only voter has it, a learner therefore reports one again
+        # after each repair, whereas a real learner would adopt the voter's state.
+        voters = [at[member] for member in membership.voters]
+        if joining and all(machine is not None and machine.is_diverged for machine in voters):
+            return
         lost = [member for member in leaving if at[member] is None]
         if lost or any(machine is not None and machine.is_incomplete for machine in at.values()):
             # While any member has lost data, remove only the voters whose disks are gone. Removing a healthy voter
