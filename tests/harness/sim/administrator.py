@@ -196,8 +196,8 @@ class Administrator:
             return
         # No snapshot carries the injected divergence. If the only voter has it, a learner therefore reports one again
         # after each repair, whereas a real learner would adopt the voter's state.
-        voters = [at[member] for member in membership.voters]
-        if joining and all(machine is not None and machine.is_diverged for machine in voters):
+        voting = [at[member] for member in membership.voters]
+        if joining and all(machine is not None and machine.is_diverged for machine in voting):
             return
         lost = [member for member in leaving if at[member] is None]
         if lost or any(machine is not None and machine.is_incomplete for machine in at.values()):
