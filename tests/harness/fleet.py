@@ -33,6 +33,9 @@ class Fleet(InteractiveProcess):
     """A process with many clients. Stopping it closes their connections, but not their sessions."""
 
     kind = "fleet"
+    # With autogroups, Linux shares the CPUs equally among sessions, whatever their niceness. In a session of its own,
+    # each fleet could take as much CPU time as all members together.
+    new_session = False
 
     def __init__(self, plan: FleetPlan) -> None:
         super().__init__()
