@@ -13,6 +13,8 @@ empty entry.
                         term   1  2  2  4          only once entry 4 is too
 """
 
+from collections.abc import Iterable
+
 from raftkeeper.raft.election_timer import WAIT_TIMEOUTS_MAX
 from raftkeeper.raft.membership_change import (
     Change,
@@ -27,6 +29,7 @@ from raftkeeper.raft.messages import (
     Heartbeat,
     HeartbeatReply,
     Index,
+    MemberId,
     TimeoutNow,
 )
 from raftkeeper.raft.quorum import decide_commit_index, has_quorum
@@ -80,7 +83,7 @@ class Leader(Replication):
             self._heartbeat_ticks = 0
             if self.reads.waiting and self.has_committed_in_term:
                 self._begin_round()  # saves a separate round of heartbeats
-            self._send_heartbeats()
+            self._send_heartbeats(self.followers)
             # Any message may be lost, so allow unanswered appends to be resent once per heartbeat interval.
             for progress in self.followers.values():
                 progress.allow_resend()
@@ -97,10 +100,14 @@ class Leader(Replication):
         return has_quorum(state.membership, [*active, config.member_id])
 
     def begin_reads(self) -> None:
-        """Start a round of heartbeats that confirms leadership for the waiting linearizable reads."""
+        """Start a round of heartbeats that confirms leadership for the waiting linearizable reads.
+
+        Only voters get these heartbeats, because no other reply counts. Every member's lease needs such rounds, so
+        including the learners would make the number of messages grow with the square of their number.
+        """
         self._begin_round()
         if self.reads.rounds:
-            self._send_heartbeats()
+            self._send_heartbeats(filter(self._state.membership.may_vote, self.followers))
 
     def on_append_reply(self, reply: AppendReply) -> bool:
         """Process a follower's acknowledgement or rejection. Return whether it may have produced work for a Ready."""
@@ -202,9 +209,10 @@ class Leader(Replication):
         self.sequence += 1
         self.reads.begin_round(self.sequence, self.offered_index)
 
-    def _send_heartbeats(self) -> None:
+    def _send_heartbeats(self, members: Iterable[MemberId]) -> None:
         state, me = self._state, self._state.config.member_id
-        for member, progress in self.followers.items():
+        for member in members:
+            progress = self.followers[member]
             # Do not send a commit index beyond the follower's match index, because the two logs may
             # differ after that index.
             commit = min(state.commit_index, progress.match_index)

@@ -25,6 +25,15 @@ def test_pending_read_index_requests_are_bounded() -> None:
     assert core.leader.reads.waiting == [repeated]
 
 
+def test_only_voters_are_asked_to_confirm_a_read() -> None:
+    core = core_of(ensemble("nodes 3 learners=4"), 1)
+    core.read_index(7)
+    assert [message.to for message in core.ready().messages] == [2, 3]
+    for _ in range(core.config.heartbeat_ticks):
+        core.tick()
+    assert [message.to for message in core.ready().messages] == [2, 3, 4]
+
+
 def test_follower_reads_share_one_read_index_request() -> None:
     scenario = ensemble(heartbeat_ticks=2)
     core = core_of(scenario, 3)
