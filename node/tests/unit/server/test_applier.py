@@ -92,6 +92,28 @@ def test_entries_committed_together_are_applied_in_time_slices() -> None:
     assert [index for index, _ in fixture.engine.applied] == [1, 2, 3, 4, 5, 6]
 
 
+def test_backlog_shrinks_although_each_loop_iteration_commits_more_than_a_short_slice() -> None:
+    """On a machine that is short of CPU time, an iteration takes long, and receives many entries."""
+    fixture = Fixture()
+    fixture.applier.add(1, 100)
+    for first in range(101, 201, 10):
+        fixture.clock.us += 10 * limits.REPLAY_SLICE_US
+        fixture.applier.add(first, first + 9)
+        callback, arguments = fixture.loop.soon.popleft()
+        callback(*arguments)
+    assert fixture.engine.applied_index == 200
+
+
+def test_time_slice_after_a_pause_is_limited() -> None:
+    fixture = Fixture()
+    fixture.applier.add(1, 10_000)
+    fixture.clock.us += 60_000_000
+    resumed_us = fixture.clock.us
+    callback, arguments = fixture.loop.soon.popleft()
+    callback(*arguments)
+    assert fixture.clock.us - resumed_us == limits.REPLAY_SLICE_US_MAX
+
+
 def test_partially_applied_entry_finishes_before_the_next() -> None:
     fixture = Fixture()
     fixture.engine.turns = {1: 4, 3: 4}

@@ -4,6 +4,10 @@ Most entries are applied immediately. Entries are queued during replay at startu
 event loop iterations. Later entries queue behind them. The queue is applied in time slices, so that health checks
 and votes are still handled. Nothing is applied while the engine's state is being replaced.
 
+A slice may last as long as it had to wait for its turn. On a machine that is short of CPU time, one loop iteration
+receives many entries, and a slice of fixed length may be spent waiting for the CPU. The queue would then grow until
+the member disconnects its clients, whose reconnects overload the next member.
+
 The queue holds index ranges and reads the entries from disk when needed, so a long backlog costs no
 memory. Only a partly applied entry and those committed with it stay in memory.
 """
@@ -147,14 +151,17 @@ class Applier:
             if self._engine.is_blocked_by_snapshot():
                 self._loop.call_later(limits.SNAPSHOT_BACKLOG_WAIT_S, self._guarded, self._work)
             else:
-                self._loop.call_soon(self._guarded, self._work)
+                self._loop.call_soon(self._guarded, self._work, self._clock.now_us())
 
-    def _work(self) -> None:
+    def _work(self, queued_us: int | None = None) -> None:
+        """Apply queued entries for one time slice. `queued_us` is when it was scheduled, unless that was by a timer."""
         self._due = False
         if self.blocked:
             return
         now_us = self._clock.now_us()
-        until_us = now_us + limits.REPLAY_SLICE_US
+        waited_us = 0 if queued_us is None else now_us - queued_us
+        slice_us = min(max(waited_us, limits.REPLAY_SLICE_US), limits.REPLAY_SLICE_US_MAX)
+        until_us = now_us + slice_us
         while self._waiting and self._clock.now_us() < until_us:
             pending = self._waiting[0]
             try:
