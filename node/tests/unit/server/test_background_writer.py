@@ -99,6 +99,25 @@ os.kill(os.getpid(), {signal.SIGKILL:d})
         assert [json.loads(line)["number"] for line in log] == list(range(100))
 
 
+def test_waits_for_a_slow_reader_are_limited_in_total() -> None:
+    """Each line takes less than the limit. The clock is fake, so that a slow machine does not change the result."""
+    source, sink = os.pipe()
+    script = """
+import types
+clock = types.SimpleNamespace(now_s=0.0, monotonic=lambda: clock.now_s)
+background_writer.time = clock
+def put(text, wait_s):
+    clock.now_s += min(wait_s, 0.02)
+background_writer._stream.writer.put = put
+for second in (0, 5):
+    clock.now_s = second
+    flood()
+    print(round(clock.now_s - second, 6))
+"""
+    with os.fdopen(source), running(script, sink) as process:
+        assert process.communicate(timeout=60)[0].split() == ["0.05", "0.05"]
+
+
 def test_exit_waits_for_a_slow_reader() -> None:
     source, sink = os.pipe()
     script = """

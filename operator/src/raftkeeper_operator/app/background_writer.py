@@ -9,6 +9,7 @@ import os
 import select
 import sys
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from typing import Any, Final
@@ -17,10 +18,13 @@ LINES_MAX: Final = 4096
 """Number of lines that may wait for standard error: about 1 MB of typical lines."""
 
 LINE_WAIT_S: Final = 0.05
-"""How long a caller waits for its line to reach standard error, unless earlier lines are still waiting.
+"""How long callers wait for their lines to reach standard error, in total per `WAIT_PERIOD_S`.
 
-A healthy log therefore has each line before the process acts on it, and SIGKILL or an abort loses nothing.
+A healthy log therefore has each line before the process acts on it, and SIGKILL or an abort loses nothing. A limit for
+each line would not do: a slow reader, or a machine that is short of CPU time, could delay every line by almost as much.
 """
+
+WAIT_PERIOD_S: Final = 1.0
 
 EXIT_WAIT_S: Final = 3.0
 """How long an exiting process waits for its remaining lines."""
@@ -121,13 +125,24 @@ class _QueuedStandardError(io.RawIOBase):
     def __init__(self) -> None:
         self.writer: BackgroundWriter | None = None
         self.describe_gap: Callable[[int], str] = str
+        self._period_end_s = 0.0
+        self._waited_s = 0.0
+        """How long callers have waited in the current period."""
 
     def write(self, data: Any) -> int:
         text = bytes(data)
         # Late in the interpreter's exit, the thread no longer runs, and may have been stopped holding the lock.
         if self.writer is not None and not sys.is_finalizing():
-            self.writer.put(text, LINE_WAIT_S)
+            self._put(self.writer, text)
         return len(text)
+
+    def _put(self, writer: BackgroundWriter, text: bytes) -> None:
+        began_s = time.monotonic()
+        if began_s >= self._period_end_s:
+            self._period_end_s = began_s + WAIT_PERIOD_S
+            self._waited_s = 0.0
+        writer.put(text, max(LINE_WAIT_S - self._waited_s, 0.0))
+        self._waited_s += time.monotonic() - began_s
 
     def writable(self) -> bool:
         return True
