@@ -150,10 +150,14 @@ impl Sessions {
         if machine.is_held() {
             self.extend_all();
         }
+        if !leading {
+            self.tracker.postpone_due();
+            return None;
+        }
         let mut expired = Vec::new();
         let touched = |id| connections.get(id).map(|c| c.touched_us);
         self.tracker.expired(touched, |session| machine.ephemerals_of(session), &mut expired);
-        if expired.is_empty() || !leading {
+        if expired.is_empty() {
             return None;
         }
         let (mut body, mut count) = (Vec::with_capacity(4 + 24 * expired.len()), 0);

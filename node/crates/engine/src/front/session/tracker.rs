@@ -243,15 +243,36 @@ impl SessionTracker {
         }
     }
 
+    /// Takes the place of `expired` on a member that does not lead: moves each session that is due to a later bucket.
+    ///
+    /// Such a member sees no activity of other members' clients, so nearly all sessions seem to time out. Queueing
+    /// them for expiry would cost every member more than the leader.
+    pub fn postpone_due(&mut self) {
+        while let Some((key, sessions)) = self.take_due_bucket() {
+            for session in sessions {
+                let entry = self.sessions.get_mut(&session).filter(|entry| entry.bucket == key);
+                let Some(entry) = entry else { continue };
+                // If this member is elected, it restarts every timeout, so no session can expire before this bucket.
+                entry.bucket = bucket_of(self.now_us + entry.lifetime_us);
+                self.wheel.entry(entry.bucket).or_default().push(session);
+            }
+        }
+    }
+
+    /// Removes the earliest bucket if it is due, and returns its number and its sessions.
+    fn take_due_bucket(&mut self) -> Option<(i64, Vec<i64>)> {
+        let due = bucket_of(self.now_us);
+        let bucket = self.wheel.first_entry().filter(|bucket| *bucket.key() < due)?;
+        Some(bucket.remove_entry())
+    }
+
     /// Empties the buckets that are due. Each session moves to a later bucket or to `overdue`.
     fn find_overdue(
         &mut self,
         touched: impl Fn(u64) -> Option<i64>,
         znodes: impl Fn(i64) -> usize,
     ) {
-        let due = bucket_of(self.now_us);
-        while let Some(bucket) = self.wheel.first_entry().filter(|bucket| *bucket.key() < due) {
-            let (key, sessions) = bucket.remove_entry();
+        while let Some((key, sessions)) = self.take_due_bucket() {
             for session in sessions {
                 let entry = self.sessions.get_mut(&session).filter(|entry| entry.bucket == key);
                 let Some(entry) = entry else { continue };
@@ -317,6 +338,23 @@ mod tests {
         assert_eq!(tick(&mut clock, 3_100_000, None), []);
         assert_eq!(tick(&mut clock, 3_600_000, None), []);
         assert_eq!((clock.len(), clock.wheel.len()), (0, 0));
+    }
+
+    #[test]
+    fn session_that_a_follower_postponed_expires_one_timeout_after_the_election() {
+        let mut clock = clock();
+        clock.open(7, 1000);
+        clock.open(8, 1000);
+        clock.close(8);
+        for step in 1..=25 {
+            clock.advance(1_000_000 + step * 100_000);
+            clock.postpone_due();
+        }
+        assert_eq!(clock.wheel.values().flatten().collect::<Vec<_>>(), [&7]);
+        clock.extend_all();
+        let expired_at =
+            (1..=15).find(|step| !tick(&mut clock, 3_500_000 + step * 100_000, None).is_empty());
+        assert_eq!(expired_at, Some(11));
     }
 
     #[test]
