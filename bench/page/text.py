@@ -61,6 +61,7 @@ def render(runs: Runs) -> dict[Path, str]:
         sessions=f"{clients['sessions']:,}",
         sessions_lost=f"{clients['sessions_lost']:,}",
         disconnects=f"{clients['disconnects']:,}",
+        settled_s=f"{clients['settled_s']:.0f}",
         slowest_write_ms=f"{clients['write_ms']['p100']:,.0f}",
         member_mib=f"{max(clients['resident_bytes']) / tables.MIB:,.0f}",
     )
