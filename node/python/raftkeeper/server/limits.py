@@ -132,10 +132,10 @@ FSYNC_WARNING_MS: Final = 1000.0
 """An fsync slower than this is logged, as in ZooKeeper (fsync.warningthresholdms)."""
 
 REPLAY_SLICE_US: Final = 5_000
-"""Time spent applying log entries per event loop iteration, so that heartbeats are not delayed."""
+"""Time spent applying log entries per event loop iteration, so that heartbeats are not delayed.
 
-REPLAY_SLICE_US_MAX: Final = 500_000
-"""Maximum time spent applying log entries after a slow loop iteration: half the default election timeout."""
+It is longer after a slow iteration: see `write_path/applier.py`.
+"""
 
 READ_RETRY_S: Final = 0.5
 """Delay before retrying a log read that failed for lack of file descriptors."""

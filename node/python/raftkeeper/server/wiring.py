@@ -105,6 +105,7 @@ def build_driver(
         metrics=metrics,
         clients=clients,
         on_applied_later=on_applied_later,
+        election_us=settings.election_us,
     )
 
     catch_up_reads = CatchUpReads(

@@ -13,6 +13,8 @@ from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.storage import StorageFull
 
+ELECTION_US = 200_000
+
 
 class Fixture:
     """An applier under test, with fake dependencies. Applying one entry uses half of the applier's time slice."""
@@ -36,6 +38,7 @@ class Fixture:
             metrics=DriverMetrics(),
             clients=self,  # type: ignore[arg-type]
             on_applied_later=self.count,
+            election_us=ELECTION_US,
         )
 
     def read(self, first: int, last: int) -> Iterator[tuple[int, int, int, bytes]]:
@@ -111,7 +114,7 @@ def test_time_slice_after_a_pause_is_limited() -> None:
     resumed_us = fixture.clock.us
     callback, arguments = fixture.loop.soon.popleft()
     callback(*arguments)
-    assert fixture.clock.us - resumed_us == limits.REPLAY_SLICE_US_MAX
+    assert fixture.clock.us - resumed_us == ELECTION_US // 2
 
 
 def test_partially_applied_entry_finishes_before_the_next() -> None:

@@ -52,11 +52,15 @@ class EnsembleSettings:
         return longest_timeout_ticks(self.election_ticks)
 
     @property
+    def election_us(self) -> int:
+        """Minimum election timeout in microseconds."""
+        return round(self.election_ticks * self.tick_s * 1_000_000)
+
+    @property
     def lease_grace_us(self) -> int:
         """How long a member of a healthy ensemble may go without a lease renewal.
 
         Leases cannot be renewed while there is no leader. The period is long enough for an election, so that clients
         stay connected during a failover.
         """
-        election_us = round(self.election_ticks * self.tick_s * 1_000_000)
-        return limits.LEASE_REPORT_EVERY_US + 2 * election_us
+        return limits.LEASE_REPORT_EVERY_US + 2 * self.election_us

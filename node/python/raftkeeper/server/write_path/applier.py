@@ -62,11 +62,12 @@ class Applier:
         metrics: DriverMetrics,
         clients: Clients,
         on_applied_later: Callable[[], None],
+        election_us: int,
     ) -> None:
         """Create an applier.
 
         It reads the log with `read`, and calls `on_applied_later` after each time slice of queued
-        entries.
+        entries. `election_us` is the minimum election timeout.
         """
         self.blocked = False
         self.applied_index: Index = 0
@@ -80,6 +81,8 @@ class Applier:
         self._consistency = consistency
         self._metrics = metrics
         self._on_applied_later = on_applied_later
+        self._slice_us_max = election_us // 2
+        """The limit for a slice that has waited long. A leader sends no heartbeats meanwhile."""
         self._waiting: deque[_Range] = deque()
         self._due = False
 
@@ -160,12 +163,12 @@ class Applier:
             return
         now_us = self._clock.now_us()
         waited_us = 0 if queued_us is None else now_us - queued_us
-        slice_us = min(max(waited_us, limits.REPLAY_SLICE_US), limits.REPLAY_SLICE_US_MAX)
+        slice_us = max(limits.REPLAY_SLICE_US, min(waited_us, self._slice_us_max))
         until_us = now_us + slice_us
         while self._waiting and self._clock.now_us() < until_us:
             pending = self._waiting[0]
             try:
-                if not self._apply_range(pending, now_us, until_us):
+                if not self._apply_range(pending, until_us):
                     break
                 self._waiting.popleft()
             except StorageFull as error:
@@ -180,12 +183,13 @@ class Applier:
         self._metrics.commit.end(self.applied_index, self._clock.now_us())
         self._on_applied_later()
 
-    def _apply_range(self, pending: _Range, now_us: int, until_us: int) -> bool:
+    def _apply_range(self, pending: _Range, until_us: int) -> bool:
         """Apply entries until the deadline, and return whether the range is complete."""
         engine = self._engine
         if pending.records is None:
             pending.records = self._read(pending.first, pending.last)
         unfinished, pending.unfinished = pending.unfinished, ()
+        now_us = self._clock.now_us()
         for record in chain(unfinished, pending.records):
             index, _, kind, payload = record
             if index <= engine.applied_index:
@@ -196,6 +200,7 @@ class Applier:
             self._metrics.replayed += 1
             if index == self._consistency.at:
                 self._consistency.pass_index()
-            if self._clock.now_us() >= until_us:
+            now_us = self._clock.now_us()
+            if now_us >= until_us:
                 return False
         return True
