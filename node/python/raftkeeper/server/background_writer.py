@@ -20,8 +20,8 @@ LINES_MAX: Final = 4096
 LINE_WAIT_S: Final = 0.05
 """How long callers wait for their lines to reach standard error, in total per `WAIT_PERIOD_S`.
 
-A healthy log therefore has each line before the process acts on it, and SIGKILL or an abort loses nothing. A limit for
-each line would not do: a slow reader, or a machine that is short of CPU time, could delay every line by almost as much.
+Except in a flood, a healthy log therefore has each line before the process acts on it, and SIGKILL or an abort loses
+nothing. A limit per line would not do: a slow reader, or a lack of CPU time, could delay every line almost as long.
 """
 
 WAIT_PERIOD_S: Final = 1.0
