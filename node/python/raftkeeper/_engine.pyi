@@ -1029,9 +1029,6 @@ class StateImport:
         """
 
     def put_session(self, session: int, timeout_ms: int) -> None: ...
-    is_clickhouse: bool
-    """Whether `request` numbers sequential znodes as ClickHouse Keeper does. False by default."""
-
     def request(
         self,
         session: int,

@@ -13,8 +13,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.fuzz.frames import SEPARATOR, populated_node
-from tests.unit.migration.offline import clickhouse_writer, raftkeeper_cpp_writer, zookeeper_files
-from tests.unit.migration.offline.test_raftkeeper_cpp import ACL, HEAD, SESSIONS, ZNODES
+from tests.unit.migration.offline import raftkeeper_cpp_writer, zookeeper_files
+from tests.unit.migration.offline.test_raftkeeper_cpp import ACL, SESSIONS, ZNODES
 from tests.unit.migration.offline.test_zookeeper_source import random_transaction
 
 from raftkeeper._engine import (
@@ -25,11 +25,10 @@ from raftkeeper._engine import (
     uncompress_snappy,
 )
 from raftkeeper.backup.local_engine import empty_engine
-from raftkeeper.migration.offline import clickhouse_snapshot, raftkeeper_cpp_snapshot
-from raftkeeper.migration.offline.clickhouse_compression import PLAIN
+from raftkeeper.migration.offline import raftkeeper_cpp_snapshot
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.keeper_replay import Replay
-from raftkeeper.migration.offline.keeper_source import _translate_engine_errors
+from raftkeeper.migration.offline.raftkeeper_cpp_replay import Replay
+from raftkeeper.migration.offline.raftkeeper_cpp_source import _translate_engine_errors
 from raftkeeper.migration.offline.records import Record
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import StorageError, snapshot_file
@@ -123,22 +122,6 @@ def import_records(records: Iterator[Record]) -> None:
     with _translate_engine_errors():
         Replay(state).apply_snapshot(records)
         state.finish()
-
-
-def run_clickhouse(data: bytes) -> None:
-    """Import a ClickHouse Keeper snapshot."""
-    with suppress(ConversionError), memory_file(data) as path:
-        import_records(clickhouse_snapshot.read_snapshot(path))
-        return
-    with memory_file(clickhouse_writer.blocks(data, PLAIN)) as path:
-        import_records(clickhouse_snapshot.read_snapshot(path))
-
-
-def clickhouse_seeds() -> Iterator[bytes]:
-    for version in range(clickhouse_snapshot.VERSION_MAX + 1):
-        body = clickhouse_writer.snapshot(version, HEAD, [ACL], ZNODES, SESSIONS)
-        yield body
-        yield clickhouse_writer.zstd(body)
 
 
 def run_cpp(data: bytes) -> None:

@@ -30,6 +30,5 @@ TARGETS = {
     "snapshot_file": Target(snapshots.run_file, snapshots.file_seeds, (StorageError,)),
     "snapshot_state": Target(snapshots.run_state, snapshots.state_seeds, (EngineError,)),
     "zookeeper": Target(snapshots.run_zookeeper, snapshots.zookeeper_seeds, (EngineError,)),
-    "clickhouse": Target(snapshots.run_clickhouse, snapshots.clickhouse_seeds, (ConversionError,)),
     "raftkeeper_cpp": Target(snapshots.run_cpp, snapshots.cpp_seeds, (ConversionError,)),
 }

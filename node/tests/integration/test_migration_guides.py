@@ -16,7 +16,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.offline.test_keeper_source import write_clickhouse, write_raftkeeper
+from tests.unit.migration.offline.test_raftkeeper_cpp_source import write_raftkeeper
 from tests.unit.migration.offline.zookeeper_files import Server, log
 
 from harness.cluster import Node, RaftKeeper
@@ -106,25 +106,6 @@ def zookeeper(machines: Machines, number: int) -> str:
     return "\n".join([f"dataDir={data}", f"clientPort={machines.clients[number]}", *servers])
 
 
-def clickhouse(machines: Machines, number: int) -> str:
-    data = machines.directory(number) / "old"
-    (data / "snapshots").mkdir(parents=True)
-    (data / "log").mkdir()
-    write_clickhouse(data / "snapshots")
-    for path in (data / "snapshots").glob("changelog_*"):
-        path.rename(data / "log" / path.name)
-    servers = [
-        f"<server><id>{n}</id><hostname>127.0.0.1</hostname><port>{port}</port></server>"
-        for n, port in machines.peers.items()
-    ]
-    return (
-        f"<clickhouse><keeper_server><tcp_port>{machines.clients[number]}</tcp_port>"
-        f"<server_id>{number}</server_id><log_storage_path>{data}/log</log_storage_path>"
-        f"<snapshot_storage_path>{data}/snapshots</snapshot_storage_path>"
-        f"<raft_configuration>{''.join(servers)}</raft_configuration></keeper_server></clickhouse>"
-    )
-
-
 def raftkeeper_2(machines: Machines, number: int) -> str:
     data = machines.directory(number) / "old"
     (data / "snapshot").mkdir(parents=True)
@@ -145,7 +126,6 @@ def raftkeeper_2(machines: Machines, number: int) -> str:
 
 SOURCES: dict[str, Callable[[Machines, int], str]] = {
     "ZooKeeper": zookeeper,
-    "ClickHouse Keeper": clickhouse,
     "RaftKeeper 2.x": raftkeeper_2,
 }
 
@@ -198,7 +178,7 @@ def test_migration_guide_produces_a_working_ensemble(tmp_path: Path, source: str
 def test_converted_snapshot_is_restored_into_a_running_node(tmp_path: Path) -> None:
     old, new = tmp_path / "old", tmp_path / "new"
     old.mkdir()
-    write_clickhouse(old)
+    write_raftkeeper(old)
     assert main(["data", "convert", str(old), "--to", str(new)]) == 0
     (snapshot,) = new.glob("snapshots/*.snap")
     with Node(tmp_path, auth_skip_acl="true") as node:

@@ -4,13 +4,17 @@ import json
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.offline.test_keeper_source import write_clickhouse
+from tests.unit.migration.offline.test_raftkeeper_cpp_source import znode
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
 from harness.command import run_command
 from harness.polling import wait_until
 from harness.raw_client import RawClient
+from raftkeeper.migration.offline.raftkeeper_cpp_replay import Replay
+from raftkeeper.migration.offline.records import SnapshotHeader
+from raftkeeper.migration.offline.source import new_state
+from raftkeeper.migration.offline.targets import write_first_member
 from raftkeeper.protocol import wire
 
 METRIC = "raftkeeper_sequence_usage_ratio"
@@ -19,11 +23,13 @@ pytestmark = pytest.mark.slow
 
 
 def converted_node(directory: Path, counter: int) -> Node:
-    """Return a node with ClickHouse Keeper's data, in which the next child of /queue gets the number `counter`."""
-    (old := directory / "keeper").mkdir()
-    write_clickhouse(old, counter=counter - 1, version=7)
+    """Return a node in whose data the next child of /queue gets the number `counter`."""
+    state = new_state("keeper", verify_digest=False)
+    header = SnapshotHeader(log_index=1, term=1, zxid=1000, next_session=1)
+    Replay(state).apply_snapshot([header, znode("/", creates=1), znode("/queue", creates=counter)])
+    state.finish()
     node = Node(directory / "converted", admin=True, auth_skip_acl="true")
-    run_command("data", "convert", old, "--to", node.data_directory)
+    write_first_member(state, node.data_directory, "")
     return node
 
 

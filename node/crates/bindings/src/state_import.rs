@@ -25,9 +25,6 @@ pub fn next_epoch(zxid: i64, now_ms: i64) -> i64 {
 pub struct StateImport {
     state: Exclusive<State>,
     file: Exclusive<Option<FileReader>>,
-    /// Whether `request` numbers sequential znodes as ClickHouse Keeper does.
-    #[pyo3(get, set)]
-    is_clickhouse: bool,
 }
 
 #[pymethods]
@@ -36,7 +33,7 @@ impl StateImport {
     #[pyo3(signature = (server, *, seed, verify_digest = true))]
     fn new(server: &str, seed: u64, verify_digest: bool) -> Self {
         let state = State::new(seed, zookeeper_format::hash_of_server(server), verify_digest);
-        Self { state: Exclusive::new(state), file: Exclusive::new(None), is_clickhouse: false }
+        Self { state: Exclusive::new(state), file: Exclusive::new(None) }
     }
 
     fn begin_empty(&mut self) {
@@ -138,9 +135,16 @@ impl StateImport {
         let auth = auth.into_iter();
         let auth: Vec<AuthId> =
             auth.map(|(scheme, id)| AuthId { scheme: scheme.into(), id: id.into() }).collect();
-        let is_clickhouse = self.is_clickhouse;
-        let request =
-            Request { origin: 0, conn: 0, session, xid: 0, op, auth: 0, is_clickhouse, body };
+        let request = Request {
+            origin: 0,
+            conn: 0,
+            session,
+            xid: 0,
+            op,
+            auth: 0,
+            is_clickhouse: false,
+            body,
+        };
         self.state.get().request(&request, &auth, zxid, time_ms).0
     }
 

@@ -27,6 +27,7 @@ from raftkeeper.storage import (
 from raftkeeper.storage.data_directory import check_not_corrupt, read_diverged
 from raftkeeper.storage.directory_swap import is_swapping
 from raftkeeper.storage.files import RealFiles, lock_file
+from raftkeeper.storage.foreign_data import describe_keeper_data
 from raftkeeper.storage.hard_state import UNKNOWN_END, HardStateFile, LogEnd, SlotState
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import (
@@ -206,6 +207,8 @@ class Inspector:
         try:
             self.files.lock(self._path / LOCK)
         except FileNotFoundError as error:
+            if keeper_data := describe_keeper_data(self._path):
+                raise InspectionError(keeper_data) from error
             missing = "it has no lock file" if self._path.exists() else "it does not exist"
             raise InspectionError(f"{self._path} is not a data directory: {missing}") from error
         except BlockingIOError as error:

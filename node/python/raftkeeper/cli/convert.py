@@ -74,9 +74,9 @@ def convert(
 ) -> None:
     """Convert another server's data to bootstrap a new ensemble.
 
-    Supports ZooKeeper 3.4 to 3.9, ClickHouse Keeper and RaftKeeper 2.x (C++). The format is
-    detected automatically, and the source is not modified. Reading ClickHouse Keeper's files, and
-    RaftKeeper 2.x's snapshot versions 0, 1 and 3, is experimental.
+    Supports ZooKeeper 3.4 to 3.9 and RaftKeeper 2.x (C++). The format is detected automatically,
+    and the source is not modified. Reading RaftKeeper 2.x's snapshot versions 0, 1 and 3 is
+    experimental. For ClickHouse Keeper, make a znode copy with `raftkeeper migrate`.
 
     Stop all members and pass all their directories. The most recent one is selected by term and log
     index (epoch and zxid for ZooKeeper).

@@ -5,6 +5,7 @@ A new member that started next to such files would serve an empty tree to the ol
 
 import re
 import shlex
+from collections.abc import Iterator
 from pathlib import Path
 
 from raftkeeper.storage.directory_swap import is_swapping
@@ -25,15 +26,14 @@ from raftkeeper.storage.layout import (
 )
 from raftkeeper.storage.storage_errors import StorageError
 
-CLICKHOUSE_SNAPSHOT = re.compile(r"snapshot_(\d+)(?:_[0-9a-f]{16})?\.bin(?:\.zstd)?")
-CLICKHOUSE_LOG = re.compile(r"changelog_(\d+)_(\d+)\.bin(?:\.zstd)?")
 CPP_OBJECT = re.compile(r"snapshot_(\d{14})_(?:(\d+)_)?(\d+)_(\d+)")
 CPP_SEGMENT = re.compile(r"log_(\d+)_(\d+|open)_\d+")
 
-_SERVERS = (
+_KEEPER_FILE = re.compile(r"(snapshot|changelog)_\d+(_\w+)?\.bin(\.\w+)?")
+"""A snapshot or log of ClickHouse Keeper, with any compression."""
+
+_CONVERTIBLE = (
     (re.compile(r"version-2|snapshot\.[0-9a-f]+(\.gz|\.snappy)?|log\.[0-9a-f]+"), "ZooKeeper"),
-    (CLICKHOUSE_SNAPSHOT, "ClickHouse Keeper"),
-    (CLICKHOUSE_LOG, "ClickHouse Keeper"),
     (CPP_OBJECT, "RaftKeeper 2.x"),
     (CPP_SEGMENT, "RaftKeeper 2.x"),
 )
@@ -55,8 +55,10 @@ def describe_foreign_data(directory: Path) -> str:
     """
     if (directory / IDENTITY).exists():
         return ""
-    for path in (path for level in _LEVELS for path in sorted(directory.glob(level))):
-        for pattern, server in _SERVERS:
+    if keeper_data := describe_keeper_data(directory):
+        return f"storage.data_dir {keeper_data}"
+    for path in _walk(directory):
+        for pattern, server in _CONVERTIBLE:
             if pattern.fullmatch(path.name):
                 is_direct = server == "ZooKeeper" or path.parent == directory
                 source = path.parent if is_direct else path.parent.parent
@@ -75,6 +77,19 @@ def describe_foreign_data(directory: Path) -> str:
             f" `raftkeeper data convert {shlex.quote(str(directory.parent))} --to NEW_DIRECTORY` and set"
             " storage.data_dir to NEW_DIRECTORY. To join an existing ensemble, use a directory of another name"
         )
+    return ""
+
+
+def describe_keeper_data(directory: Path) -> str:
+    """Return an error message if the directory holds ClickHouse Keeper's data, otherwise ''."""
+    for path in _walk(directory):
+        if _KEEPER_FILE.fullmatch(path.name):
+            return (
+                f"{directory} contains ClickHouse Keeper data ({path}), which RaftKeeper cannot read or convert."
+                " Make a znode copy from the running Keeper instead: translate its settings with `raftkeeper config"
+                " translate`, start RaftKeeper in an empty directory, and run `raftkeeper migrate KEEPER TARGET`."
+                " On Kubernetes, set spec.bootstrap.import.ensemble. See docs/migrating/from-clickhouse-keeper.md"
+            )
     return ""
 
 
@@ -103,6 +118,11 @@ def check_empty(directory: Path, *allowed: str) -> None:
         raise StorageError(
             directory, f"the directory is not empty (it contains {min(names)})", hint
         )
+
+
+def _walk(directory: Path) -> Iterator[Path]:
+    for level in _LEVELS:
+        yield from sorted(directory.glob(level))
 
 
 def _is_ours(name: str) -> bool:

@@ -119,7 +119,7 @@ class SourceMember(ApiModel):
     """The files of one stopped member."""
 
     data: SourceDirectory
-    """ZooKeeper's dataDir, or the snapshot directory of ClickHouse Keeper or RaftKeeper 2.x."""
+    """ZooKeeper's dataDir, or the snapshot directory of RaftKeeper 2.x. ClickHouse Keeper's files are not supported."""
     log: SourceDirectory | None = None
     """The log directory, if it is separate (ZooKeeper's dataLogDir)."""
 

@@ -118,7 +118,8 @@ class BootstrapSpec(ApiModel):
     import_: Annotated[ImportSpec | None, Field(alias="import")] = None
     """Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another RaftKeeper.
 
-    Importing from ClickHouse Keeper, or from RaftKeeper 2.x's snapshot versions 0, 1 and 3, is experimental.
+    A znode copy from ClickHouse Keeper, and the conversion of RaftKeeper 2.x's snapshot versions 0, 1 and 3, are
+    experimental.
     """
 
 

@@ -265,7 +265,7 @@ impl StateImport {
         self.machine.time_ms = self.machine.time_ms.max(time_ms);
     }
 
-    // Methods for replaying a log of client requests, as written by ClickHouse Keeper and RaftKeeper 2.x.
+    // Methods for replaying a log of client requests, as written by RaftKeeper 2.x.
 
     /// Applies a client request as transaction `zxid` and returns its error code.
     pub fn request(

@@ -26,6 +26,9 @@ disk space, because each log segment must hold four maximum-size requests.
 
 FRAME_LIMIT = f"requests are now limited to {FRAME_BYTES_MAX // MIB} MiB: raise client.frame_bytes_max if needed"
 
+DATA_ADVICE = "enable it to start the empty target of a znode copy (`raftkeeper migrate`)"
+"""How an ensemble that replaces Keeper gets its data. Keeper's files cannot be converted."""
+
 LEVELS = {
     "fatal": "error",
     "critical": "error",
@@ -229,7 +232,7 @@ def _put_members(translation: Translation, reader: SettingReader) -> None:
         priority = reader.number(f"{server}priority", 1) if can_lead else 0
         if number == own_number and priority != 1:
             translation.put("ensemble.priority", priority, "priority, or can_become_leader")
-    put_members(translation, members, own_number, "raft_configuration")
+    put_members(translation, members, own_number, "raft_configuration", data_advice=DATA_ADVICE)
 
 
 # Settings that have no RaftKeeper equivalent

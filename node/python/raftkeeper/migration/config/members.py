@@ -36,11 +36,12 @@ def put_members(
     origin: str,
     *,
     authenticates: bool = False,
+    data_advice: str = "create the data with `raftkeeper data convert`",
 ) -> None:
     """Write the [ensemble] and [peer] sections, unless the source server was standalone.
 
     Set `authenticates` if the source members authenticated each other with SASL. A peer secret is then configured
-    even if they use TLS or loopback addresses.
+    even if they use TLS or loopback addresses. `data_advice` tells the user how the new ensemble gets its data.
     """
     if len(members) < 2:
         return
@@ -66,10 +67,7 @@ def put_members(
     listed = [f"{numbers[member.number]}={member.address}" for member in voters]
     translation.put("ensemble.members", listed, origin)
     translation.put("ensemble.member", numbers[own.number], "this node")
-    note = (
-        "disabled so that empty nodes do not form a new ensemble; create the data with `raftkeeper "
-        "data convert`"
-    )
+    note = f"disabled so that empty nodes do not form a new ensemble; {data_advice}"
     translation.put("ensemble.bootstrap", False, note)
     for member in members:
         if not member.votes:

@@ -1,9 +1,9 @@
 """File conversion: `data convert` from other servers, and `data export` to ZooKeeper.
 
 ZooKeeper's files are parsed in Rust, because they may hold ten million znodes. Python locates and
-decompresses them, selects the snapshot and logs, and builds the report. ClickHouse Keeper and
-RaftKeeper 2.x (C++) each have several format versions, which are parsed in Python at a few
-microseconds per znode.
+decompresses them, selects the snapshot and logs, and builds the report. RaftKeeper 2.x (C++) has
+several format versions, which are parsed in Python at a few microseconds per znode. ClickHouse
+Keeper's files are only recognized, so that the error can point to a znode copy.
 
     files ─► chunks of bytes (Python) ─► StateImport (Rust) ─► tree ─► data directory
 
@@ -12,9 +12,9 @@ microseconds per znode.
 | `crates/engine/src/machine/state_import.rs` | `StateImport`, the state under construction |
 | `crates/engine/src/zookeeper_format/` | Parsers for ZooKeeper's snapshots and logs |
 | `zookeeper_source.py` | Selects and orders ZooKeeper's files |
-| `keeper_source.py` | Selects and orders the files of ClickHouse Keeper and RaftKeeper 2.x |
-| `clickhouse_*.py`, `raftkeeper_cpp_*.py` | Parse those files into the types of `records.py` |
-| `keeper_replay.py` | Applies those records to the state |
+| `raftkeeper_cpp_source.py` | Selects and orders the files of RaftKeeper 2.x |
+| `raftkeeper_cpp_snapshot.py`, `raftkeeper_cpp_log.py` | Parse those files into the types of `records.py` |
+| `raftkeeper_cpp_replay.py` | Applies those records to the state |
 | `detection.py` | Detects the source server, checks completeness, and picks the most recent member |
 | `targets.py` | Writes a RaftKeeper data directory or a ZooKeeper snapshot |
 

@@ -77,13 +77,6 @@ class Content:
     def is_at_end(self) -> bool:
         return self._pos == len(self._buffer) and not self._read_more()
 
-    def take_rest(self) -> bytes:
-        """Consume and return the remaining data, reading at most about RECORD_BYTES_MAX."""
-        while len(self._buffer) - self._pos < RECORD_BYTES_MAX and self._read_more():
-            pass
-        rest, self._pos = self._buffer[self._pos :], len(self._buffer)
-        return rest
-
     def corrupt(self, reason: str) -> CorruptFile:
         return CorruptFile(self.path, self.offset, reason)
 
@@ -110,13 +103,11 @@ def ignore_progress(_: int) -> None:
     """Discard a progress report."""
 
 
-def read_chunks(
-    path: Path, progress: Progress = ignore_progress, chunk_bytes: int = CHUNK_BYTES
-) -> Iterator[bytes]:
+def read_chunks(path: Path, progress: Progress = ignore_progress) -> Iterator[bytes]:
     """Yield a file's raw content in chunks."""
     try:
         with path.open("rb") as file:
-            while chunk := file.read(chunk_bytes):
+            while chunk := file.read(CHUNK_BYTES):
                 progress(len(chunk))
                 yield chunk
     except OSError as error:
@@ -134,7 +125,7 @@ def unpacker(layout: str) -> Parser[tuple[int, ...]]:
 
 
 def parse_varint(data: bytes, pos: int) -> tuple[int, int]:
-    """Parse an unsigned LEB128 number, as protobuf and ClickHouse write it."""
+    """Parse an unsigned LEB128 number, as protobuf writes it."""
     value = 0
     for shift in range(0, 64, 7):
         byte = data[pos]

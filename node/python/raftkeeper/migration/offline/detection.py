@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.keeper_source import KeeperSource
+from raftkeeper.migration.offline.raftkeeper_cpp_source import RaftkeeperCppSource
 from raftkeeper.migration.offline.source import Position, Source
 from raftkeeper.migration.offline.zookeeper_source import ZookeeperSource
+from raftkeeper.storage.foreign_data import describe_keeper_data
 
 T = TypeVar("T")
 
@@ -22,18 +23,21 @@ def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
     """Detect the server whose data is in `directory`. `log_directory` is its log directory, if separate.
 
     Raises:
-        ConversionError: The format is not recognized, or the log is missing.
+        ConversionError: The format is not supported, or the log is missing.
     """
     for path in (directory, log_directory):
         if path is not None and not path.is_dir():
             raise ConversionError(f"{path} does not exist or is not a directory")
-    source = ZookeeperSource.find(directory, log_directory) or KeeperSource.find(
+    source = ZookeeperSource.find(directory, log_directory) or RaftkeeperCppSource.find(
         directory, log_directory
     )
     if source is None:
+        for path in (directory, log_directory or directory):
+            if keeper_data := describe_keeper_data(path):
+                raise ConversionError(keeper_data)
         raise ConversionError(
             f"no supported data found in {directory}. For ZooKeeper, pass its dataDir. For "
-            "ClickHouse Keeper and RaftKeeper 2.x, pass the snapshot directory. If the "
+            "RaftKeeper 2.x, pass the snapshot directory. If the "
             "transaction log is stored elsewhere, pass its directory with --log-dir"
         )
     if log_directory != directory and not source.has_log:

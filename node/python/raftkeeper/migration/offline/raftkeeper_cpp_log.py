@@ -102,4 +102,4 @@ def _parse_entry(data: bytes, pos: int) -> tuple[tuple[int, int, bytes], int]:
 def _parse_request(term: int, index: int, data: bytes) -> LogRequest:
     request, end = parse_logged_request(data)
     (time_ms,) = _TIME.unpack_from(data, end)
-    return LogRequest(index, term, None, time_ms, *request)
+    return LogRequest(index, term, time_ms, *request)

@@ -1,4 +1,4 @@
-"""The records that the ClickHouse Keeper and RaftKeeper 2.x (C++) parsers yield, in file order.
+"""The records that the parsers of RaftKeeper 2.x (C++) yield, in file order.
 
 A snapshot yields a `SnapshotHeader` first, and each `AclList` before the znodes that use it.
 `Znode` and `Session` records come in any order, so children may precede their parents.
@@ -8,10 +8,6 @@ import struct
 from typing import NamedTuple
 
 from raftkeeper.protocol.wire import AclEntry
-
-CONTAINER_OWNER = -(1 << 63)
-TTL_OWNER = -(1 << 56)
-"""The base value for the `owner` of a TTL znode. As in ZooKeeper, `owner` is 0xFF in the high byte plus the TTL."""
 
 OPEN = 0
 """The `acl` value of znodes that are open to everyone."""
@@ -54,7 +50,7 @@ class Znode(NamedTuple):
     """The cversion as stored in the file. Use `creates` for the sequence counter."""
     aversion: int
     owner: int
-    """The session of an ephemeral znode, CONTAINER_OWNER, or TTL_OWNER plus the TTL in milliseconds."""
+    """The session of an ephemeral znode, or 0."""
     creates: int
     """Number of children ever created, which is the next sequence number."""
 
@@ -70,8 +66,6 @@ class LogRequest(NamedTuple):
 
     log_index: int
     term: int
-    zxid: int | None
-    """The request's zxid, or None if the log has none and zxids are assigned during replay."""
     time_ms: int
     session: int
     xid: int
@@ -89,7 +83,7 @@ _WIRE_HEADER_BYTES = 8
 
 
 def parse_logged_request(data: bytes) -> tuple[tuple[int, int, int, bytes], int]:
-    """Parse a request from a ClickHouse Keeper or RaftKeeper 2.x log.
+    """Parse a request from a RaftKeeper 2.x log.
 
     The session is a little-endian i64. The length, xid, op and body follow in ZooKeeper's wire
     format.

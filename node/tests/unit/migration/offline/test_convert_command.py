@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.offline.test_keeper_source import write_clickhouse, write_raftkeeper
+from tests.unit.migration.offline.test_raftkeeper_cpp_source import write_raftkeeper
 from tests.unit.migration.offline.test_zookeeper_source import load, run_workload, write_sample_data
 from tests.unit.migration.offline.zookeeper_files import Server, log, read_snapshot
 
@@ -223,8 +223,7 @@ def test_export_reports_the_required_jute_maxbuffer(
         (write_sample_data, "version-2"),
         (write_sample_data, "data/version-2"),
         (write_sample_data, ""),
-        (write_clickhouse, "log"),
-        (write_clickhouse, "coordination/log"),
+        (write_raftkeeper, "log"),
         (write_raftkeeper, "data/log"),
     ],
 )

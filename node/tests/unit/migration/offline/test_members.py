@@ -5,14 +5,14 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.offline import clickhouse_writer
-from tests.unit.migration.offline.test_keeper_source import (
+from tests.unit.migration.offline import raftkeeper_cpp_writer as writer
+from tests.unit.migration.offline.test_raftkeeper_cpp_source import (
     INDEX,
     TERM,
     ZXID,
     append,
     creation,
-    write_clickhouse,
+    requests,
     write_raftkeeper,
 )
 from tests.unit.migration.offline.test_zookeeper_source import content, load
@@ -20,6 +20,7 @@ from tests.unit.migration.offline.zookeeper_files import Server, log, snapshot
 
 from raftkeeper.cli.main import main
 from raftkeeper.migration.offline.content import ConversionError
+from raftkeeper.migration.offline.records import LogRequest
 
 EPOCH = 1 << 32
 
@@ -70,11 +71,14 @@ def test_member_selection_prefers_later_term_over_longer_log(
 ) -> None:
     """The new leader's configuration entry has replaced the old leader's uncommitted entries."""
     stale, recent = members
-    write_clickhouse(stale)
+    write_raftkeeper(stale)
     append(stale, 6, 1, creation("/uncommitted"))
-    write_clickhouse(recent)
-    with next(recent.glob("changelog_*")).open("ab") as file:
-        file.write(clickhouse_writer.log_record(INDEX + 3, TERM + 1, b"members", kind=2))
+    write_raftkeeper(recent)
+    configuration = LogRequest(INDEX + 3, TERM + 1, 0, 0, 0, 0, b"members")
+    entries = [*map(writer.log_entry, requests()[:2]), writer.log_entry(configuration, kind=2)]
+    next(recent.glob("log_*")).write_bytes(writer.LOG_HEAD + b"".join(entries))
+    for member in members:  # releases before 2.1 do not record which entries are committed
+        (member / "last_committed_index.bin").unlink()
     check_selection(members, capsys, f"term {TERM + 1}, log index {INDEX + 3}")
 
 

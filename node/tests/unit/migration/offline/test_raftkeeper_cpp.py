@@ -7,9 +7,9 @@ import pytest
 from tests.unit.migration.offline import raftkeeper_cpp_writer as writer
 
 from raftkeeper.migration.offline.content import CorruptFile
-from raftkeeper.migration.offline.keeper_source import find_raftkeeper_files
 from raftkeeper.migration.offline.raftkeeper_cpp_log import read_last_committed, read_log
 from raftkeeper.migration.offline.raftkeeper_cpp_snapshot import read_snapshot
+from raftkeeper.migration.offline.raftkeeper_cpp_source import find_raftkeeper_files
 from raftkeeper.migration.offline.records import (
     AclList,
     AuthIdentity,
@@ -119,7 +119,7 @@ def test_corrupt_or_truncated_snapshot_is_rejected(tmp_path: Path, version: int)
 
 
 def request(index: int, body: bytes = b"body") -> LogRequest:
-    return LogRequest(index, 2, None, 5_000 + index, 5, index, 1, body)
+    return LogRequest(index, 2, 5_000 + index, 5, index, 1, body)
 
 
 def entry(index: int, kind: int = 1) -> bytes:
@@ -199,3 +199,9 @@ def test_file_discovery_sorts_snapshots_and_skips_those_with_missing_files(tmp_p
     assert files.snapshots[0].files[-1].name.endswith("_77_11")
     assert [path.name.split("_")[1] for path in files.logs] == ["9", "78"]
     assert files.committed is not None
+
+
+def test_file_discovery_does_not_enter_lost_and_found(tmp_path: Path) -> None:
+    (tmp_path / "lost+found").mkdir()
+    (tmp_path / "lost+found/snapshot_20260102030405_2_77_1").write_bytes(b"content")
+    assert find_raftkeeper_files(tmp_path) is None

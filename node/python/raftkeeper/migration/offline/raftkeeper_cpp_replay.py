@@ -1,7 +1,7 @@
-"""Builds a RaftKeeper state from the records of ClickHouse Keeper or RaftKeeper 2.x (C++).
+"""Builds a RaftKeeper state from the records of RaftKeeper 2.x (C++).
 
-The logs of these servers contain requests rather than results, so each request is executed again on RaftKeeper's
-own state machine. Like the old server, the replay assigns session IDs (and, for RaftKeeper 2.x, zxids) during
+The log of that server contains requests rather than results, so each request is executed again on RaftKeeper's
+own state machine. Like the old server, the replay assigns session IDs and zxids during
 execution. The conversion fails if a request might have had a different result on the old server.
 """
 
@@ -43,7 +43,7 @@ The result of a full Stat check (opcode 504) depends on how the server counted c
 
 READS = {3, 4, 6, 8, 9, 11, 12, CHECK, 17, 18, 22, 101, 103, 104, 105, 106, 107}
 READS |= {500, CHECK_NOT_EXISTS, 504, 506, 507, 508}
-"""The read opcodes of ClickHouse Keeper and RaftKeeper 2.x. Reads are logged if quorum reads are enabled."""
+"""The read opcodes, including those of ClickHouse's clients. A logged read changes no znode."""
 
 READS_WITHOUT_ZXID = {3, 4, 8, 11, 12, AUTH, 101, 500}
 """Operations that do not consume a zxid in RaftKeeper 2.x. All other reads consume one."""
@@ -56,7 +56,7 @@ may have been its superuser, or it may have accepted a name or ACL that ZooKeepe
 """
 
 SCHEMES = {b"world", b"auth", b"digest"}
-"""The ACL schemes that ClickHouse Keeper and RaftKeeper 2.x support. They drop or reject any other scheme."""
+"""The ACL schemes that RaftKeeper 2.x supports. It drops or rejects any other scheme."""
 
 RECONFIG = 16
 """The reconfig opcode. Such requests are ignored, because they refer to members of the old ensemble."""
@@ -67,8 +67,8 @@ ZNODE_BATCH_SIZE = 2_000
 TIMEOUT_MS_MAX = 0x7FFFFFFF
 
 _LENGTH = struct.Struct(">i")
-_TIMEOUTS = {20: struct.Struct(">8xq4x"), 16: struct.Struct(">8xi4x")}
-"""The layout of a new-session request, keyed by its length: 20 bytes in ClickHouse Keeper, 16 in RaftKeeper 2.x."""
+_NEW_SESSION = struct.Struct(">8xi4x")
+"""The layout of a new-session request, of which only the timeout is used."""
 
 PlainZnode = tuple[str, bytes | None, tuple[int, ...]]
 
@@ -76,10 +76,9 @@ PlainZnode = tuple[str, bytes | None, tuple[int, ...]]
 class Replay:
     """Applies a snapshot and the following log to a state."""
 
-    def __init__(self, state: StateImport, *, is_clickhouse: bool = False) -> None:
+    def __init__(self, state: StateImport) -> None:
         self._state = state
-        self._is_clickhouse = state.is_clickhouse = is_clickhouse
-        self._uncertain_roots = {KEEPER} if is_clickhouse else {KEEPER, ZOOKEEPER}
+        self._uncertain_roots = {KEEPER, ZOOKEEPER}
         """Subtrees in which the result of a logged write depends on the old server's release or build."""
         self.skipped: list[str] = []
         """Paths of the old server's system znodes, which are not converted."""
@@ -89,11 +88,6 @@ class Replay:
         self._sessions: dict[int, tuple[AuthIdentity, ...]] = {}
         self._acls = {OPEN: 0}
         """Maps the snapshot's ACL numbers to ACL IDs in the new state."""
-        self._time_ms = 0
-        """The latest mtime of any znode.
-
-        Old ClickHouse releases logged requests without a timestamp, so this value is used instead.
-        """
 
     def apply_snapshot(self, records: Iterable[Record]) -> None:
         """Apply all records of a snapshot."""
@@ -138,7 +132,7 @@ class Replay:
                 yield record
         if keeper is None:
             return
-        if has_children or keeper.data or (keeper.czxid and not self._is_clickhouse):
+        if has_children or keeper.data or keeper.czxid:
             yield keeper
         else:
             self.skipped.append(KEEPER)
@@ -149,7 +143,6 @@ class Replay:
             raise ConversionError(
                 f"{znode.path} refers to ACL {znode.acl}, which is not in the snapshot"
             )
-        self._time_ms = max(self._time_ms, znode.mtime)
         # A 32-bit counter is negative once it has overflowed.
         creates = znode.creates & 0xFFFF_FFFF if znode.creates < 0 else znode.creates
         versions = (znode.version, creates, znode.aversion)
@@ -161,30 +154,26 @@ class Replay:
         self._state.put_session(session.number, min(session.timeout_ms, TIMEOUT_MS_MAX))
 
     def _apply_request(self, request: LogRequest) -> None:
+        """Apply one request. Like the old server, drop it if its session has ended."""
         op, session = request.op, request.session
         if op in NEW_SESSION:
-            self._assign_zxid(request)
+            self._state.zxid += 1
             self._begin_session(request)
         elif op == UPDATE_SESSION:
-            self._assign_zxid(request)
+            self._state.zxid += 1
         elif op == CLOSE_SESSION:
-            self._assign_zxid(request)
+            self._state.zxid += 1
             self._sessions.pop(session, None)
             self._execute(request)
         elif session in self._sessions:
             if op not in READS_WITHOUT_ZXID:
-                self._assign_zxid(request)
+                self._state.zxid += 1
             if op == AUTH:
                 self._authenticate(request)
             elif op in WRITES:
                 self._write(request)
             elif op not in READS and op != RECONFIG:
                 raise _unsupported(request, op)
-        elif request.zxid is not None and op in WRITES:
-            # This write has no session. RaftKeeper 2.x drops such writes, but ClickHouse Keeper uses them to delete
-            # containers and expired TTL znodes. It is unclear whether the write was applied, so fail the
-            # conversion.
-            raise _ambiguous(request, "is a write without a session")
 
     def _write(self, request: LogRequest) -> None:
         if request.op == MULTI:
@@ -198,26 +187,21 @@ class Replay:
                 f"fails on replay with ZooKeeper error code {error}, but may have succeeded on the old server",
             )
 
-    def _assign_zxid(self, request: LogRequest) -> None:
-        self._state.zxid = self._state.zxid + 1 if request.zxid is None else request.zxid
-
     def _execute(self, request: LogRequest) -> int:
         auth = self._sessions.get(request.session, ())
-        time_ms = request.time_ms or self._time_ms
         return self._state.request(
-            request.session, request.op, request.body, auth, self._state.zxid, time_ms
+            request.session, request.op, request.body, auth, self._state.zxid, request.time_ms
         )
 
     def _begin_session(self, request: LogRequest) -> None:
-        layout = _TIMEOUTS.get(len(request.body))
-        if layout is None:
+        if len(request.body) != _NEW_SESSION.size:
             raise _unsupported(request, request.op)
-        (timeout_ms,) = layout.unpack(request.body)
+        (timeout_ms,) = _NEW_SESSION.unpack(request.body)
         self._put_session(Session(self._next_session, timeout_ms, ()))
         self._next_session += 1
 
     def _authenticate(self, request: LogRequest) -> None:
-        """Apply an auth request (kind i32, scheme, credentials). Both servers support only the digest scheme."""
+        """Apply an auth request (kind i32, scheme, credentials). The server supports only the digest scheme."""
         scheme, pos = wire.take_whole_buffer(request.body, _LENGTH.size)
         credentials, _ = wire.take_whole_buffer(request.body, pos)
         if scheme != b"digest" or credentials.count(b":") != 1:

@@ -1,14 +1,12 @@
-"""Tests for the state converted from ClickHouse Keeper and RaftKeeper 2.x (C++) files."""
+"""Tests for the state converted from RaftKeeper 2.x (C++) files."""
 
 import random
-import re
 import struct
-from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.offline import clickhouse_writer, raftkeeper_cpp_writer
+from tests.unit.migration.offline import raftkeeper_cpp_writer
 from tests.unit.migration.offline.zookeeper_files import Tree, read_snapshot
 
 from raftkeeper._engine import ZookeeperSnapshot
@@ -20,7 +18,6 @@ from raftkeeper.migration.offline.records import (
     AuthIdentity,
     LogRequest,
     Session,
-    SnapshotHeader,
     Znode,
 )
 from raftkeeper.migration.offline.report import Report
@@ -59,31 +56,20 @@ def requests() -> list[LogRequest]:
         (-11, b""),
     ]
     return [
-        LogRequest(INDEX + number, TERM, ZXID + number, 9_000 + number, 5, number, op, body)
+        LogRequest(INDEX + number, TERM, 9_000 + number, 5, number, op, body)
         for number, (op, body) in enumerate(bodies, start=1)
     ]
 
 
-def write_clickhouse(directory: Path, *more: Znode, counter: int = 42, version: int = 6) -> None:
+def write_raftkeeper(directory: Path, *more: Znode, zxid: int = ZXID, counter: int = 42) -> None:
     """Write a snapshot in which /queue has the sequence counter `counter`, and a log that creates one more child."""
-    znodes = [one._replace(creates=counter) if one.path == "/queue" else one for one in ZNODES]
-    header = SnapshotHeader(INDEX, TERM, ZXID, 7)
-    body = clickhouse_writer.snapshot(version, header, [ACL], [*znodes, *more], SESSIONS)
-    (directory / f"snapshot_{INDEX}.bin.zstd").write_bytes(clickhouse_writer.zstd(body))
-    log = [
-        clickhouse_writer.log_record(entry.log_index, TERM, clickhouse_writer.request(entry))
-        for entry in requests()
-    ]
-    (directory / f"changelog_{INDEX + 1}_200.bin").write_bytes(b"".join(log))
-
-
-def write_raftkeeper(directory: Path, *more: Znode, zxid: int = ZXID) -> None:
     writer = raftkeeper_cpp_writer
+    znodes = [one._replace(cversion=counter) if one.path == "/queue" else one for one in ZNODES]
     objects = {
         "numbers": [writer.number("ZXID", zxid + 1), writer.number("SESSIONID", 7)],
         "sessions": [writer.session(session, 2) for session in SESSIONS],
         "acls": [writer.acl(ACL)],
-        "znodes": [writer.znode(node, 2) for node in (*ZNODES, *more)],
+        "znodes": [writer.znode(node, 2) for node in (*znodes, *more)],
     }
     for number, (kind, elements) in enumerate(objects.items(), start=1):
         path = directory / f"snapshot_20260102030405_{TERM}_{INDEX}_{number}"
@@ -103,10 +89,8 @@ def convert(directory: Path) -> tuple[Tree, dict[int, int]]:
     return read_snapshot(b"".join(ZookeeperSnapshot(engine)))
 
 
-@pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
-def test_log_is_applied_on_top_of_snapshot(tmp_path: Path, write: object) -> None:
-    assert callable(write)
-    write(tmp_path)
+def test_log_is_applied_on_top_of_snapshot(tmp_path: Path) -> None:
+    write_raftkeeper(tmp_path)
     tree, sessions = convert(tmp_path)
     assert sessions == {6: 10_000}
     own = {path for path in tree if not path.startswith("/zookeeper")}
@@ -119,19 +103,13 @@ def test_log_is_applied_on_top_of_snapshot(tmp_path: Path, write: object) -> Non
     assert tree["/queue/item-0000000041"].acl == ((31, *USER),)
 
 
-@pytest.mark.parametrize(
-    ("version", "counter", "number"),
-    [(7, 1 << 31, 1 << 31), (7, 9_000_000_000, 9_000_000_000), (6, -(1 << 31), 1 << 31)],
-)
-def test_sequence_counter_beyond_31_bits_is_converted(
-    tmp_path: Path, version: int, counter: int, number: int
-) -> None:
-    write_clickhouse(tmp_path, counter=counter, version=version)
-    assert f"/queue/item-{number}" in convert(tmp_path)[0]
+def test_sequence_counter_that_has_overflowed_keeps_its_32_bits(tmp_path: Path) -> None:
+    write_raftkeeper(tmp_path, counter=-(1 << 31))
+    assert f"/queue/item-{-(1 << 31)}" in convert(tmp_path)[0]
 
 
 def test_report_warns_that_sessions_cannot_be_resumed(tmp_path: Path) -> None:
-    write_clickhouse(tmp_path)
+    write_raftkeeper(tmp_path)
     found = detect_source(tmp_path)
     report = Report.of(found.server, found.load(lambda _: None, verify_digest=True))
     assert "cannot be resumed" in report.as_text()
@@ -139,8 +117,9 @@ def test_report_warns_that_sessions_cannot_be_resumed(tmp_path: Path) -> None:
 
 
 def test_log_without_its_snapshot_is_rejected(tmp_path: Path) -> None:
-    write_clickhouse(tmp_path)
-    next(tmp_path.glob("snapshot_*")).unlink()
+    write_raftkeeper(tmp_path)
+    for path in tmp_path.glob("snapshot_*"):
+        path.unlink()
     with pytest.raises(ConversionError, match="If the snapshots are in another directory"):
         convert(tmp_path)
 
@@ -150,21 +129,18 @@ def test_corrupt_snapshot_is_skipped_only_if_the_log_covers_it(tmp_path: Path) -
 
     With a shorter log, the converter would silently produce an outdated state.
     """
-    write_clickhouse(tmp_path)
-    (tmp_path / f"snapshot_{INDEX + 3}.bin.zstd").write_bytes(b"corrupt")
+    write_raftkeeper(tmp_path)
+    (tmp_path / f"snapshot_20260102030406_{TERM}_{INDEX + 3}_1").write_bytes(b"corrupt")
     convert(tmp_path)
-    (tmp_path / f"snapshot_{INDEX + 4}.bin.zstd").write_bytes(b"corrupt")
-    with pytest.raises(ConversionError, match="which a newer snapshot contains"):
+    (tmp_path / f"snapshot_20260102030407_{TERM}_{INDEX + 4}_1").write_bytes(b"corrupt")
+    with pytest.raises(ConversionError, match=f"committed entry {INDEX + 4} is missing"):
         convert(tmp_path)
 
 
-@pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
-def test_duplicate_log_files_are_rejected_unless_identical(
-    tmp_path: Path, write: Callable[[Path], None]
-) -> None:
-    write(tmp_path)
+def test_duplicate_log_files_are_rejected_unless_identical(tmp_path: Path) -> None:
+    write_raftkeeper(tmp_path)
     tree = convert(tmp_path)
-    log = next(path for path in tmp_path.iterdir() if re.match(r"changelog_|log_", path.name))
+    log = next(tmp_path.glob("log_*"))
     copies = tmp_path / "log.bak"
     copies.mkdir()
     (copies / log.name).write_bytes(log.read_bytes())
@@ -175,11 +151,8 @@ def test_duplicate_log_files_are_rejected_unless_identical(
         convert(tmp_path)
 
 
-@pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
-def test_log_older_than_the_snapshot_is_treated_as_missing(
-    tmp_path: Path, write: Callable[[Path], None]
-) -> None:
-    write(tmp_path)
+def test_log_older_than_the_snapshot_is_treated_as_missing(tmp_path: Path) -> None:
+    write_raftkeeper(tmp_path)
     assert detect_source(tmp_path).has_log
     for path in tmp_path.glob("snapshot_*"):
         path.rename(path.with_name(path.name.replace(f"_{INDEX}", f"_{INDEX + 9}")))
@@ -189,10 +162,8 @@ def test_log_older_than_the_snapshot_is_treated_as_missing(
 
 
 def test_znode_with_a_missing_parent_is_rejected(tmp_path: Path) -> None:
-    header = SnapshotHeader(INDEX, TERM, ZXID, 7)
-    body = clickhouse_writer.snapshot(6, header, [ACL], [ZNODES[0], ZNODES[2]], SESSIONS)
-    (tmp_path / f"snapshot_{INDEX}.bin.zstd").write_bytes(clickhouse_writer.zstd(body))
-    with pytest.raises(ConversionError, match="these parents are missing: /queue "):
+    write_raftkeeper(tmp_path, znode("/missing/child"))
+    with pytest.raises(ConversionError, match="these parents are missing: /missing "):
         convert(tmp_path)
 
 
@@ -204,12 +175,9 @@ def test_uncommitted_entries_are_skipped_with_a_warning(tmp_path: Path) -> None:
     assert any(f"skipped entries {INDEX + 2} to {INDEX + 3}" in line for line in warnings)
 
 
-@pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
 @pytest.mark.slow
-def test_random_corruption_never_changes_the_result_silently(
-    tmp_path: Path, write: Callable[[Path], None]
-) -> None:
-    write(tmp_path)
+def test_random_corruption_never_changes_the_result_silently(tmp_path: Path) -> None:
+    write_raftkeeper(tmp_path)
     expected, rng = convert(tmp_path), random.Random(4)
     for _ in range(500):
         path = rng.choice(sorted(tmp_path.iterdir()))
@@ -237,8 +205,8 @@ def test_raftkeeper_v2_zxids_start_at_zero_if_there_is_no_snapshot(tmp_path: Pat
     log.write_bytes(raftkeeper_cpp_writer.LOG_HEAD)
     convert(tmp_path)
     entries = [
-        LogRequest(1, TERM, None, 9_000, 0, 0, -10, struct.pack(">qii", 1, 4000, 1)),
-        LogRequest(2, TERM, None, 9_000, 1, 1, 1, creation("/a")),
+        LogRequest(1, TERM, 9_000, 0, 0, -10, struct.pack(">qii", 1, 4000, 1)),
+        LogRequest(2, TERM, 9_000, 1, 1, 1, creation("/a")),
     ]
     log.write_bytes(log.read_bytes() + b"".join(map(raftkeeper_cpp_writer.log_entry, entries)))
     assert convert(tmp_path)[0]["/a"].czxid == 1
@@ -250,12 +218,11 @@ def in_multi(*creations: bytes) -> bytes:
 
 
 def append(directory: Path, session: int, op: int, body: bytes) -> None:
-    """Append one request to ClickHouse Keeper's log."""
-    entry = LogRequest(INDEX + 4, TERM, ZXID + 4, 9_004, session, 4, op, body)
-    with next(directory.glob("changelog_*")).open("ab") as log:
-        log.write(
-            clickhouse_writer.log_record(entry.log_index, TERM, clickhouse_writer.request(entry))
-        )
+    """Append one committed request to the log."""
+    entry = LogRequest(INDEX + 4, TERM, 9_004, session, 4, op, body)
+    with next(directory.glob("log_*")).open("ab") as log:
+        log.write(raftkeeper_cpp_writer.log_entry(entry))
+    (directory / "last_committed_index.bin").write_bytes(entry.log_index.to_bytes(8, "little"))
 
 
 AMBIGUOUS_REQUESTS = {
@@ -264,15 +231,14 @@ AMBIGUOUS_REQUESTS = {
     "name": (6, 1, creation("/\N{GRINNING FACE}")),
     "empty-acl": (6, 1, text(b"/a") + text(b"") + bytes(8)),
     "scheme": (6, 1, creation("/a", b"ip", b"127.0.0.1")),
-    "time-to-live": (-2, 505, text(b"/queue/item-0000000041") + struct.pack(">i", -1)),
     "below-keeper": (6, 14, in_multi(creation("/b"), creation("/keeper/a"))),
-    "ended-session": (5, 1, creation("/a")),
+    "zookeeper": (6, 1, creation("/zookeeper")),
 }
 
 
 @pytest.mark.parametrize("case", AMBIGUOUS_REQUESTS)
 def test_logged_request_with_an_ambiguous_result_is_rejected(tmp_path: Path, case: str) -> None:
-    write_clickhouse(tmp_path)
+    write_raftkeeper(tmp_path)
     append(tmp_path, *AMBIGUOUS_REQUESTS[case])
     with pytest.raises(ConversionError, match=f"log entry {INDEX + 4} .*csnp"):
         convert(tmp_path)
@@ -281,7 +247,7 @@ def test_logged_request_with_an_ambiguous_result_is_rejected(tmp_path: Path, cas
 def test_failed_request_is_replayed_as_a_no_op(
     tmp_path: Path,
 ) -> None:
-    write_clickhouse(tmp_path)
+    write_raftkeeper(tmp_path)
     tree = convert(tmp_path)
     append(tmp_path, 6, 14, in_multi(creation("/b"), creation("/queue")))
     assert convert(tmp_path) == tree
@@ -293,11 +259,10 @@ def test_snapshot_without_object_count_produces_warning(tmp_path: Path) -> None:
     assert "has no object count" in warning
 
 
-@pytest.mark.parametrize("write", [write_clickhouse, write_raftkeeper])
-def test_user_data_in_system_subtrees_is_copied(tmp_path: Path, write: Callable[..., None]) -> None:
+def test_user_data_in_system_subtrees_is_copied(tmp_path: Path) -> None:
     paths = ["/zookeeper", "/zookeeper/db", "/zookeeper/db/t", "/keeper/mine", "/keeper/config"]
     skipped = [znode("/keeper/api_version")._replace(czxid=0), znode("/expired", owner=99)]
-    write(tmp_path, *(znode(path, b"mine") for path in paths), *skipped)
+    write_raftkeeper(tmp_path, *(znode(path, b"mine") for path in paths), *skipped)
     tree, _ = convert(tmp_path)
     assert {tree[path].data for path in paths} == {b"mine"}
     report = Report.of("", detect_source(tmp_path).load(lambda _: None, verify_digest=True))
@@ -310,16 +275,3 @@ def test_user_data_at_a_reserved_path_is_an_error(tmp_path: Path, path: str) -> 
     write_raftkeeper(tmp_path, znode("/zookeeper"), znode(path, b"mine"))
     with pytest.raises(ConversionError, match=f"reserves: {path}"):
         convert(tmp_path)
-
-
-def test_logged_creation_of_the_zookeeper_znode_is_replayed(tmp_path: Path) -> None:
-    """ClickHouse Keeper starts without a /zookeeper znode, so its log can contain a successful create of that path."""
-    bodies = [
-        (997, struct.pack(">qqi", 1, 4000, 1)),
-        (14, in_multi(creation("/zookeeper"), creation("/a"))),
-    ]
-    with (tmp_path / "changelog_1_100.bin").open("wb") as log:
-        for index, (op, body) in enumerate(bodies, start=1):
-            entry = clickhouse_writer.request(LogRequest(index, TERM, index, 9_000, 1, 1, op, body))
-            log.write(clickhouse_writer.log_record(index, TERM, entry))
-    assert "/a" in convert(tmp_path)[0]

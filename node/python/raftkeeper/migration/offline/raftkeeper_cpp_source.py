@@ -1,6 +1,6 @@
-"""Finds and loads the snapshot and log of ClickHouse Keeper or RaftKeeper 2.x (C++).
+"""Finds and loads the snapshot and log of RaftKeeper 2.x (C++).
 
-Both servers let users rename the snapshot and log directories, so the search covers the given directories and all
+The server lets users rename the snapshot and log directories, so the search covers the given directories and all
 their immediate subdirectories.
 """
 
@@ -11,20 +11,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
 
 from raftkeeper._engine import EngineError, StateImport
-from raftkeeper.migration.offline import (
-    clickhouse_changelog,
-    clickhouse_snapshot,
-    raftkeeper_cpp_log,
-    raftkeeper_cpp_snapshot,
-)
-from raftkeeper.migration.offline.clickhouse_changelog import read_changelogs
 from raftkeeper.migration.offline.content import ConversionError, CorruptData, Progress
-from raftkeeper.migration.offline.keeper_replay import Replay
-from raftkeeper.migration.offline.raftkeeper_cpp_log import read_last_committed, read_log
-from raftkeeper.migration.offline.records import LogRequest, Record, SnapshotHeader, Znode
+from raftkeeper.migration.offline.raftkeeper_cpp_log import (
+    read_last_committed,
+    read_log,
+    read_positions,
+)
+from raftkeeper.migration.offline.raftkeeper_cpp_replay import Replay
+from raftkeeper.migration.offline.raftkeeper_cpp_snapshot import read_snapshot
+from raftkeeper.migration.offline.records import LogRequest, SnapshotHeader, Znode
 from raftkeeper.migration.offline.source import (
     ChangeDetector,
     Loaded,
@@ -33,22 +30,19 @@ from raftkeeper.migration.offline.source import (
     reject_reserved,
 )
 from raftkeeper.protocol.system_paths import CONFIG, VIRTUAL
-from raftkeeper.storage.foreign_data import (
-    CLICKHOUSE_LOG,
-    CLICKHOUSE_SNAPSHOT,
-    CPP_OBJECT,
-    CPP_SEGMENT,
-    LOST_FOUND,
-)
+from raftkeeper.storage.foreign_data import CPP_OBJECT, CPP_SEGMENT, LOST_FOUND
 
 _CPP_COMMITTED = "last_committed_index.bin"
+
+_EMPTY_HEADER = SnapshotHeader(log_index=0, term=0, zxid=-1, next_session=1)
+"""The counters of a new server, whose first transaction gets zxid 0."""
 
 _EMPTY_ROOT = Znode("/", b"", 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotFiles:
-    """The files of one snapshot. For ClickHouse Keeper, there is a single file and `term` is 0."""
+    """The files of one snapshot."""
 
     index: int
     term: int
@@ -77,95 +71,25 @@ class ServerFiles:
         return self.snapshots[0].index if self.snapshots else 0
 
 
-class _Reader(Protocol):
-    """The part of a `KeeperSource` that parses the snapshot and log formats of one kind of server."""
+class RaftkeeperCppSource:
+    """A conversion source that reads the snapshots and logs of RaftKeeper 2.x."""
 
-    server: str
-    first_zxid: int
-
-    def snapshot(
-        self, files: SnapshotFiles, warnings: list[str], progress: Progress
-    ) -> Iterator[Record]: ...
-
-    def positions(self, log: Path) -> Iterator[tuple[int, int]]: ...
-
-    def log(
-        self, files: ServerFiles, after: int, warnings: list[str], progress: Progress
-    ) -> Iterator[LogRequest]: ...
-
-
-class _ClickhouseReader:
-    server = "ClickHouse Keeper"
-    first_zxid = 1
-
-    def snapshot(
-        self, files: SnapshotFiles, warnings: list[str], progress: Progress
-    ) -> Iterator[Record]:
-        return clickhouse_snapshot.read_snapshot(files.files[0], progress)
-
-    def positions(self, log: Path) -> Iterator[tuple[int, int]]:
-        return clickhouse_changelog.read_positions(log)
-
-    def log(
-        self, files: ServerFiles, after: int, warnings: list[str], progress: Progress
-    ) -> Iterator[LogRequest]:
-        return read_changelogs(files.logs, after, warnings, needed=files.needed, progress=progress)
-
-
-class _RaftkeeperReader:
     server = "RaftKeeper 2.x (C++)"
-    first_zxid = 0
 
-    def snapshot(
-        self, files: SnapshotFiles, warnings: list[str], progress: Progress
-    ) -> Iterator[Record]:
-        return raftkeeper_cpp_snapshot.read_snapshot(
-            files.files, files.index, files.term, warnings, progress
-        )
-
-    def positions(self, log: Path) -> Iterator[tuple[int, int]]:
-        return raftkeeper_cpp_log.read_positions(log)
-
-    def log(
-        self, files: ServerFiles, after: int, warnings: list[str], progress: Progress
-    ) -> Iterator[LogRequest]:
-        last = read_last_committed(files.committed) if files.committed else None
-        yield from read_log(files.logs, after, last, needed=files.needed, progress=progress)
-        if last is None:
-            return
-        replayed_index = max(last, files.needed)
-        _, written = _find_last_position(self, files.logs)
-        if written > replayed_index:
-            warnings.append(
-                f"skipped entries {replayed_index + 1} to {written}, which {files.committed} "
-                "does not mark as committed. They may have been acknowledged to clients; to "
-                "keep them, start the old servers, stop them cleanly, and convert again"
-            )
-
-
-class KeeperSource:
-    """A conversion source that reads the snapshots and logs of ClickHouse Keeper or RaftKeeper 2.x."""
-
-    def __init__(self, files: ServerFiles, reader: _Reader) -> None:
+    def __init__(self, files: ServerFiles) -> None:
         self._files = files
-        self._reader = reader
         directories = {path.parent for path in files.logs}
         directories |= {path.parent for snapshot in files.snapshots for path in snapshot.files}
         self.directories = tuple(sorted(directories))
         self._change_detector = ChangeDetector(self.directories)
 
     @classmethod
-    def find(cls, directory: Path, log_directory: Path | None = None) -> "KeeperSource | None":
+    def find(
+        cls, directory: Path, log_directory: Path | None = None
+    ) -> "RaftkeeperCppSource | None":
         """Return the source in these directories, or None if they contain no matching files."""
-        directories = (directory, log_directory or directory)
-        if clickhouse := find_clickhouse_files(*directories):
-            return cls(clickhouse, _ClickhouseReader())
-        raftkeeper = find_raftkeeper_files(*directories)
-        return cls(raftkeeper, _RaftkeeperReader()) if raftkeeper else None
-
-    @property
-    def server(self) -> str:
-        return self._reader.server
+        files = find_raftkeeper_files(directory, log_directory or directory)
+        return cls(files) if files else None
 
     @property
     def size(self) -> int:
@@ -180,17 +104,17 @@ class KeeperSource:
         stale logs.
         """
         logs, needed = self._files.logs, self._files.needed
-        return bool(logs) and (not needed or _find_last_position(self._reader, logs)[1] >= needed)
+        return bool(logs) and (not needed or _find_last_position(logs)[1] >= needed)
 
     def load(self, progress: Progress, *, verify_digest: bool, dry_run: bool = False) -> Loaded:
         """Load the snapshot and replay the log. Raise CorruptData if the files are incomplete or corrupt.
 
-        `verify_digest` is ignored, because no digest is verified for these formats.
+        `verify_digest` is ignored, because no digest is verified for this format.
         """
         warnings: list[str] = []
         state, replay, snapshot = self._load_snapshot(warnings, progress)
         after = snapshot.index if snapshot else 0
-        requests = self._reader.log(self._files, after, warnings, progress)
+        requests = self._read_log(after, warnings, progress)
         with _translate_engine_errors():
             replay.apply_log(requests)
         # Clamp the zxid at 0, because a RaftKeeper 2.x server that has never had a client stores -1.
@@ -219,18 +143,33 @@ class KeeperSource:
         multiRead consumes a zxid only on the member that serves it.
         """
         files = self._files
-        written = replayed = _find_last_position(self._reader, files.logs)
+        written = replayed = _find_last_position(files.logs)
         if files.committed:
             committed = max(read_last_committed(files.committed), files.needed)
             if committed < written[1]:
-                replayed = _find_last_position(self._reader, files.logs, committed)
+                replayed = _find_last_position(files.logs, committed)
         term, index = max(replayed, replay.snapshot_position, key=lambda position: position[1])
         # The member with the highest position is the one to convert. Break ties by the last written entry, so that
         # the conversion report lists as many uncommitted entries as possible.
         return Position((term, index, *written), f"term {term}, log index {index}")
 
-    def _new_replay(self, state: StateImport) -> Replay:
-        return Replay(state, is_clickhouse=isinstance(self._reader, _ClickhouseReader))
+    def _read_log(
+        self, after: int, warnings: list[str], progress: Progress
+    ) -> Iterator[LogRequest]:
+        """Yield the committed requests after the log index `after`, and warn about uncommitted ones."""
+        files = self._files
+        last = read_last_committed(files.committed) if files.committed else None
+        yield from read_log(files.logs, after, last, needed=files.needed, progress=progress)
+        if last is None:
+            return
+        replayed_index = max(last, files.needed)
+        _, written = _find_last_position(files.logs)
+        if written > replayed_index:
+            warnings.append(
+                f"skipped entries {replayed_index + 1} to {written}, which {files.committed} "
+                "does not mark as committed. They may have been acknowledged to clients; to "
+                "keep them, start the old servers, stop them cleanly, and convert again"
+            )
 
     def _load_snapshot(
         self, warnings: list[str], progress: Progress
@@ -239,10 +178,13 @@ class KeeperSource:
         errors: list[str] = []
         for snapshot in self._files.snapshots:
             state = new_state("keeper", verify_digest=False)
-            replay = self._new_replay(state)
+            replay = Replay(state)
+            records = read_snapshot(
+                snapshot.files, snapshot.index, snapshot.term, warnings, progress
+            )
             try:
                 with _translate_engine_errors():
-                    replay.apply_snapshot(self._reader.snapshot(snapshot, warnings, progress))
+                    replay.apply_snapshot(records)
             except CorruptData as error:
                 errors.append(str(error))
                 warnings.append(f"{error}; falling back to the previous snapshot and the log")
@@ -257,17 +199,15 @@ class KeeperSource:
                 "as the source and the log directory as --log-dir"
             )
         state = new_state("keeper", verify_digest=False)
-        replay = self._new_replay(state)
-        replay.apply_snapshot([SnapshotHeader(0, 0, self._reader.first_zxid - 1, 1), _EMPTY_ROOT])
+        replay = Replay(state)
+        replay.apply_snapshot([_EMPTY_HEADER, _EMPTY_ROOT])
         return state, replay, None
 
 
-def _find_last_position(
-    reader: _Reader, logs: Sequence[Path], index_max: float = math.inf
-) -> tuple[int, int]:
+def _find_last_position(logs: Sequence[Path], index_max: float = math.inf) -> tuple[int, int]:
     """Return (term, index) of the last entry written, up to `index_max`; (0, 0) if there is none."""
     for log in reversed(logs):
-        if last := deque((pos for pos in reader.positions(log) if pos[1] <= index_max), maxlen=1):
+        if last := deque((pos for pos in read_positions(log) if pos[1] <= index_max), maxlen=1):
             return last[0]
     return 0, 0
 
@@ -282,22 +222,6 @@ def _translate_engine_errors() -> Iterator[None]:
         raise ConversionError(
             f"a value in the source data is out of range for ZooKeeper: {error}"
         ) from error
-
-
-def find_clickhouse_files(*directories: Path) -> ServerFiles | None:
-    """Return ClickHouse Keeper's files, or None. An empty file `tmp_NAME` marks the snapshot NAME as unfinished."""
-    found = _list_files(directories)
-    snapshots = [
-        SnapshotFiles(int(match[1]), 0, (path,))
-        for path in found
-        if (match := CLICKHOUSE_SNAPSHOT.fullmatch(path.name)) and not _is_unfinished(path)
-    ]
-    logs = [
-        (int(match[1]), path)
-        for path in found
-        if (match := CLICKHOUSE_LOG.fullmatch(path.name)) and path.stat().st_size
-    ]
-    return _group_files(snapshots, logs, None)
 
 
 def find_raftkeeper_files(*directories: Path) -> ServerFiles | None:
@@ -325,11 +249,6 @@ def _list_files(directories: Iterable[Path]) -> list[Path]:
     # The root of a volume has a lost+found, which only root can read.
     inner = [path.iterdir() for path in paths if path.is_dir() and path.name != LOST_FOUND]
     return sorted(filter(Path.is_file, paths.union(*inner)))
-
-
-def _is_unfinished(snapshot: Path) -> bool:
-    marker = snapshot.with_name(f"tmp_{snapshot.name}")
-    return marker.is_file() and marker.stat().st_size == 0
 
 
 def _group_files(

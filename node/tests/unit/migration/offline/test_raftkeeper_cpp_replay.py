@@ -1,4 +1,4 @@
-"""Tests for replaying the logs of ClickHouse Keeper and RaftKeeper 2.x (C++)."""
+"""Tests for replaying the logs of RaftKeeper 2.x (C++)."""
 
 import struct
 from collections.abc import Sequence
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import pytest
 
 from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.keeper_replay import PlainZnode, Replay
+from raftkeeper.migration.offline.raftkeeper_cpp_replay import PlainZnode, Replay
 from raftkeeper.migration.offline.records import (
     AclList,
     AuthIdentity,
@@ -31,8 +31,6 @@ class RecordingState:
         self.acls: list[bytes] = []
         self.sessions: dict[int, int] = {}
         self.requests: list[tuple[int, int, Sequence[tuple[str, str]], int, int]] = []
-
-    is_clickhouse = False
 
     def put_acl(self, encoded: bytes) -> int:
         self.acls.append(encoded)
@@ -61,8 +59,8 @@ def text(value: bytes) -> bytes:
     return struct.pack(">i", len(value)) + value
 
 
-def request(op: int, body: bytes = b"", session: int = 5, zxid: int | None = None) -> LogRequest:
-    return LogRequest(1, 1, zxid, 9_000, session, 3, op, body)
+def request(op: int, body: bytes = b"", session: int = 5) -> LogRequest:
+    return LogRequest(1, 1, 9_000, session, 3, op, body)
 
 
 def replayed(*requests: LogRequest, records: Sequence[Record] = ()) -> RecordingState:
@@ -113,11 +111,7 @@ def test_znode_with_unknown_acl_is_rejected() -> None:
         replayed(records=[Znode("/a", b"", 2, 1, 1, 1, 1, 1, 0, 0, 0, 0, 0)])
 
 
-def test_replay_uses_the_zxids_recorded_in_the_log() -> None:
-    assert zxids(request(2, DELETE, zxid=205), request(2, DELETE, zxid=300)) == [205, 300]
-
-
-def test_replay_assigns_zxids_if_the_log_has_none() -> None:
+def test_replay_assigns_zxids_like_the_old_server() -> None:
     """In RaftKeeper 2.x, a new session consumes a zxid. A getData or an unknown session's request does not."""
     new_session = struct.pack(">qii", 1, 4000, 1)
     found = zxids(
@@ -133,9 +127,8 @@ def test_replay_assigns_zxids_if_the_log_has_none() -> None:
     assert found == [101, 104, 105]
 
 
-@pytest.mark.parametrize("layout", [">qqi", ">qii"])
-def test_new_session_ids_continue_from_the_counter_in_the_snapshot(layout: str) -> None:
-    body = struct.pack(layout, 1, 4000, 1)
+def test_new_session_ids_continue_from_the_counter_in_the_snapshot() -> None:
+    body = struct.pack(">qii", 1, 4000, 1)
     state = replayed(request(997, body), request(-10, body))
     assert state.sessions == {5: 1000, 6: 4000, 7: 4000}
 
@@ -144,13 +137,6 @@ def test_logged_auth_request_applies_to_later_requests_of_the_session() -> None:
     credentials = struct.pack(">i", 0) + text(b"digest") + text(b"user:pass")
     state = replayed(request(100, credentials), request(2, DELETE))
     assert state.requests == [(5, 2, (USER,), 101, 9_000)]
-
-
-def test_request_without_timestamp_uses_latest_mtime() -> None:
-    """Old ClickHouse Keeper releases log no timestamp."""
-    znode = Znode("/a", b"", 0, 1, 1, 1, 5_000, 7_000, 0, 0, 0, 0, 0)
-    state = replayed(request(2, DELETE)._replace(time_ms=0), records=[znode])
-    assert state.requests == [(5, 2, (), 101, 7_000)]
 
 
 def test_unsupported_operations_are_rejected_even_inside_multi() -> None:
@@ -166,7 +152,7 @@ def test_unsupported_operations_are_rejected_even_inside_multi() -> None:
             replayed(unknown)
 
 
-def test_clickhouse_specific_operations_are_replayed() -> None:
+def test_operations_of_clickhouse_clients_are_replayed() -> None:
     create = text(b"/a") + text(b"data") + struct.pack(">ii", 1, 31)
     create += text(b"world") + text(b"anyone") + struct.pack(">i", 0)
     parts = ((501, DELETE), (502, create), (505, DELETE))
