@@ -2211,7 +2211,7 @@ spec:
                       ensemble:
                         type: object
                         description: A running ensemble to import from. The importer copies its changes
-                          until the cut-over. A ZooKeeper ensemble needs either learner or clientProtocol.
+                          until the cut-over. A ZooKeeper ensemble needs either learner or znodeCopy.
                           Other sources get a znode copy.
                         required:
                         - servers
@@ -2318,7 +2318,7 @@ spec:
                                 type: boolean
                                 description: Accept data that does not match ZooKeeper's digest.
                                 default: false
-                          clientProtocol:
+                          znodeCopy:
                             type: boolean
                             description: Make a znode copy instead of a takeover. Writers must stop; sessions,
                               ephemeral znodes and quotas are lost.
@@ -2367,8 +2367,8 @@ spec:
                               member.
                             default: false
                         x-kubernetes-validations:
-                        - rule: '!(has(self.learner) && self.clientProtocol)'
-                          message: only one of learner and clientProtocol may be set
+                        - rule: '!(has(self.learner) && self.znodeCopy)'
+                          message: only one of learner and znodeCopy may be set
                       volumes:
                         type: object
                         description: The volumes of a stopped ensemble. The data of the most up-to-date
@@ -2471,7 +2471,7 @@ spec:
                     x-kubernetes-validations:
                     - rule: has(self.ensemble) != has(self.volumes)
                       message: exactly one of ensemble and volumes must be set
-                    - rule: '!has(self.ensemble) || !has(self.ensemble.learner) || self.path == ''/'''
+                    - rule: '!has(self.ensemble) || !has(self.ensemble.takeover) || self.path == ''/'''
                       message: a takeover cannot import a subtree
                       fieldPath: .path
                 x-kubernetes-validations:

@@ -19,7 +19,7 @@ spec:
         - zookeeper-2.zookeeper-headless:2181
         # Has zoo.cfg, whose settings are compared with the new cluster's. Omit it if there is none.
         configMapName: zookeeper
-        learner:
+        takeover:
           statefulSet: zookeeper
           # The cut-over points this Service at the new cluster.
           service: zookeeper

@@ -108,10 +108,10 @@ def test_clients_trust_a_cluster_that_is_recreated_from_its_volumes_or_a_backup(
 def test_import_fills_the_cluster(
     hardened: HardenedEnsemble, source: ZooKeeper, provider: Provider, method: str
 ) -> None:
-    """`test_import.py` imports as a learner into a cluster that requires TLS and SASL."""
+    """`test_import.py` runs a takeover into a cluster that requires TLS and SASL."""
     servers = [f"{host}:2181" for host in source.hosts]
     bootstrap = {
-        "clients": {"import": {"ensemble": {"servers": servers, "clientProtocol": True}}},
+        "clients": {"import": {"ensemble": {"servers": servers, "znodeCopy": True}}},
         "volumes": example_bootstrap("import-from-volumes.yaml"),
     }[method]
     hardened.apply(replicas=1, bootstrap=bootstrap)

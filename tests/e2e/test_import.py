@@ -41,7 +41,7 @@ def source(provider: Provider, api: Api, namespace: str) -> ZooKeeper:
     return found
 
 
-def test_hbase_runs_through_an_import_as_a_learner(
+def test_hbase_runs_through_a_takeover(
     ensemble: Ensemble, source: ZooKeeper, provider: Provider, api: Api, load: Load
 ) -> None:
     provider.load_image(hbase.image())
@@ -102,7 +102,7 @@ def test_source_is_restored_after_the_importer_dies_during_the_cut_over(
     role, binding = grant_role(ensemble)
     api.patch("roles", space, name_of(role), {"rules": role["rules"][:-1]})
     bootstrap = example_bootstrap("import.yaml")
-    bootstrap["import"]["ensemble"]["learner"]["serviceTlsPort"] = 2181
+    bootstrap["import"]["ensemble"]["takeover"]["serviceTlsPort"] = 2181
     ensemble.apply(
         bootstrap=bootstrap,
         tls={"client": {"mode": "Required", "secretName": "clients"}},
@@ -154,8 +154,8 @@ def test_clickhouse_inserts_survive_import_from_zookeeper(
     server.start(source.host)
     with Inserter(server, api) as before:
         before.wait_for_progress()
-        live = {"servers": [f"{host}:2181" for host in source.hosts], "clientProtocol": True}
-        ensemble.apply(bootstrap={"import": {"ensemble": live}}, placement=SHARED_NODES)
+        source_spec = {"servers": [f"{host}:2181" for host in source.hosts], "znodeCopy": True}
+        ensemble.apply(bootstrap={"import": {"ensemble": source_spec}}, placement=SHARED_NODES)
         ensemble.wait_for_import("ReadyForCutOver")
         before.wait_for_progress()
         (first,) = import_pods(ensemble)

@@ -955,7 +955,7 @@ class Inspector:
 
 @final
 class StateImport:
-    """Builds a RaftKeeper state from another server's data files. See `raftkeeper.migration.offline`.
+    """Builds a RaftKeeper state from another server's data files. See `raftkeeper.migration.conversion`.
 
     For each file, call `open`, then `feed` with its content, then `end`. Call `finish` after the
     last file. Corrupt input raises EngineError with the offset and the cause; discard the import

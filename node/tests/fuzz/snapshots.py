@@ -13,9 +13,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.fuzz.frames import SEPARATOR, populated_node
-from tests.unit.migration.offline import raftkeeper_cpp_writer, zookeeper_files
-from tests.unit.migration.offline.test_raftkeeper_cpp import ACL, SESSIONS, ZNODES
-from tests.unit.migration.offline.test_zookeeper_source import random_transaction
+from tests.unit.migration.conversion import raftkeeper_cpp_writer, zookeeper_files
+from tests.unit.migration.conversion.test_raftkeeper_cpp import ACL, SESSIONS, ZNODES
+from tests.unit.migration.conversion.test_zookeeper_source import random_transaction
 
 from raftkeeper._engine import (
     EngineError,
@@ -25,11 +25,11 @@ from raftkeeper._engine import (
     uncompress_snappy,
 )
 from raftkeeper.backup.local_engine import empty_engine
-from raftkeeper.migration.offline import raftkeeper_cpp_snapshot
-from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.raftkeeper_cpp_replay import Replay
-from raftkeeper.migration.offline.raftkeeper_cpp_source import _translate_engine_errors
-from raftkeeper.migration.offline.records import Record
+from raftkeeper.migration.conversion import raftkeeper_cpp_snapshot
+from raftkeeper.migration.conversion.content import ConversionError
+from raftkeeper.migration.conversion.raftkeeper_cpp_replay import Replay
+from raftkeeper.migration.conversion.raftkeeper_cpp_source import _translate_engine_errors
+from raftkeeper.migration.conversion.records import Record
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import StorageError, snapshot_file
 from raftkeeper.storage.files import RealFiles

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from tests.fuzz import frames, snapshots
 
 from raftkeeper._engine import EngineError
-from raftkeeper.migration.offline.content import ConversionError
+from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.protocol.sasl import AuthenticationFailed
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.storage import StorageError

@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.offline.zookeeper_files import read_snapshot
+from tests.unit.migration.conversion.zookeeper_files import read_snapshot
 
 from harness.cluster import Ensemble
 from harness.command import run_command

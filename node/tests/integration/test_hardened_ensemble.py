@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 from tests.unit.cli.test_conventions import COMMANDS, CONNECTION_FLAGS, click_command
-from tests.unit.migration.offline.test_members import write_zookeeper
+from tests.unit.migration.conversion.test_members import write_zookeeper
 from typer.testing import CliRunner
 
 from harness.cluster import Ensemble, Node

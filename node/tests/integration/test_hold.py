@@ -6,9 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.live.test_mirror import SESSION, with_a_lock
-from tests.unit.migration.offline.test_members import write_zookeeper
-from tests.unit.migration.offline.zookeeper_files import zookeeper_password
+from tests.unit.migration.conversion.test_members import write_zookeeper
+from tests.unit.migration.conversion.zookeeper_files import zookeeper_password
+from tests.unit.migration.takeover.test_mirror import SESSION, with_a_lock
 from typer.testing import CliRunner
 
 from harness.cluster import Node
@@ -19,7 +19,7 @@ from raftkeeper.cli.app import app
 from raftkeeper.client.errors import ConnectionLost
 from raftkeeper.client.health import Health, assess_reports, probe_ensemble
 from raftkeeper.client.session import Server, Session, connected
-from raftkeeper.migration.live.mirror import mirroring
+from raftkeeper.migration.takeover.mirror import mirroring
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models import ensemble as models

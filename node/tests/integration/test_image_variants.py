@@ -20,7 +20,7 @@ from urllib.request import urlopen
 import pytest
 from kazoo.exceptions import ConnectionLoss
 from kazoo.security import make_digest_acl_credential
-from tests.unit.migration.offline import zookeeper_files
+from tests.unit.migration.conversion import zookeeper_files
 
 from harness.cluster import Server
 from harness.cluster.certificates import CertificateAuthority

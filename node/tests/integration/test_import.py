@@ -14,7 +14,7 @@ from kazoo.exceptions import NoAuthError
 from kazoo.security import make_digest_acl
 from tests.integration.migration_process import AUTH, DEADLINE_S, read_tree
 from tests.integration.test_migrate import client_of
-from tests.unit.migration.offline.test_members import write_zookeeper
+from tests.unit.migration.conversion.test_members import write_zookeeper
 from typer.testing import CliRunner
 
 from harness.cluster import Node
@@ -23,7 +23,7 @@ from harness.polling import wait_until
 from raftkeeper.cli.app import app
 from raftkeeper.client.admin import Access, AdminClient, AdminError, read_token
 from raftkeeper.client.session import RequestSender, Server
-from raftkeeper.migration.live.ownership import Ownership, Superseded
+from raftkeeper.migration.supervision.ownership import Ownership, Superseded
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.import_record import ImportRecord
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
@@ -52,7 +52,7 @@ class Target:
 
     def follow(self, source: str) -> subprocess.Popen[bytes]:
         options = ("--auth", ":".join(AUTH), "--cut-over-file", self.cut_over_file)
-        return self.start("migrate", source, "--resume", "--client-protocol", *options)
+        return self.start("migrate", source, "--resume", "--znode-copy", *options)
 
     def result(self, process: subprocess.Popen[bytes], code: int) -> dict[str, Any]:
         assert process.wait(DEADLINE_S) == code

@@ -22,7 +22,7 @@ from harness.polling import wait_until
 from harness.tcp_proxy import TcpProxy
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
-from raftkeeper.migration.live.migration import Migration, MigrationOptions
+from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
 from raftkeeper.server.superuser_token import read_token
 
 
@@ -276,10 +276,10 @@ async def test_unreachable_source_error_suggests_the_resume_option(
     source, target = standalone
     with client_of(address(source)) as old:
         old.create("/app", b"1")
-    monkeypatch.setattr("raftkeeper.migration.live.migration.RECONNECT_TIMEOUT_S", 1.0)
+    monkeypatch.setattr("raftkeeper.migration.znode_copy.phases.RECONNECT_TIMEOUT_S", 1.0)
     plan = MigrationOptions(Server(address(source)), Server(address(target)))
     with pytest.raises(ClientError, match=r"cannot reach .* with --resume to continue"):
-        await Migration(plan, lambda _: source.kill()).run()
+        await ZnodeCopy(plan, lambda _: source.kill()).run()
 
 
 @pytest.mark.slow
@@ -322,7 +322,7 @@ async def test_cutover_fails_while_clients_write_to_the_source(
 ) -> None:
     """Keep the source busy: a proxy writes to it before forwarding each request from the migration."""
     source, target = standalone
-    monkeypatch.setattr("raftkeeper.migration.live.migration.CUTOVER_TIMEOUT_S", 0.5)
+    monkeypatch.setattr("raftkeeper.migration.znode_copy.phases.CUTOVER_TIMEOUT_S", 0.5)
     with client_of(address(source)) as old:
         old.create("/app", b"")
 
@@ -333,7 +333,7 @@ async def test_cutover_fails_while_clients_write_to_the_source(
             monkeypatch.setattr(proxy.forward.open, "wait", write)
             plan = MigrationOptions(Server(proxy.address), Server(address(target)), cut_over=True)
             with pytest.raises(ClientError, match=r"still changing \(most recently /app\)"):
-                await Migration(plan, print).run()
+                await ZnodeCopy(plan, print).run()
 
 
 @pytest.mark.slow
@@ -349,7 +349,7 @@ async def test_source_write_after_cutover_fails_the_migration(
                 old.set("/app", b"still here")
 
         plan = MigrationOptions(Server(address(source)), Server(address(target)), cut_over=True)
-        outcome = await Migration(plan, write_late).run()
+        outcome = await ZnodeCopy(plan, write_late).run()
     assert not outcome.is_done
     assert "written on the source" in outcome.as_text()
 

@@ -16,8 +16,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.offline.test_raftkeeper_cpp_source import write_raftkeeper
-from tests.unit.migration.offline.zookeeper_files import Server, log
+from tests.unit.migration.conversion.test_raftkeeper_cpp_source import write_raftkeeper
+from tests.unit.migration.conversion.zookeeper_files import Server, log
 
 from harness.cluster import Node, RaftKeeper
 from harness.cluster.ports import free_port

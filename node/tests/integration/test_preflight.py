@@ -17,9 +17,9 @@ from harness.polling import wait_until
 from raftkeeper.cli.main import main
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
-from raftkeeper.migration.learner.control import ShellControl
-from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
-from raftkeeper.migration.live.preflight import Preflight
+from raftkeeper.migration.supervision.preflight import Preflight
+from raftkeeper.migration.takeover.control import ShellControl
+from raftkeeper.migration.takeover.source_ensemble import ZooKeeperEnsemble
 
 
 async def test_every_member_of_the_target_is_checked(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.security import make_digest_acl_credential
-from tests.unit.migration.live.test_mirror import SESSION, Source, is_release
+from tests.unit.migration.takeover.test_mirror import SESSION, Source, is_release
 
 from harness.cluster import Node
 from harness.cluster.certificates import CertificateAuthority
@@ -17,18 +17,18 @@ from harness.tcp_proxy import Direction, TcpProxy
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CONNECT_S, Server
 from raftkeeper.migration.config.members import Member
-from raftkeeper.migration.learner import routes as routes_module
-from raftkeeper.migration.learner.clients import SourceClients
-from raftkeeper.migration.learner.control import ShellControl
-from raftkeeper.migration.learner.handover import ClientsMissing, Handover
-from raftkeeper.migration.learner.routes import Route, Routes, probe_routes
-from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
-from raftkeeper.migration.live.client_settings import SourceSettings
-from raftkeeper.migration.live.mirror import mirroring
-from raftkeeper.migration.live.preflight import Preflight
+from raftkeeper.migration.supervision.client_settings import SourceSettings
+from raftkeeper.migration.supervision.preflight import Preflight
+from raftkeeper.migration.takeover import routes as routes_module
+from raftkeeper.migration.takeover.clients import SourceClients
+from raftkeeper.migration.takeover.control import ShellControl
+from raftkeeper.migration.takeover.mirror import mirroring
+from raftkeeper.migration.takeover.phases import ClientsMissing, Takeover
+from raftkeeper.migration.takeover.routes import ClientRoute, ClientRoutes, probe_routes
+from raftkeeper.migration.takeover.source_ensemble import ZooKeeperEnsemble
 from raftkeeper.transfer.importer import connected_as_superuser, read_status
 
-A, B, BALANCER = Route("a:2181"), Route("b:2181"), Route("balancer:2181")
+A, B, BALANCER = ClientRoute("a:2181"), ClientRoute("b:2181"), ClientRoute("balancer:2181")
 
 
 @pytest.fixture(scope="module")
@@ -81,15 +81,15 @@ async def surveyed(address: str, preflight: Preflight, source: Source) -> Source
 async def test_only_a_route_to_the_target_passes(
     node: Node, target: Server, zookeeper: str
 ) -> None:
-    closed = Route(f"127.0.0.1:{free_port()}")
+    closed = ClientRoute(f"127.0.0.1:{free_port()}")
     with Node() as other:
         async with TcpProxy((node.host, node.port)) as proxy:
-            good = Route(f"127.0.0.1:{proxy.port}")
-            routes = [good, closed, Route(zookeeper), Route(other.address)]
+            good = ClientRoute(f"127.0.0.1:{proxy.port}")
+            routes = [good, closed, ClientRoute(zookeeper), ClientRoute(other.address)]
             assert await probe_routes(target, [], routes) == {
                 closed: "Connection refused",
-                Route(zookeeper): "ZooKeeper still answers",
-                Route(other.address): "another ensemble answers",
+                ClientRoute(zookeeper): "ZooKeeper still answers",
+                ClientRoute(other.address): "another ensemble answers",
             }
 
 
@@ -99,15 +99,15 @@ async def test_route_that_drops_packets_fails(
     monkeypatch.setattr(routes_module, "PROBE_S", 0.05)
     async with TcpProxy((node.host, node.port)) as proxy:
         proxy.forward.freeze()
-        route = Route(f"127.0.0.1:{proxy.port}")
+        route = ClientRoute(f"127.0.0.1:{proxy.port}")
         assert await probe_routes(target, [], [route]) == {route: "no response within 0.05 s"}
 
 
 async def test_tls_route_needs_a_certificate_and_the_tls_port(node: Node, target: Server) -> None:
     authority = node.authority
     context = authority.client_context(authority.issue("tool", authority.directory / "tool.pem"))
-    secure = Route(f"127.0.0.1:{node.tls_port}", is_tls=True)
-    crossed = [Route(node.address, is_tls=True), Route(secure.address)]
+    secure = ClientRoute(f"127.0.0.1:{node.tls_port}", is_tls=True)
+    crossed = [ClientRoute(node.address, is_tls=True), ClientRoute(secure.address)]
     contexts = [authority.client_context(), context]
     assert list(await probe_routes(target, contexts, [secure, *crossed])) == crossed
     assert list(await probe_routes(target, [], [secure])) == [secure]
@@ -128,9 +128,9 @@ async def test_tls_route_needs_a_certificate_and_the_tls_port(node: Node, target
     ],
 )
 def test_partial_switch_is_a_problem(
-    named: list[Route], failing: list[Route], expected: str
+    named: list[ClientRoute], failing: list[ClientRoute], expected: str
 ) -> None:
-    problem = Routes(named, [A, B]).problem(dict.fromkeys(failing, "closed"))
+    problem = ClientRoutes(named, [A, B]).problem(dict.fromkeys(failing, "closed"))
     assert expected in problem
     assert bool(problem) == bool(expected)
 
@@ -160,7 +160,7 @@ async def test_unlisted_ports_and_observers_are_routes(tmp_path: Path, zookeeper
     }
     context = CertificateAuthority(tmp_path).client_context()
     secure = replace(source, clients=Server("a:2281", tls=context), members=members[:1])
-    assert await secure.client_routes("", settings) == [Route("a:2281", is_tls=True), A]
+    assert await secure.client_routes("", settings) == [ClientRoute("a:2281", is_tls=True), A]
 
 
 async def test_preflight_requires_the_means_to_probe_a_tls_port(
@@ -249,7 +249,7 @@ async def test_load_balancer_with_a_stray_backend_fails(node: Node, target: Serv
 
     closed = free_port()
     async with Balancer((node.host, node.port)) as balancer:
-        route = Route(f"127.0.0.1:{balancer.port}")
+        route = ClientRoute(f"127.0.0.1:{balancer.port}")
         assert list(await probe_routes(target, [], [route])) == [route]
 
 
@@ -270,7 +270,7 @@ async def test_no_session_is_opened_on_a_zookeeper_whose_certificate_lacks_the_a
         writer.close()
 
     async with await asyncio.start_server(answer, "127.0.0.1", ssl=tls) as server:
-        route = Route(f"127.0.0.1:{server.sockets[0].getsockname()[1]}", is_tls=True)
+        route = ClientRoute(f"127.0.0.1:{server.sockets[0].getsockname()[1]}", is_tls=True)
         failures = await probe_routes(target, [authority.client_context(certificate)], [route])
     assert received == {b"srvr"}
     assert failures == {route: "ZooKeeper still answers"}
@@ -284,7 +284,7 @@ async def test_silent_route_is_waited_for_only_once(
     contexts = [node.authority.client_context()] * 3
     async with TcpProxy((node.host, node.tls_port)) as proxy:
         proxy.forward.freeze()
-        route = Route(proxy.address, is_tls=True)
+        route = ClientRoute(proxy.address, is_tls=True)
         assert await probe_routes(target, contexts, [route]) == {route: "no response within 0.2 s"}
         assert proxy.connections <= 1
 
@@ -306,7 +306,7 @@ async def test_session_that_expires_before_the_release_is_confirmed_has_not_arri
     source.open_session(SESSION, 1000)
     preflight = Preflight(Server("rk"), print)
     clients = await surveyed(zookeeper, preflight, source)
-    handover = Handover(
+    takeover = Takeover(
         clients._source, preflight, print, shadow=source.shadow, pause_s=0, _clients=clients
     )
     with Node(auth_super_digest=make_digest_acl_credential("super", "secret")) as node:
@@ -322,4 +322,4 @@ async def test_session_that_expires_before_the_release_is_confirmed_has_not_arri
             proxy.thaw()
             await release
             with pytest.raises(ClientsMissing, match=r"0 of 1 .* confirmed the release only after"):
-                await handover._await_clients(mirror)
+                await takeover._await_clients(mirror)

@@ -4,17 +4,17 @@ import json
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.offline.test_raftkeeper_cpp_source import znode
+from tests.unit.migration.conversion.test_raftkeeper_cpp_source import znode
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
 from harness.command import run_command
 from harness.polling import wait_until
 from harness.raw_client import RawClient
-from raftkeeper.migration.offline.raftkeeper_cpp_replay import Replay
-from raftkeeper.migration.offline.records import SnapshotHeader
-from raftkeeper.migration.offline.source import new_state
-from raftkeeper.migration.offline.targets import write_first_member
+from raftkeeper.migration.conversion.raftkeeper_cpp_replay import Replay
+from raftkeeper.migration.conversion.records import SnapshotHeader
+from raftkeeper.migration.conversion.source import new_state
+from raftkeeper.migration.conversion.targets import write_first_member
 from raftkeeper.protocol import wire
 
 METRIC = "raftkeeper_sequence_usage_ratio"

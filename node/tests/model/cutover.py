@@ -1,4 +1,4 @@
-"""A deterministic simulation of a migration as a learner (ADR 31).
+"""A deterministic simulation of a takeover (ADR 31).
 
 The shipped protocol, link, shadow, fence and restore run on simulated time. ZooKeeper, the user's commands and the
 target are models. A *step* is each point at which the tool acts on one of them, or an action completes. A scenario
@@ -23,17 +23,17 @@ from harness.sim.loop import MachineLoop, SimLoop, Step
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CannotReach, Server
 from raftkeeper.migration.config.members import Member
-from raftkeeper.migration.learner.clients import SourceClients
-from raftkeeper.migration.learner.control import Side
-from raftkeeper.migration.learner.fence import Fence
-from raftkeeper.migration.learner.handover import Handover
-from raftkeeper.migration.learner.quorum_protocol import OBSERVER_ID
-from raftkeeper.migration.learner.routes import Failures, Route, Routes
-from raftkeeper.migration.learner.source_ensemble import ZooKeeperEnsemble
-from raftkeeper.migration.live.mirror import AlreadyComplete, Mirror, ReleaseUnknown
-from raftkeeper.migration.live.ownership import Superseded
-from raftkeeper.migration.live.preflight import Preflight
-from raftkeeper.migration.live.shadow import Shadow
+from raftkeeper.migration.supervision.ownership import Superseded
+from raftkeeper.migration.supervision.preflight import Preflight
+from raftkeeper.migration.takeover.clients import SourceClients
+from raftkeeper.migration.takeover.control import Side
+from raftkeeper.migration.takeover.fence import Fence
+from raftkeeper.migration.takeover.mirror import AlreadyComplete, Mirror, ReleaseUnknown
+from raftkeeper.migration.takeover.phases import Takeover
+from raftkeeper.migration.takeover.quorum_protocol import OBSERVER_ID
+from raftkeeper.migration.takeover.routes import ClientRoute, ClientRoutes, Failures
+from raftkeeper.migration.takeover.shadow import Shadow
+from raftkeeper.migration.takeover.source_ensemble import ZooKeeperEnsemble
 
 SESSION_TIMEOUT_US = 4 * SECOND_US
 """ZooKeeper's default minimum. A client gives up its locks after two thirds of it without a response."""
@@ -260,17 +260,17 @@ class Tool:
         )
         preflight = ModelPreflight(Server("rk"), lambda _: None, is_unattended=True)
         preflight.settings.sync_limit_ms = world.scenario.sync_limit_ms
-        handover = Handover(
+        takeover = Takeover(
             source,
             preflight,
             lambda _: None,
             new_fence=world.scenario.fence,
             new_clients=ModelClients,
         )
-        handover.cut_over()
+        takeover.cut_over()
         world.owner = ModelMirror(world)
         try:
-            await handover.follow(cast("Mirror", world.owner))
+            await takeover.follow(cast("Mirror", world.owner))
         except (ClientError, asyncio.CancelledError) as error:
             outcome = str(error) or "interrupted"
         if not outcome and world.released is None:
@@ -307,11 +307,11 @@ class ModelClients(SourceClients):
         limit_s = self._world.scenario.session_limit_s
         return {"the session timeout": limit_s} if limit_s else {}
 
-    async def _probe(self, routes: Sequence[Route]) -> Failures:
+    async def _probe(self, routes: Sequence[ClientRoute]) -> Failures:
         world = self._world
         await world.act(COMMAND_S)
         missed = world.missed if world.clients_reach == "target" else world.zab.peers
-        return {Route(f"zk-{number}:2181"): "ZooKeeper still answers" for number in missed}
+        return {ClientRoute(f"zk-{number}:2181"): "ZooKeeper still answers" for number in missed}
 
 
 class ModelControl:
@@ -359,8 +359,8 @@ class ModelControl:
         duration_s = world.scenario.switch_s if is_first else COMMAND_S
         await world.act(duration_s, lambda: world.loop.after(delay_us, redirect))
 
-    async def routes(self, servers: Sequence[Route]) -> Routes:
-        return Routes(servers=servers)
+    async def routes(self, servers: Sequence[ClientRoute]) -> ClientRoutes:
+        return ClientRoutes(servers=servers)
 
 
 class ModelEnsemble(ZooKeeperEnsemble):

@@ -22,7 +22,7 @@ from tests.model.zab import Violation
 
 from harness.sim.rng import RandomStream
 from raftkeeper.client.errors import ClientError
-from raftkeeper.migration.learner.fence import Fence
+from raftkeeper.migration.takeover.fence import Fence
 
 HONEST = (Stop.HONEST,) * 3
 NEVER_COMPLETES = "the migration never completes"
@@ -96,7 +96,7 @@ def test_slow_disk_does_not_hide_a_follower_that_was_not_stopped() -> None:
 def test_commit_of_the_marker_alone_aborts_the_cutover() -> None:
     class SeesTheMarkerCommit(Fence):
         async def _check_no_quorum(self, marker: int, until: float) -> None:
-            self._witnesses[0].learner.committed = marker
+            self._witnesses[0].role.committed = marker
             await super()._check_no_quorum(marker, until)
 
     with pytest.raises(Violation, match=f"{NEVER_COMPLETES}.*still commits writes"):
@@ -266,7 +266,7 @@ class NoSecondMarker(Fence):
     """Takes whatever has arrived for the end of the stream. The check also needs the marker."""
 
     async def _find_end(self) -> int:
-        witness = self._witnesses[0].learner
+        witness = self._witnesses[0].role
         return max([witness.committed, *witness.proposals])
 
     async def _check_no_quorum(self, marker: int, until: float) -> None:

@@ -1,4 +1,4 @@
-"""A simulated ZooKeeper ensemble, whose leader speaks the quorum protocol to learners.
+"""A simulated ZooKeeper ensemble, whose leader speaks the quorum protocol to observers and followers.
 
 Between its servers it models Zab with direct calls. Each choice favors the failure of a migration: a follower gives up
 on an unreachable leader at once, while that leader stays in office for `syncLimit`, and a leader that dies loses
@@ -14,7 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Self
 
-from tests.unit.migration.offline import zookeeper_files as files
+from tests.unit.migration.conversion import zookeeper_files as files
 
 from harness.sim.loop import MachineLoop, SimLoop
 
@@ -28,7 +28,7 @@ ELECTION_US = 300_000
 NETWORK_US = 1_000
 FSYNC_US = 4_000
 DIFF_MAX = 20
-"""A learner that lacks more transactions gets a snapshot."""
+"""An observer or follower that lacks more transactions gets a snapshot."""
 
 
 class Violation(AssertionError):
@@ -67,7 +67,7 @@ def snapshot_body(sessions: dict[int, int]) -> bytes:
 
 
 class Zab:
-    """The ensemble. `on_step` is called whenever a learner's handshake or request reaches the leader."""
+    """The ensemble. `on_step` is called whenever the tool's handshake or request reaches the leader."""
 
     def __init__(self, loop: SimLoop, size: int, on_step: Callable[[], None]) -> None:
         self.loop, self.on_step = loop, on_step

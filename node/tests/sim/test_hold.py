@@ -5,15 +5,15 @@ from dataclasses import replace
 
 import pytest
 from tests.sim.scripted import ScriptedWorld
-from tests.unit.migration.offline.zookeeper_files import Server as ZooKeeper
-from tests.unit.migration.offline.zookeeper_files import zookeeper_password
+from tests.unit.migration.conversion.zookeeper_files import Server as ZooKeeper
+from tests.unit.migration.conversion.zookeeper_files import zookeeper_password
 
 from harness.sim.full_node import FullNode
 from harness.sim.machine import Machine
 from harness.sim.options import draw_options
 from harness.sim.sockets import SimConnection
 from harness.sim.world import Clients, World
-from raftkeeper.migration.live.shadow import Shadow
+from raftkeeper.migration.takeover.shadow import Shadow
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
 from raftkeeper.transfer import import_format

@@ -7,7 +7,7 @@ import pytest
 from tests.fake_api.objects import Object
 from tests.flow.controllers import SPACE
 from tests.flow.test_flow import KEY, STEPS_MAX, Crashed, World, world
-from tests.manifests.test_import_job import LEARNER
+from tests.manifests.test_import_job import TAKEOVER
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.imports import RELEASED_PHASES
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 __all__ = ["world"]
 
-LIVE = {"ensemble": {"servers": ["zookeeper:2181"]}}
+SOURCE = {"ensemble": {"servers": ["zookeeper:2181"]}}
 VOLUMES = {"volumes": {"members": [{"data": {"claimName": f"zk-{n}"}} for n in range(3)]}}
 
 
@@ -78,15 +78,15 @@ def record(world: World, pod: Object, phase: str) -> None:
     }
 
 
-async def test_live_import_admits_clients_only_after_cutover(world: World) -> None:
-    world.want(bootstrap={"import": LIVE})
+async def test_znode_copy_admits_clients_only_after_cutover(world: World) -> None:
+    world.want(bootstrap={"import": SOURCE})
     await reach(world, "Pending", "Job zoo-import is starting")
     pod = start_pod(world, "zoo-import")
     record(world, pod, "following")
     await reach(world, "ReadyForCutOver")
     assert "annotations" not in pod["metadata"]
 
-    world.want(bootstrap={"import": LIVE | {"cutOver": True}})
+    world.want(bootstrap={"import": SOURCE | {"cutOver": True}})
     await reach(world, "CuttingOver")
     pod = world.controllers.of("pods")[pod["metadata"]["name"]]
     assert pod["metadata"]["annotations"] == {labels.CUT_OVER: "true"}
@@ -94,10 +94,10 @@ async def test_live_import_admits_clients_only_after_cutover(world: World) -> No
     await world.controllers.tick(seconds=600)
     await reach(world, "Failed", "/lock is still changing")
 
-    world.want(bootstrap={"import": LIVE})
+    world.want(bootstrap={"import": SOURCE})
     await reach(world, "Pending", "Job zoo-import is starting")
     pod = start_pod(world, "zoo-import")
-    world.want(bootstrap={"import": LIVE | {"cutOver": True}})
+    world.want(bootstrap={"import": SOURCE | {"cutOver": True}})
     record(world, pod, "cutting over")
     await reach(world, "CuttingOver")
     assert not admits_clients(world)
@@ -117,8 +117,8 @@ async def test_live_import_admits_clients_only_after_cutover(world: World) -> No
     assert "jobs" not in {change.key[0] for change in world.api.objects.history[since:]}
 
 
-async def test_learner_that_dies_during_its_cutover_is_replaced_at_once(world: World) -> None:
-    world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True}})
+async def test_takeover_that_dies_during_its_cutover_is_replaced_at_once(world: World) -> None:
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True}})
     await reach(world, "Pending", "Job zoo-import is starting")
     pod = start_pod(world, "zoo-import")
     record(world, pod, "cutting over")
@@ -140,21 +140,23 @@ async def test_learner_that_dies_during_its_cutover_is_replaced_at_once(world: W
 async def test_refused_cutover_keeps_its_job_and_can_be_requested_again(
     world: World, event: str
 ) -> None:
-    world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True}})
     await reach(world, "Pending", "Job zoo-import is starting")
     record(world, pod := start_pod(world, "zoo-import"), "refused")
     await reach(world, "Failed", "refused. To request it again")
     if event == "pod dies":
         finish(world, pod, 137, {})
     if event == "spec changes":
-        world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True, "accept": ["sasl"]}})
+        world.want(
+            bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True, "accept": ["sasl"]}}
+        )
     await world.controllers.tick(seconds=600)
     await reach(world, "Failed", "refused. To request it again")
-    world.want(bootstrap={"import": {"ensemble": LEARNER}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER}})
     await reach(world, "Pending", "Job zoo-import is starting")
     record(world, start_pod(world, "zoo-import"), "following")
     await reach(world, "ReadyForCutOver")
-    world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True}})
     await reach(world, "CuttingOver")
 
 
@@ -162,7 +164,7 @@ async def test_refused_cutover_keeps_its_job_and_can_be_requested_again(
 async def test_import_without_its_clients_is_neither_undone_nor_completed(
     world: World, last: str
 ) -> None:
-    world.want(bootstrap={"import": {"ensemble": LEARNER}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER}})
     await reach(world, "Pending", "Job zoo-import is starting")
     record(world, pod := start_pod(world, "zoo-import"), "released")
     await reach(world, "AwaitingClients")
@@ -174,12 +176,12 @@ async def test_import_without_its_clients_is_neither_undone_nor_completed(
         await reach(world, "ClientsMissing", last)
     assert world.cluster()["status"]["phase"] == "Running"
     assert not world.controllers.of("jobs")
-    world.want(bootstrap={"import": {"ensemble": LEARNER, "accept": ["clients"]}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "accept": ["clients"]}})
     await reach(world, "Completed")
 
 
 async def test_source_that_comes_back_is_reported(world: World) -> None:
-    world.want(bootstrap={"import": {"ensemble": LEARNER, "cutOver": True}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True}})
     await reach(world, "Pending", "Job zoo-import is starting")
     record(world, start_pod(world, "zoo-import"), "complete")
     await reach(world, "Completed")

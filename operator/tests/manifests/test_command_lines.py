@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 from tests.manifests.test_golden import golden_objects
-from tests.manifests.test_import_job import LEARNER, LIVE, copy_pod, importing
+from tests.manifests.test_import_job import SOURCE, TAKEOVER, copy_pod, importing
 
 from raftkeeper.cli.app import load_command
 from raftkeeper.cli.server import parse_flags
 from raftkeeper.client.session import Server
-from raftkeeper.migration.learner.stateful_set import control_of
+from raftkeeper.migration.takeover.stateful_set import control_of
 from raftkeeper_operator.api.backup import BackupSpec
 from raftkeeper_operator.manifests.backup_job import build_removal_job
 from raftkeeper_operator.manifests.import_job import (
@@ -36,17 +36,17 @@ def command_lines() -> list[list[str]]:
     tls = {"client": {"mode": "Required", "clientAuth": "Need", "secretName": "mine"}}
     source = {"tls": {"secretName": "old", "clientCertificate": True}, "skipSourceCheck": True}
     member = {"data": {"claimName": "data"}, "log": {"claimName": "log"}}
-    checks = {"configMapName": "zk", "learner": LEARNER["learner"] | {"ignoreDigest": True}}
-    live = importing({"ensemble": LIVE | source}, tls=tls)
+    checks = {"configMapName": "zk", "takeover": TAKEOVER["takeover"] | {"ignoreDigest": True}}
+    running = importing({"ensemble": SOURCE | source}, tls=tls)
     stopped = importing(
         {"volumes": {"members": [member], "ignoreDigest": True}, "accept": ["sasl"]}, tls=tls
     )
-    template = build_pod_template(live).template
+    template = build_pod_template(running).template
     backup = {"cluster": "zoo", "destination": {"volume": {"claimName": "backups"}}}
     objects = [
         golden_objects(),
         build_removal_job(
-            live,
+            running,
             template,
             "old",
             "uid",
@@ -56,12 +56,12 @@ def command_lines() -> list[list[str]]:
         ),
         build_inspection_job(stopped, template, 0),
         build_rehearsal_job(stopped, template, 0, ("zoo-0",), ""),
-        copy_pod(importing({"ensemble": LEARNER | checks, "accept": ["sasl"]})),
+        copy_pod(importing({"ensemble": TAKEOVER | checks, "accept": ["sasl"]})),
         build_copy_job(stopped, template, pods=("zoo-0",), member=0, position=(1, 2)),
-        build_copy_job(live, template, pods=("zoo-0",), member=0, position=()),
+        build_copy_job(running, template, pods=("zoo-0",), member=0, position=()),
     ]
     options = ConsoleOptions(read_only=True, client_secret="mine")
-    script = _console_script(live, ["zoo-0"], options, uses_tls=True)
+    script = _console_script(running, ["zoo-0"], options, uses_tls=True)
     (console,) = (line for line in script.splitlines() if line.startswith("raftkeeper "))
     return [*find_arguments(objects), shlex.split(console)[1:]]
 

@@ -18,10 +18,10 @@ from raftkeeper_operator.manifests.import_job import (
 from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.manifests.supporting_objects import build_network_policy, wanted_objects
 
-LIVE = {"servers": ["zookeeper:2281"]}
-LEARNER = {
+SOURCE = {"servers": ["zookeeper:2281"]}
+TAKEOVER = {
     "servers": [f"zk-{number}.zk-headless:2181" for number in range(3)],
-    "learner": {
+    "takeover": {
         "statefulSet": "zk",
         "service": "zk",
         "serviceAccountName": "importer",
@@ -43,7 +43,7 @@ def digest_of(cluster: ClusterContext) -> str:
 def test_import_job_mounts_every_file_it_references() -> None:
     tls = {"secretName": "old", "clientCertificate": True}
     cluster = importing(
-        {"ensemble": LEARNER | {"tls": tls, "credentials": {"name": "super", "key": "auth"}}},
+        {"ensemble": TAKEOVER | {"tls": tls, "credentials": {"name": "super", "key": "auth"}}},
         tls={"client": {"mode": "Required", "clientAuth": "Need"}},
     )
     template = build_pod_template(cluster).template
@@ -71,31 +71,31 @@ def copy_pod(cluster: ClusterContext) -> dict[str, Any]:
     return pod
 
 
-@pytest.mark.parametrize("source", [LIVE, LIVE | {"clientProtocol": True}, LEARNER])
-def test_job_uses_the_client_protocol_or_a_token_only_on_request(source: dict[str, Any]) -> None:
+@pytest.mark.parametrize("source", [SOURCE, SOURCE | {"znodeCopy": True}, TAKEOVER])
+def test_job_makes_a_znode_copy_or_a_token_only_on_request(source: dict[str, Any]) -> None:
     pod = copy_pod(importing({"ensemble": source}))
-    assert ("--client-protocol" in pod["containers"][0]["args"]) == ("clientProtocol" in source)
-    assert pod["automountServiceAccountToken"] == ("learner" in source)
-    assert pod["serviceAccountName"] == ("importer" if "learner" in source else "zoo")
+    assert ("--znode-copy" in pod["containers"][0]["args"]) == ("znodeCopy" in source)
+    assert pod["automountServiceAccountToken"] == ("takeover" in source)
+    assert pod["serviceAccountName"] == ("importer" if "takeover" in source else "zoo")
 
 
 def test_importer_accepts_a_user_certificate_for_any_name_of_the_client_service() -> None:
     tls = {"client": {"mode": "Required", "secretName": "mine"}}
-    arguments = copy_pod(importing({"ensemble": LIVE}, tls=tls))["containers"][0]["args"]
+    arguments = copy_pod(importing({"ensemble": SOURCE}, tls=tls))["containers"][0]["args"]
     names = ("zoo", "zoo.ns", "zoo.ns.svc", "zoo.ns.svc.cluster.local")
     assert {f"--target-name={name}" for name in names} <= set(arguments)
 
 
 def test_import_job_digest_ignores_the_cutover_field() -> None:
-    before = digest_of(importing({"ensemble": LIVE}))
-    assert digest_of(importing({"ensemble": LIVE, "cutOver": True}, replicas=5)) == before
+    before = digest_of(importing({"ensemble": SOURCE}))
+    assert digest_of(importing({"ensemble": SOURCE, "cutOver": True}, replicas=5)) == before
     assert digest_of(importing({"ensemble": {"servers": ["other:2181"]}})) != before
     overrides = {"spec": {"nodeSelector": {"pool": "tools"}}}
-    assert digest_of(importing({"ensemble": LIVE}, jobPodTemplate=overrides)) != before
+    assert digest_of(importing({"ensemble": SOURCE}, jobPodTemplate=overrides)) != before
 
 
 def test_network_policy_admits_the_importer_only_during_an_import() -> None:
-    cluster = importing({"ensemble": LIVE}, networkPolicy={"enabled": True})
+    cluster = importing({"ensemble": SOURCE}, networkPolicy={"enabled": True})
     importers = {"podSelector": {"matchLabels": import_selector("zoo")}}
 
     def ports(cluster: ClusterContext) -> set[int]:
@@ -110,7 +110,7 @@ def test_network_policy_admits_the_importer_only_during_an_import() -> None:
 
 def test_clients_are_routed_to_the_members_before_the_import_releases_them() -> None:
     """The operator is too slow to take part in the cut-over."""
-    cluster = importing({"ensemble": LIVE}, services={"members": {}})
+    cluster = importing({"ensemble": SOURCE}, services={"members": {}})
     assert list(wanted_objects(cluster)) == list(wanted_objects(replace(cluster, importing=False)))
 
 
@@ -125,7 +125,7 @@ def test_clients_are_routed_to_the_members_before_the_import_releases_them() -> 
 def test_importer_prefers_tls_if_the_operator_issues_the_certificate(
     tls: dict[str, str], port: int
 ) -> None:
-    cluster = importing({"ensemble": LIVE}, tls={"client": tls})
+    cluster = importing({"ensemble": SOURCE}, tls={"client": tls})
     arguments = copy_pod(cluster)["containers"][0]["args"]
     assert f"zoo-0.zoo-members.ns.svc.cluster.local:{port}" in arguments
     assert any(argument.startswith("--target-ca=") for argument in arguments) == (port == 2281)

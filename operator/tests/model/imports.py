@@ -45,16 +45,16 @@ class Importer:
 class ImportWorld(World):
     """A model of a cluster that imports data from ZooKeeper.
 
-    `members` is the number of source servers whose volumes are imported, or 0 to import from a live ensemble.
-    A `learner` stops that ensemble itself, and only an importer that starts later undoes that.
+    `members` is the number of source servers whose volumes are imported, or 0 to import from a running ensemble.
+    A `takeover` stops that ensemble itself, and only an importer that starts later undoes that.
     """
 
-    def __init__(self, desired: DesiredState, members: int, *, learner: bool = False) -> None:
-        request = ImportRequest(members=members, learner=learner)
+    def __init__(self, desired: DesiredState, members: int, *, takeover: bool = False) -> None:
+        request = ImportRequest(members=members, takeover=takeover)
         super().__init__(replace(desired, import_request=request))
         self.members = members
         self.source_running = True
-        """Whether the source is active: a live source has writers, or the source members are still running."""
+        """Whether the source is active: a running source has writers, or the source members are still running."""
         self.positions = [0] * max(members, 1)
         """The position of the last write that each source member has stored."""
         self.spec = 0
@@ -116,9 +116,9 @@ class ImportWorld(World):
             self.finish(importer, problem="the source has run since")
         elif not self.members and (record.phase == "copying" or not job.cut_over):
             self.record = replace(record, phase="following")
-        elif self.request.learner and record.phase == "following":
+        elif self.request.takeover and record.phase == "following":
             self.record = replace(record, phase="cutting over")
-        elif not self.members and not self.request.learner and self.source_running:
+        elif not self.members and not self.request.takeover and self.source_running:
             self.finish(importer, problem="still changing", cut_over_failed=True)
             self.must_cancel = self.request.cut_over and importer in self.importers.values()
         else:

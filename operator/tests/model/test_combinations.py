@@ -29,7 +29,7 @@ CHANGEABLE: dict[str, list[Any]] = {
 }
 """The values of each feature that a running or recreated cluster may change. Every spec draws all of them."""
 SPECS = st.fixed_dictionaries({name: st.sampled_from(one) for name, one in CHANGEABLE.items()})
-ORIGINS = st.sampled_from(["empty", "backup", "live import", "volume import"])
+ORIGINS = st.sampled_from(["empty", "backup", "ensemble import", "volume import"])
 MOVES = st.lists(
     st.tuples(st.sampled_from((*KINDS, *EVENTS, "observers")), st.integers(0, 59)), max_size=30
 )

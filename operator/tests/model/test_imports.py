@@ -22,7 +22,7 @@ KINDS = (
     "apply again",
 )
 MOVES = st.lists(st.tuples(st.sampled_from(KINDS), st.integers(0, 59)), min_size=30, max_size=120)
-SOURCES = pytest.mark.parametrize("members", [0, 3], ids=["live", "volumes"])
+SOURCES = pytest.mark.parametrize("members", [0, 3], ids=["ensemble", "volumes"])
 
 
 def run_until(run: ImportRun, reason: str) -> None:
@@ -85,8 +85,8 @@ def test_import_never_starts_on_an_ensemble_that_admits_clients(members: int) ->
 
 
 @pytest.mark.parametrize("is_canceled", [False, True])
-def test_learner_that_dies_during_the_cut_over_has_a_successor(*, is_canceled: bool) -> None:
-    run = ImportRun(world := ImportWorld(first_desired(3, ()), 0, learner=True), decide)
+def test_takeover_that_dies_during_the_cut_over_has_a_successor(*, is_canceled: bool) -> None:
+    run = ImportRun(world := ImportWorld(first_desired(3, ()), 0, takeover=True), decide)
     run_until(run, "AwaitingCutOver")
     world.set_cut_over(requested=True)
     run.step()
@@ -139,14 +139,14 @@ def test_model_detects_a_faulty_operator_during_an_import(
 @given(
     size=st.sampled_from([1, 3]),
     members=st.sampled_from([0, 0, 1, 3]),
-    learner=st.booleans(),
+    takeover=st.booleans(),
     is_running=st.booleans(),
     moves=MOVES,
 )
 def test_import_converges_after_random_events(
-    size: int, members: int, moves: list[Move], *, learner: bool, is_running: bool
+    size: int, members: int, moves: list[Move], *, takeover: bool, is_running: bool
 ) -> None:
-    world = ImportWorld(first_desired(size, ()), members, learner=learner and not members)
+    world = ImportWorld(first_desired(size, ()), members, takeover=takeover and not members)
     run = ImportRun(world, decide)
     try:
         if is_running:

@@ -328,13 +328,13 @@
   kind: RaftKeeperCluster
   spec: {bootstrap: {import: {cutOver: true}}}
   message: exactly one of ensemble and volumes must be set
-- case: import as a learner and as a client
+- case: takeover and znode copy
   kind: RaftKeeperCluster
-  spec: {bootstrap: {import: {ensemble: {servers: ["zk:2181"], clientProtocol: true, learner: {statefulSet: zk, serviceAccountName: zk}}}}}
-  message: only one of learner and clientProtocol may be set
-- case: import of a subtree as a learner
+  spec: {bootstrap: {import: {ensemble: {servers: ["zk:2181"], znodeCopy: true, takeover: {statefulSet: zk, serviceAccountName: zk}}}}}
+  message: only one of takeover and znodeCopy may be set
+- case: takeover of a subtree
   kind: RaftKeeperCluster
-  spec: {bootstrap: {import: {path: /app, ensemble: {servers: ["zk:2181"], learner: {statefulSet: zk, serviceAccountName: zk}}}}}
+  spec: {bootstrap: {import: {path: /app, ensemble: {servers: ["zk:2181"], takeover: {statefulSet: zk, serviceAccountName: zk}}}}}
   message: a takeover cannot import a subtree
 - case: import and restore
   kind: RaftKeeperCluster

@@ -15,11 +15,15 @@ from raftkeeper.backup.stopped_ensemble import explain_missing_quorum, load_memb
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
-from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.detection import check_stopped, detect_source, select_most_recent
-from raftkeeper.migration.offline.report import Outage, Report, describe_positions
-from raftkeeper.migration.offline.source import Loaded, Position, Source
-from raftkeeper.migration.offline.targets import write_first_member, write_zookeeper
+from raftkeeper.migration.conversion.content import ConversionError
+from raftkeeper.migration.conversion.detection import (
+    check_stopped,
+    detect_source,
+    select_most_recent,
+)
+from raftkeeper.migration.conversion.report import Outage, Report, describe_positions
+from raftkeeper.migration.conversion.source import Loaded, Position, Source
+from raftkeeper.migration.conversion.targets import write_first_member, write_zookeeper
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage import StorageError
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty

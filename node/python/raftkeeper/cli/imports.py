@@ -12,14 +12,14 @@ from raftkeeper.cli.migrate import AcceptOption, IgnoreDigestOption, PathOption,
 from raftkeeper.cli.output import format_fields, print_result
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ClientError
-from raftkeeper.migration.live.ownership import Ownership
-from raftkeeper.migration.live.preflight import Preflight
-from raftkeeper.migration.live.supervised import import_tree
-from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.detection import check_stopped, detect_source
-from raftkeeper.migration.offline.permissions import explaining_denials
-from raftkeeper.migration.offline.report import Report
-from raftkeeper.migration.offline.source import Loaded
+from raftkeeper.migration.conversion.content import ConversionError
+from raftkeeper.migration.conversion.detection import check_stopped, detect_source
+from raftkeeper.migration.conversion.permissions import explaining_denials
+from raftkeeper.migration.conversion.report import Report
+from raftkeeper.migration.conversion.source import Loaded
+from raftkeeper.migration.supervision.ownership import Ownership
+from raftkeeper.migration.supervision.preflight import Preflight
+from raftkeeper.migration.znode_copy.supervised import import_tree
 from raftkeeper.transfer.preparation import check_path
 
 DirectoryArgument = Annotated[Path, typer.Argument(help="Data directory of a stopped member.")]

@@ -21,20 +21,24 @@ from raftkeeper.cli.output import print_result, terminal_safe, write_result_file
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CannotReach, Server
-from raftkeeper.migration.learner.control import ShellControl
-from raftkeeper.migration.learner.fence import Aborted
-from raftkeeper.migration.learner.handover import ClientsMissing, Handover, why_no_learner
-from raftkeeper.migration.learner.routes import Route
-from raftkeeper.migration.learner.source_ensemble import (
+from raftkeeper.migration.supervision.ownership import (
+    ALREADY_COMPLETE,
+    AlreadyComplete,
+    is_complete,
+)
+from raftkeeper.migration.supervision.preflight import CONFIRMATION, Preflight
+from raftkeeper.migration.takeover.control import ShellControl
+from raftkeeper.migration.takeover.fence import Aborted
+from raftkeeper.migration.takeover.phases import ClientsMissing, Takeover, why_no_takeover
+from raftkeeper.migration.takeover.routes import ClientRoute
+from raftkeeper.migration.takeover.shadow import Shadow
+from raftkeeper.migration.takeover.source_ensemble import (
     WATCH_S,
     ZooKeeperEnsemble,
     read_source_config,
 )
-from raftkeeper.migration.live import supervised
-from raftkeeper.migration.live.migration import Migration, MigrationOptions
-from raftkeeper.migration.live.ownership import ALREADY_COMPLETE, AlreadyComplete, is_complete
-from raftkeeper.migration.live.preflight import CONFIRMATION, Preflight
-from raftkeeper.migration.live.shadow import Shadow
+from raftkeeper.migration.znode_copy import supervised
+from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
 from raftkeeper.protocol.addresses import PORT_MAX, format_address
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
 
@@ -50,12 +54,12 @@ PROGRESS_INTERVAL_S = 30.0
 POLL_S = 0.1
 """Interval between reads of --cut-over-file. It is short because any delay lengthens the write pause."""
 
-CLIENT_PROTOCOL_LOSSES = (
+ZNODE_COPY_LOSSES = (
     "Sessions, ephemeral znodes, locks, watches and quotas will be lost. Container and TTL znodes"
     " become persistent unless the source is this RaftKeeper. Stop all writers before the cutover"
 )
 
-AnyMigration: TypeAlias = Migration | Handover
+AnyMigration: TypeAlias = ZnodeCopy | Takeover
 
 PathOption = Annotated[str, typer.Option(help="Migrate only the subtree at this path.")]
 AcceptOption = Annotated[
@@ -130,7 +134,7 @@ def _target(
 Target = Annotated[Server, OptionGroup(_target)]
 
 
-def _learner(
+def _takeover_options(
     *,
     stop_command: Annotated[
         str,
@@ -203,7 +207,7 @@ def _learner(
     ensemble = partial(ZooKeeperEnsemble, tls=tls, credential=quorum_auth, watch_s=watch_s)
 
     def on_kubernetes(source: Server, _config: Path | None) -> ZooKeeperEnsemble:
-        from raftkeeper.migration.learner.stateful_set import control_of
+        from raftkeeper.migration.takeover.stateful_set import control_of
 
         control = control_of(source, **json.loads(stateful_set))
         return ensemble(source, control.members, control)
@@ -230,11 +234,11 @@ def _learner(
     return on_machines if stop_command or start_command or switch_command else None
 
 
-def _parse_routes(addresses: str, option: str, *, is_tls: bool) -> list[Route]:
+def _parse_routes(addresses: str, option: str, *, is_tls: bool) -> list[ClientRoute]:
     if not addresses:
         return []
     endpoints = Server(parse_servers(addresses, option)).endpoints()
-    return [Route(format_address(*endpoint), is_tls) for endpoint in endpoints]
+    return [ClientRoute(format_address(*endpoint), is_tls) for endpoint in endpoints]
 
 
 @commands.add(
@@ -243,7 +247,7 @@ def _parse_routes(addresses: str, option: str, *, is_tls: bool) -> list[Route]:
     "    --target-auth digest:super:secret --source-config zoo.cfg \\\n"
     "    --stop-command 'ssh {host} sudo systemctl disable --now zookeeper' \\\n"
     "    --start-command 'ssh {host} sudo systemctl enable --now zookeeper'",
-    "zk-1,zk-2,zk-3 rk-1 --client-protocol",
+    "zk-1,zk-2,zk-3 rk-1 --znode-copy",
     "zk-1:2181 rk-1:2181 --path /app",
 )
 def migrate(
@@ -258,10 +262,10 @@ def migrate(
             "addresses, and the settings to compare with the target's."
         ),
     ] = None,
-    client_protocol: Annotated[
+    znode_copy: Annotated[
         bool,
         typer.Option(
-            "--client-protocol",
+            "--znode-copy",
             help="Make a znode copy even if a takeover is possible. Sessions, ephemeral znodes "
             "and quotas are lost, and writers must stop.",
         ),
@@ -304,7 +308,7 @@ def migrate(
     result_file: ResultFileOption = None,
     credentials: Credentials,
     new: Target,
-    learner: Annotated[NewEnsemble | None, OptionGroup(_learner)],
+    new_ensemble: Annotated[NewEnsemble | None, OptionGroup(_takeover_options)],
 ) -> None:
     """Move a running ensemble into RaftKeeper.
 
@@ -331,14 +335,14 @@ def migrate(
         old, new, path, resume, dry_run, cut_over, verify_source=not skip_source_check
     )
     preflight = Preflight(new, log, old, source_config, accept or (), is_unattended=cut_over)
-    if learner is not None:
-        if client_protocol or path != "/":
-            raise typer.BadParameter("--stop-command excludes --client-protocol and --path")
+    if new_ensemble is not None:
+        if znode_copy or path != "/":
+            raise typer.BadParameter("--stop-command excludes --znode-copy and --path")
         new_shadow = partial(Shadow, verify_digest=not ignore_digest)
-        handover = Handover(learner(old, source_config), preflight, log, new_shadow)
-        _migrate_as_learner(handover, options, cut_over_file, result_file, as_json=as_json)
+        takeover = Takeover(new_ensemble(old, source_config), preflight, log, new_shadow)
+        _run_takeover(takeover, options, cut_over_file, result_file, as_json=as_json)
     try:
-        reason = "you selected it" if client_protocol else asyncio.run(why_no_learner(old, path))
+        reason = "you selected it" if znode_copy else asyncio.run(why_no_takeover(old, path))
     except CannotReach:
         if not (resume and asyncio.run(is_complete(new, path))):
             raise
@@ -347,18 +351,16 @@ def migrate(
     if not reason:
         raise ClientError(
             f"{old.addresses} is a ZooKeeper ensemble, whose applications can keep running. For a takeover, pass"
-            " --source-config, --stop-command and --start-command. On Kubernetes, set ensemble.learner, or"
-            " ensemble.clientProtocol to stop the applications instead",
-            f"If its quorum port is closed, pass --client-protocol. {CLIENT_PROTOCOL_LOSSES}.",
+            " --source-config, --stop-command and --start-command. On Kubernetes, set ensemble.takeover, or"
+            " ensemble.znodeCopy to stop the applications instead",
+            f"If its quorum port is closed, pass --znode-copy. {ZNODE_COPY_LOSSES}.",
         )
-    log(f"making a znode copy, because {reason}. {CLIENT_PROTOCOL_LOSSES}")
-    _migrate_as_client(
-        Migration(options, log), preflight, cut_over_file, result_file, as_json=as_json
-    )
+    log(f"making a znode copy, because {reason}. {ZNODE_COPY_LOSSES}")
+    _run_znode_copy(ZnodeCopy(options, log), preflight, cut_over_file, result_file, as_json=as_json)
 
 
-def _migrate_as_learner(
-    handover: Handover,
+def _run_takeover(
+    takeover: Takeover,
     options: MigrationOptions,
     cut_over_file: Path | None,
     result_file: Path | None,
@@ -366,62 +368,62 @@ def _migrate_as_learner(
     as_json: bool,
 ) -> NoReturn:
     if options.cut_over:
-        handover.cut_over()
+        takeover.cut_over()
 
     was_released_earlier = False
 
     async def steps() -> str:
         nonlocal was_released_earlier
         try:
-            return await (handover.check if options.dry_run else handover.run)(
+            return await (takeover.check if options.dry_run else takeover.run)(
                 resume=options.resume
             )
         except AlreadyComplete:
             if not options.resume:
                 raise
         was_released_earlier = True
-        return await handover.recall()
+        return await takeover.recall()
 
     def finish(code: int, message: str, watch_s: float = 0) -> NoReturn:
-        if is_released := was_released_earlier or handover.pause_s is not None:
+        if is_released := was_released_earlier or takeover.pause_s is not None:
             try:  # missing clients may have resumed on a revived source
-                asyncio.run(handover.source.check_stopped(watch_s))
+                asyncio.run(takeover.source.check_stopped(watch_s))
             except ClientError as error:
                 log(f"raftkeeper: {error}")
                 code, message = EXIT_CLIENTS_MISSING, f"{error}; {message}"
         is_done = is_released and not code
-        clients = handover.arrivals and handover.arrivals.as_json()
-        result = {"done": is_done, "message": message, "pause_s": handover.pause_s}
+        clients = takeover.arrivals and takeover.arrivals.as_json()
+        result = {"done": is_done, "message": message, "pause_s": takeover.pause_s}
         print_result({**result, "clients": clients}, message, as_json=as_json)
         _finish(result_file, code, message)
 
     unverified = "the target serves, so do not start ZooKeeper. Check that the clients have arrived"
     try:
-        summary = asyncio.run(_run(steps(), handover, cut_over_file))
+        summary = asyncio.run(_run(steps(), takeover, cut_over_file))
     except ClientsMissing as error:
         finish(EXIT_CLIENTS_MISSING, f"{error}. {error.hint}".rstrip())
     except ClientError as error:
         log(f"raftkeeper: {error}\n{error.hint}".rstrip())
-        if handover.pause_s is not None:
+        if takeover.pause_s is not None:
             finish(EXIT_CLIENTS_MISSING, unverified)
         # After any other failure the source may be down, and the operator must start a process that restores it.
         _finish(result_file, EXIT_FAILED, str(error), cutover_failed=isinstance(error, Aborted))
-    if summary is None and handover.pause_s is None:
+    if summary is None and takeover.pause_s is None:
         log("interrupted before the cutover. To continue, use --resume")
         _finish(result_file, EXIT_RESUMABLE, "interrupted")
     if summary is None:
         finish(EXIT_CLIENTS_MISSING, unverified)
-    if handover.pause_s is not None:
+    if takeover.pause_s is not None:
         log(
-            f"{handover.state()}. Now disable every ZooKeeper server and rename its data directory."
-            f" Watching for {handover.source.watch_s:g} s that none comes back"
+            f"{takeover.state()}. Now disable every ZooKeeper server and rename its data directory."
+            f" Watching for {takeover.source.watch_s:g} s that none comes back"
         )
-        finish(EXIT_OK, summary, handover.source.watch_s)
+        finish(EXIT_OK, summary, takeover.source.watch_s)
     finish(EXIT_OK, summary)
 
 
-def _migrate_as_client(
-    migration: Migration,
+def _run_znode_copy(
+    migration: ZnodeCopy,
     preflight: Preflight,
     cut_over_file: Path | None,
     result_file: Path | None,
@@ -431,7 +433,7 @@ def _migrate_as_client(
     outcome, dry_run = migration.outcome, migration.options.dry_run
     try:
         summary = asyncio.run(
-            _run(supervised.run_migration(migration, preflight), migration, cut_over_file)
+            _run(supervised.run_copy(migration, preflight), migration, cut_over_file)
         )
     except ClientError as error:
         log(f"raftkeeper: {error}")

@@ -51,7 +51,7 @@ def _start(file: Path, variant: Variant) -> int:
     from raftkeeper.migration.container.joining import JoinAttempt
     from raftkeeper.migration.container.settings import load_settings
     from raftkeeper.migration.container.volume import CONVERT_FROM, Volume
-    from raftkeeper.migration.offline.content import ConversionError
+    from raftkeeper.migration.conversion.content import ConversionError
     from raftkeeper.server.logs import set_up_logging
     from raftkeeper.server.memory.system import release_free_memory, tune_allocator
     from raftkeeper.server.settings.sources import ConfigError

@@ -2,7 +2,7 @@
 
 | Module | Responsibility |
 |---|---|
-| `preparation.py` | Preflight checks, and the one-off copy of an offline import |
+| `preparation.py` | Preflight checks, and the one-off copy of an import from files |
 | `tree_copy.py` | Makes a set of target znodes equal to the source |
 | `subtree_merge.py` | Merges an earlier state of a subtree while clients use the target |
 | `importer.py`, `import_format.py` | Write to the target with the import operation |

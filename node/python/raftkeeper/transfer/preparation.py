@@ -1,4 +1,4 @@
-"""Preflight checks, and the one-off copy of an offline import."""
+"""Preflight checks, and the one-off copy of an import from files."""
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import RequestSender, SingleSession

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Self
 
-from tests.compat.convert.load import SUPER, SUPER_DIGEST
+from tests.compat.conversion.load import SUPER, SUPER_DIGEST
 from tests.integration.migration_process import MigrationProcess
 
 from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, ZooKeeper
@@ -45,7 +45,7 @@ class Migration(Lifetime):
         """Finish the migration, stop the source, and return the running target. The application must be stopped."""
 
 
-class OfflineMigration(Migration):
+class FileConversion(Migration):
     """A migration that converts the stopped source's data directory for a standalone target."""
 
     def begin(self) -> None:
@@ -59,7 +59,7 @@ class OfflineMigration(Migration):
         return self._running.enter_context(target)
 
 
-class LiveMigration(Migration):
+class ZnodeCopy(Migration):
     """A migration that copies into a running three-member ensemble while the application keeps writing."""
 
     def begin(self) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from tests.compat.applications.java_application import DEADLINE_S, JavaApplication
-from tests.compat.applications.migrations import LiveMigration, Migration, OfflineMigration
+from tests.compat.applications.migrations import FileConversion, Migration, ZnodeCopy
 from tests.compat.clickhouse.engine import Engine
 
 from harness.cluster import Ensemble, Server
@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(1200)]
 DAY_MS = 86_400_000
 
 
-@pytest.fixture(params=[OfflineMigration, LiveMigration], ids=["convert", "migrate"])
+@pytest.fixture(params=[FileConversion, ZnodeCopy], ids=["convert", "migrate"])
 def migration(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Migration]:
     with request.param(tmp_path) as started:
         yield started

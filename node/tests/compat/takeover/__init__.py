@@ -1,1 +1,1 @@
-"""Runs docs/migrating/takeover.md on simulated servers."""
+"""Takeovers of real ZooKeeper ensembles. `test_guide.py` runs docs/migrating/takeover.md on simulated servers."""

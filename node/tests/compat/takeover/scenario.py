@@ -19,7 +19,7 @@ from pathlib import Path
 
 from tests.compat.java import curator_client
 from tests.compat.java.compiler import compile_into
-from tests.compat.learner.deployment import JAVA_OPTIONS
+from tests.compat.takeover.deployment import JAVA_OPTIONS
 from tests.compat.takeover.servers import HERE, NAMES, servers
 from tests.compat.takeover.setups import SESSION_TIMEOUT_S, SETUPS, Setup, create_certificates
 from tests.compat.takeover.writer import FOREVER

@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import mkdtemp
 
-from tests.compat.learner.deployment import JAVA_OPTIONS
+from tests.compat.takeover.deployment import JAVA_OPTIONS
 
 from harness.cluster.process import Process
 from harness.cluster.zookeeper import jars, java

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from tests.unit.backup.test_subtree import create
-from tests.unit.migration.live.fake_server import bootstrapped_engine
+from tests.unit.migration.fake_server import bootstrapped_engine
 
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import (

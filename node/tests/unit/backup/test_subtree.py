@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.live.fake_server import (
+from tests.unit.migration.fake_server import (
     bootstrapped_engine,
     create_typed,
     dump,

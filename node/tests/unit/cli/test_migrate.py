@@ -1,4 +1,4 @@
-"""Tests for the options and exit codes of a migration as a learner."""
+"""Tests for the options and exit codes of a takeover."""
 
 import asyncio
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from raftkeeper.cli.main import main
-from raftkeeper.migration.learner.handover import Handover
+from raftkeeper.migration.takeover.phases import Takeover
 
 
 @pytest.fixture
@@ -39,10 +39,10 @@ def test_interruption_reports_whether_the_target_was_released(
     code: int,
     text: str,
 ) -> None:
-    async def run(handover: Handover, **_: bool) -> str:
-        handover.pause_s = pause_s
+    async def run(takeover: Takeover, **_: bool) -> str:
+        takeover.pause_s = pause_s
         raise asyncio.CancelledError
 
-    monkeypatch.setattr(Handover, "run", run)
+    monkeypatch.setattr(Takeover, "run", run)
     assert main(command) == code
     assert text in "".join(capsys.readouterr())

@@ -4,7 +4,7 @@ import asyncio
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.live.fake_server import bootstrapped_engine
+from tests.unit.migration.fake_server import bootstrapped_engine
 
 from harness.polling import async_wait_until
 from raftkeeper._engine import Engine

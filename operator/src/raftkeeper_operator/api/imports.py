@@ -42,7 +42,7 @@ class SourceTls(ApiModel):
     """Authenticate with tls.crt and tls.key from the same Secret."""
 
 
-class Learner(ApiModel):
+class Takeover(ApiModel):
     """A ZooKeeper StatefulSet to take over, so that applications keep running with their sessions.
 
     The cut-over scales the StatefulSet to zero, and points its client Service at this cluster.
@@ -73,13 +73,13 @@ class Learner(ApiModel):
 class SourceEnsemble(ApiModel):
     """A running ensemble to import from. The importer copies its changes until the cut-over.
 
-    A ZooKeeper ensemble needs either learner or clientProtocol. Other sources get a znode copy.
+    A ZooKeeper ensemble needs either takeover or znodeCopy. Other sources get a znode copy.
     """
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
-            "!(has(self.learner) && self.clientProtocol)",
-            "only one of learner and clientProtocol may be set",
+            "!(has(self.takeover) && self.znodeCopy)",
+            "only one of takeover and znodeCopy may be set",
         ),
     )
 
@@ -90,8 +90,8 @@ class SourceEnsemble(ApiModel):
 
     The preflight compares these settings with this cluster's. Otherwise it knows only those that `conf` reports.
     """
-    learner: Learner | None = None
-    client_protocol: bool = False
+    takeover: Takeover | None = None
+    znode_copy: bool = False
     """Make a znode copy instead of a takeover. Writers must stop; sessions, ephemeral znodes and quotas are lost."""
     credentials: SecretReference | None = None
     """Secret key with an identity that can read every znode, such as `digest:super:PASSWORD`.
@@ -155,7 +155,7 @@ class ImportSpec(ApiModel):
             "exactly one of ensemble and volumes must be set",
         ),
         Rule(
-            "!has(self.ensemble) || !has(self.ensemble.learner) || self.path == '/'",
+            "!has(self.ensemble) || !has(self.ensemble.takeover) || self.path == '/'",
             "a takeover cannot import a subtree",
             ".path",
         ),

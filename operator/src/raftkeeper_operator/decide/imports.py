@@ -12,12 +12,12 @@ completion in a Kubernetes object is not enough to prevent that:
 Instead, the importer records its completion in the ensemble's own replicated state, and that record fences every other
 importer. The operator reads it from the leader. Creating or deleting a Job is therefore safe at any time:
 
-    live     copy Job: copying ──► following ── cutOver ──► verifying ──► record complete, hold lifted ◄─┐
+    ensemble copy Job: copying ──► following ── cutOver ──► verifying ──► record complete, hold lifted ◄─┐
     volumes  one rehearsal Job per member ── cutOver ──► one inspection Job per member ──► copy Job ─────┘
 
 A failed Job is replaced after a delay, unless it failed during the cut-over. A failed cut-over usually means that a
 client is still writing to the source. A retry could succeed between two of those writes, and the later writes would
-be lost. A learner that dies during its cut-over is replaced at once, because its successor restores the source.
+be lost. A takeover Job that dies during its cut-over is replaced at once, because its successor restores the source.
 """
 
 from collections.abc import Iterable
@@ -149,7 +149,7 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
     outdated = (job for job in jobs if not job.current)
     if plan := _delete(facts, outdated, STARTING, "the spec has changed"):
         return plan
-    may_be_down = request.learner and record is not None and record.phase == "cutting over"
+    may_be_down = request.takeover and record is not None and record.phase == "cutting over"
     for job in jobs:
         if not job.finished_ms or (job.succeeded and job is not copy):
             continue
@@ -197,7 +197,7 @@ def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
         return wait(COPYING, record.message or "copying", target=job.name)
     first = (
         "Check that every client can reach this cluster"
-        if request.learner
+        if request.takeover
         else "Sessions, ephemeral znodes and quotas will be lost. Stop all writers of the source"
     )
     return wait(

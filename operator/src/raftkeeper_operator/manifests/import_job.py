@@ -12,10 +12,10 @@ from typing import Final
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.imports import (
     ImportSpec,
-    Learner,
     SourceEnsemble,
     SourceMember,
     SourceVolumes,
+    Takeover,
 )
 from raftkeeper_operator.api.names import ADMIN_PORT, CLIENT_PORT, CLIENT_TLS_PORT, selector
 from raftkeeper_operator.api.security import SecretReference
@@ -97,8 +97,8 @@ def import_digest(cluster: ClusterContext, template: Object) -> str:
     """
     command = _Command([])
     _add_target(command, cluster, ())
-    if learner := _learner(cluster):
-        _add_learner(command, cluster, learner)
+    if takeover := _takeover(cluster):
+        _add_takeover(command, cluster, takeover)
     source = _spec(cluster).model_dump(mode="json", exclude={"cut_over"})
     return digest([source, _pod(cluster, template, command)])
 
@@ -144,8 +144,8 @@ def build_copy_job(
     else:
         assert spec.ensemble is not None
         command = _read_ensemble(spec.ensemble)
-        if spec.ensemble.learner is not None:
-            _add_learner(command, cluster, spec.ensemble.learner)
+        if spec.ensemble.takeover is not None:
+            _add_takeover(command, cluster, spec.ensemble.takeover)
     _add_target(command, cluster, pods)
     return _job(cluster, template, f"{cluster.name}-import", command, {})
 
@@ -161,9 +161,9 @@ def _volumes(cluster: ClusterContext) -> SourceVolumes:
     return volumes
 
 
-def _learner(cluster: ClusterContext) -> Learner | None:
+def _takeover(cluster: ClusterContext) -> Takeover | None:
     ensemble = _spec(cluster).ensemble
-    return ensemble.learner if ensemble else None
+    return ensemble.takeover if ensemble else None
 
 
 def _read_files(subcommand: str, volumes: SourceVolumes, index: int) -> _Command:
@@ -184,8 +184,8 @@ def _read_files(subcommand: str, volumes: SourceVolumes, index: int) -> _Command
 
 def _read_ensemble(source: SourceEnsemble) -> _Command:
     command = _Command(["migrate", ",".join(source.servers), "--resume"])
-    if source.client_protocol:
-        command.arguments.append("--client-protocol")
+    if source.znode_copy:
+        command.arguments.append("--znode-copy")
     command.arguments.append(f"--cut-over-file={REQUEST_DIR}/{CUT_OVER_FILE}")
     # The operator requests the cut-over by annotating the Job's pod. Mount that annotation as a file, which the
     # kubelet keeps up to date, so that the running importer sees the request.
@@ -204,23 +204,23 @@ def _read_ensemble(source: SourceEnsemble) -> _Command:
     return command
 
 
-def _add_learner(command: _Command, cluster: ClusterContext, learner: Learner) -> None:
-    ports = [(learner.service_port, CLIENT_PORT)] if cluster.serves_plain else []
-    ports += [(learner.service_tls_port, CLIENT_TLS_PORT)] if cluster.serves_tls else []
+def _add_takeover(command: _Command, cluster: ClusterContext, takeover: Takeover) -> None:
+    ports = [(takeover.service_port, CLIENT_PORT)] if cluster.serves_plain else []
+    ports += [(takeover.service_tls_port, CLIENT_TLS_PORT)] if cluster.serves_tls else []
     control = {
-        "name": learner.stateful_set,
-        "quorum_port": learner.quorum_port,
-        "first_id": learner.first_server_id,
-        "service": learner.service or "",
+        "name": takeover.stateful_set,
+        "quorum_port": takeover.quorum_port,
+        "first_id": takeover.first_server_id,
+        "service": takeover.service or "",
         "selector": {**selector(cluster.name), labels.ROUTED: "true"},
         "ports": ports,
-        "tls_port": learner.service_tls_port if cluster.serves_tls else 0,
+        "tls_port": takeover.service_tls_port if cluster.serves_tls else 0,
     }
     command.arguments.append(f"--stateful-set={json.dumps(control)}")
-    if learner.ignore_digest:
+    if takeover.ignore_digest:
         command.arguments.append("--ignore-digest")
-    command.set_secret("RAFTKEEPER_QUORUM_AUTH", learner.quorum_credentials)
-    if secret := learner.quorum_tls_secret_name:
+    command.set_secret("RAFTKEEPER_QUORUM_AUTH", takeover.quorum_credentials)
+    if secret := takeover.quorum_tls_secret_name:
         command.mount_tls(secret, QUORUM_TLS_DIR, "quorum-", certificate=True)
 
 
@@ -267,8 +267,8 @@ def _pod(cluster: ClusterContext, template: Object, command: _Command) -> Object
     pod = build_job_pod(
         cluster, template, container, pod_labels=pod_labels, volumes=command.volumes
     )
-    if learner := _learner(cluster):
-        pod["spec"]["serviceAccountName"] = learner.service_account_name
+    if takeover := _takeover(cluster):
+        pod["spec"]["serviceAccountName"] = takeover.service_account_name
         pod["spec"]["automountServiceAccountToken"] = True
     if groups := _source_groups(cluster):
         security = pod["spec"].get("securityContext") or {}

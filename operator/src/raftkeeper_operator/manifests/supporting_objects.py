@@ -68,7 +68,7 @@ def build_network_policy(cluster: ClusterContext) -> Object:
     tool_ports = [ADMIN_PORT, *cluster.client_ports]
     # A learner counts the arriving clients after the release.
     source = cluster.spec.bootstrap.import_
-    has_importer = cluster.importing or (source and source.ensemble and source.ensemble.learner)
+    has_importer = cluster.importing or (source and source.ensemble and source.ensemble.takeover)
     importers = {"podSelector": {"matchLabels": import_selector(cluster.name)}}
     return {
         "apiVersion": "networking.k8s.io/v1",

@@ -45,9 +45,9 @@ async def read_import(kube: Kube, cluster: ClusterContext, template: Object) -> 
     )
     wanted = import_digest(cluster, template) if bodies else ""
     jobs = tuple([await _read_job(kube, body, wanted) for body in bodies])
-    if spec.ensemble and spec.ensemble.learner and not cluster.importing:
+    if spec.ensemble and spec.ensemble.takeover and not cluster.importing:
         source = await kube.get(
-            STATEFUL_SETS, cluster.namespace, spec.ensemble.learner.stateful_set
+            STATEFUL_SETS, cluster.namespace, spec.ensemble.takeover.stateful_set
         )
         if source and get_field(source, "spec", "replicas"):
             return ObservedImport(jobs, restarted=name_of(source))

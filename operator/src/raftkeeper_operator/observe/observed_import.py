@@ -15,9 +15,9 @@ class ImportRequest:
 
     cut_over: bool = False
     members: int = 0
-    """Number of source members whose volumes are listed, or 0 if the source is a live ensemble."""
-    learner: bool = False
-    """Whether the importer follows the source as a learner, and stops it at the cut-over."""
+    """Number of source members whose volumes are listed, or 0 if the source is a running ensemble."""
+    takeover: bool = False
+    """Whether the importer takes over the source, which it stops at the cut-over."""
     accepts_missing_clients: bool = False
 
 
@@ -73,7 +73,7 @@ class ObservedImport:
     volume_users: tuple[str, ...] = ()
     """Names of non-import pods that mount a source volume. Empty until the cut-over is requested."""
     restarted: str = ""
-    """Name of the StatefulSet that a learner has stopped for good, if it has been scaled up again."""
+    """Name of the StatefulSet that a takeover has stopped for good, if it has been scaled up again."""
 
     def job(self, member: int) -> ImportJob | None:
         return next((job for job in self.jobs if job.member == member), None)

@@ -85,8 +85,8 @@ def _read_import_request(spec: ImportSpec | None) -> ImportRequest | None:
     if spec is None:
         return None
     members = len(spec.volumes.members) if spec.volumes else 0
-    learner = bool(spec.ensemble and spec.ensemble.learner)
-    return ImportRequest(spec.cut_over, members, learner, "clients" in spec.accept)
+    takeover = bool(spec.ensemble and spec.ensemble.takeover)
+    return ImportRequest(spec.cut_over, members, takeover, "clients" in spec.accept)
 
 
 def keep_log_as_bootstrapped(spec: ClusterSpec, stateful_sets: Iterable[Object]) -> ClusterSpec:

@@ -1,6 +1,6 @@
 //! Builds a state from another server's files: first its snapshot, then its transaction log.
 //!
-//! The format readers (`crate::zookeeper_format` and `raftkeeper.migration.offline`) know the source's formats and
+//! The format readers (`crate::zookeeper_format` and `raftkeeper.migration.conversion`) know the source's formats and
 //! rules. This module creates, updates and deletes znodes for them, and maintains the derived indexes. RaftKeeper's own
 //! digest is computed once, at the end.
 

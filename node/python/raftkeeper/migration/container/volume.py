@@ -23,12 +23,12 @@ from raftkeeper._engine import EngineError, StateImport
 from raftkeeper.migration.container.joining import JoinAttempt
 from raftkeeper.migration.container.probes import respond_to_probes
 from raftkeeper.migration.container.variants import Notify
-from raftkeeper.migration.offline.content import ConversionError
-from raftkeeper.migration.offline.detection import check_stopped
-from raftkeeper.migration.offline.report import Report
-from raftkeeper.migration.offline.source import Loaded, new_state
-from raftkeeper.migration.offline.targets import FIRST_TERM
-from raftkeeper.migration.offline.zookeeper_source import (
+from raftkeeper.migration.conversion.content import ConversionError
+from raftkeeper.migration.conversion.detection import check_stopped
+from raftkeeper.migration.conversion.report import Report
+from raftkeeper.migration.conversion.source import Loaded, new_state
+from raftkeeper.migration.conversion.targets import FIRST_TERM
+from raftkeeper.migration.conversion.zookeeper_source import (
     VERSION_DIRECTORY,
     ZXIDS_PER_EPOCH,
     ZookeeperSource,

@@ -1,0 +1,69 @@
+"""Writes the result of a conversion: a RaftKeeper data directory, or a ZooKeeper snapshot."""
+
+import os
+from contextlib import suppress
+from pathlib import Path
+
+from raftkeeper._engine import Engine, EngineError, StateImport, ZookeeperSnapshot
+from raftkeeper.migration.conversion.content import ConversionError
+from raftkeeper.migration.conversion.zookeeper_source import SNAPSHOT, VERSION_DIRECTORY
+from raftkeeper.private_files import create_private
+from raftkeeper.raft import Member, Membership
+from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
+from raftkeeper.server.state.forced_recovery import begin_in, fork_state
+from raftkeeper.storage import Identity, StorageError
+from raftkeeper.storage.files import RealFiles, sync_to_disk
+from raftkeeper.storage.layout import SNAPSHOTS
+
+FIRST_TERM = 1
+
+JUTE_MAXBUFFER_DEFAULT = 0xFFFFF
+JUTE_HEADROOM_BYTES = 1024
+"""Allowance for request and response headers, added to a znode's size to compute the required jute.maxbuffer."""
+
+
+def write_first_member(state: StateImport, directory: Path, address: str) -> tuple[Identity, Path]:
+    """Durably write the state as the first member of a new ensemble, and return its identity and snapshot path.
+
+    The identity is written last, so a node never starts from a partial result. `address` is the
+    member's peer address, or '' for a standalone node.
+    """
+    identity = Identity(os.urandom(16), FIRST_MEMBER_ID, os.urandom(16))
+    me = Member(identity.member_id, identity.incarnation, address)
+    try:
+        begin_in(directory, state, identity, Membership.initial([me]), FIRST_TERM)
+    except (StorageError, EngineError) as error:
+        raise ConversionError(str(error)) from error
+    return identity, next((directory / SNAPSHOTS).glob("*.snap"))
+
+
+def write_zookeeper(engine: Engine, directory: Path) -> tuple[Path, int, list[str]]:
+    """Write a ZooKeeper snapshot atomically, in the next zxid epoch.
+
+    Returns:
+        Its path, the jute.maxbuffer in bytes that its largest znode needs (0 if the default is
+        enough), and the znodes whose sequence counter is too high for ZooKeeper.
+    """
+    fork_state(engine, os.urandom(16))
+    snapshot = ZookeeperSnapshot(engine)
+    files = RealFiles()
+    path = directory / VERSION_DIRECTORY / f"{SNAPSHOT}{engine.last_zxid:x}"
+    unfinished = directory / "unfinished"
+    try:
+        files.make_directory(directory)
+        with create_private(unfinished) as file:
+            for chunk in snapshot:
+                file.write(chunk)
+            file.flush()
+            sync_to_disk(file.fileno())
+        files.make_directory(path.parent)
+        files.rename(unfinished, path)
+        for changed in (path.parent, directory):
+            files.sync_directory(changed)
+    except OSError as error:
+        raise ConversionError(f"cannot write to {directory}: {error.strerror}") from error
+    finally:
+        with suppress(OSError):
+            unfinished.unlink()
+    needed = snapshot.largest_znode_bytes + JUTE_HEADROOM_BYTES
+    return path, needed if needed > JUTE_MAXBUFFER_DEFAULT else 0, snapshot.overflowed_counters

@@ -1,0 +1,64 @@
+"""Asks the servers of a source or target for their status, with four-letter commands."""
+
+import asyncio
+import re
+import ssl
+from typing import Final
+
+from raftkeeper.client.dial import open_socket
+from raftkeeper.client.health import RESPONSE_BYTES_MAX
+from raftkeeper.client.session import CONNECT_S, Server
+from raftkeeper.protocol.addresses import format_address
+
+PROBE_S: Final = 2.0
+"""How long to wait for a server that should be down. The address of a deleted pod drops packets."""
+
+
+async def zookeeper_modes(server: Server, timeout_s: float = CONNECT_S) -> dict[str, str]:
+    """Return the mode, such as `leader`, of each address that serves clients. Other products have the mode `other`."""
+    endpoints = server.endpoints()
+    responses = await asyncio.gather(
+        *(ask_server(server, one, "srvr", timeout_s) for one in endpoints)
+    )
+    modes = {}
+    for endpoint, response in zip(endpoints, responses, strict=True):
+        if mode := re.search(r"^Mode: (\S+)", response, re.MULTILINE):
+            is_zookeeper = re.match(r"Zookeeper version: (?!\S*raftkeeper)", response)
+            modes[format_address(*endpoint)] = mode[1] if is_zookeeper else "other"
+    return modes
+
+
+async def ask_server(
+    server: Server, endpoint: tuple[str, int], command: str, timeout_s: float = CONNECT_S
+) -> str:
+    """Send a four-letter command to one address of `server`, and return its response, or '' if there is none."""
+    for name in (*server.tls_names, endpoint[0]):
+        try:
+            return await _ask(server, endpoint, name, command, timeout_s)
+        except ssl.SSLCertVerificationError:
+            continue
+        except OSError:
+            break
+    return ""
+
+
+async def _ask(
+    server: Server, endpoint: tuple[str, int], name: str, command: str, timeout_s: float
+) -> str:
+    # `send_command` cannot be used, because it cannot be canceled, and verifies only the address's own name.
+    sock = await asyncio.wait_for(open_socket(*endpoint), timeout_s)
+    async with asyncio.timeout(timeout_s):
+        reader, writer = await asyncio.open_connection(
+            sock=sock, ssl=server.tls, server_hostname=name if server.tls else None
+        )
+    try:
+        writer.write(command.encode())
+        response = b""
+        while len(response) < RESPONSE_BYTES_MAX:
+            chunk = await asyncio.wait_for(reader.read(RESPONSE_BYTES_MAX), timeout_s)
+            if not chunk:
+                break
+            response += chunk
+        return response.decode(errors="replace")
+    finally:
+        writer.transport.abort()

@@ -1,1 +1,0 @@
-"""Migration as a learner, from real ZooKeeper ensembles."""

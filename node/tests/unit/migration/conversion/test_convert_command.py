@@ -1,0 +1,255 @@
+"""Tests for `raftkeeper data convert` and `raftkeeper data export`."""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+import shlex
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from tests.unit.migration.conversion.test_raftkeeper_cpp_source import write_raftkeeper
+from tests.unit.migration.conversion.test_zookeeper_source import (
+    load,
+    run_workload,
+    write_sample_data,
+)
+from tests.unit.migration.conversion.zookeeper_files import Server, log, read_snapshot
+
+from raftkeeper.backup.inspection import Inspector
+from raftkeeper.cli.main import main
+from raftkeeper.migration.conversion.content import CHUNK_BYTES, ConversionError
+from raftkeeper.migration.conversion.detection import detect_source
+from raftkeeper.migration.conversion.report import Outage, unsupported_scheme_warnings
+from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.startup import lock_data
+
+
+@pytest.fixture
+def old(tmp_path: Path) -> Path:
+    """The data directory of a ZooKeeper server with one session."""
+    directory = tmp_path / "zookeeper" / "version-2"
+    directory.mkdir(parents=True)
+    server = Server()
+    server.begin()
+    server.open_session(7)
+    for path, owner in (("/a", 0), ("/a/lock", 7)):
+        server.begin()
+        server.record(*server.create(path, b"data", owner=owner), 7)
+    run_workload(server, directory, random.Random(1))
+    return directory.parent
+
+
+def contents(directory: Path) -> dict[Path, tuple[bytes, int]]:
+    files = [path for path in directory.rglob("*") if path.is_file()]
+    return {path: (path.read_bytes(), path.stat().st_mtime_ns) for path in files}
+
+
+def test_converted_data_can_be_exported_back_to_a_zookeeper_snapshot(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    before = contents(old)
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
+    report = json.loads(capsys.readouterr().out)
+    assert contents(old) == before
+    assert (
+        main(["data", "export", str(tmp_path / "new"), "--to", str(tmp_path / "back"), "--json"])
+        == 0
+    )
+    exported = json.loads(capsys.readouterr().out)
+    tree, sessions = read_snapshot(Path(exported["file"]).read_bytes())
+    assert len(tree) == report["znodes"] == exported["znodes"]
+    assert len(sessions) == report["sessions"]
+    assert int(exported["zxid"], 16) > int(report["zxid"], 16), "new zxids must exceed the old ones"
+
+
+def test_conversion_leaves_epochs_to_a_source_that_is_ahead_of_the_clock(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    epoch = 0x7000_0000
+    (old / "version-2/currentEpoch").write_text(str(epoch))
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
+    assert "Only one member was read" in capsys.readouterr().out
+    assert Inspector(tmp_path / "new").run().newest.meta.zxid >> 32 > epoch + 1000
+
+
+def test_unsupported_acl_scheme_produces_warning() -> None:
+    (warning,) = unsupported_scheme_warnings(["world", "sasl", "ours"])
+    assert "unsupported scheme ours" in warning
+
+
+def test_dry_run_writes_nothing(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--dry-run"]) == 0
+    assert "znodes" in capsys.readouterr().out
+    assert not (tmp_path / "new").exists()
+
+
+def test_dry_run_compares_the_expected_outage_with_the_shortest_session_timeout(
+    old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(["data", "convert", str(old), "--dry-run", "--json"]) == 0
+    report = json.loads(capsys.readouterr().out)
+    assert report["shortest_session_timeout_ms"] == 30_000
+    assert report["expected_outage_ms"] > 0
+    loaded = load(old)
+    assert "Applications can keep running" in Outage.of(loaded, read_s=1).as_text()
+    assert "stop that application first" in Outage.of(loaded, read_s=10).as_text()
+
+
+def test_only_a_dry_run_accepts_a_log_that_grows_while_it_is_read(tmp_path: Path) -> None:
+    server = Server()
+    for number in range(3):
+        server.begin()
+        server.record(*server.create(f"/{number}", bytes([1]) * (CHUNK_BYTES * 2 // 3)))
+    path = tmp_path / "log.1"
+
+    def read(*, dry_run: bool) -> int:
+        path.write_bytes(log(server.transactions[:1], zeros=2 * CHUNK_BYTES))
+
+        def append(_: int) -> None:
+            with path.open("r+b") as file:
+                file.write(log(server.transactions))
+
+        return detect_source(tmp_path).load(append, verify_digest=True, dry_run=dry_run).state.zxid
+
+    assert read(dry_run=True) == 1
+    with pytest.raises(ConversionError):
+        read(dry_run=False)
+
+
+def test_conversion_report_shows_the_server_start_command(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
+    last = capsys.readouterr().out.splitlines()[-1]
+    assert last.endswith(f"raftkeeper server --storage-data-dir {tmp_path / 'new'}")
+
+
+def test_converted_snapshot_can_be_restored_as_backup(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """To use converted data on Kubernetes, an administrator restores it as a backup."""
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--json"]) == 0
+    report = json.loads(capsys.readouterr().out)
+    other = str(tmp_path / "other")
+    assert (
+        main(
+            ["restore", "/", "--from-backup", report["snapshot"], "--to-data-dir", other, "--json"]
+        )
+        == 0
+    )
+    assert json.loads(capsys.readouterr().out)["znodes"] == report["znodes"]
+
+
+def test_target_directory_with_unrelated_files_is_rejected(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """ClickHouse Keeper also has `log` and `snapshots` directories, so checking names is not enough."""
+    directory = tmp_path / "coordination"
+    shutil.copytree(old / "version-2", directory / "snapshots")
+    arguments = ["data", "convert", str(directory / "snapshots"), "--to", str(directory)]
+    assert main(arguments) == 1
+    assert "is not empty (it contains snapshots/" in capsys.readouterr().err
+    assert [path.name for path in directory.iterdir()] == ["snapshots"]
+
+
+def test_data_of_a_running_server_can_be_converted_only_as_a_dry_run(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with next(old.glob("version-2/log.*")).open("r+b"):
+        assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 1
+        assert f"process {os.getpid()} is writing to {old}" in capsys.readouterr().err
+        assert main(["data", "convert", str(old), "--dry-run"]) == 0
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (["data", "convert", "{old}"], "missing --to: pass the new data directory"),
+        (
+            ["data", "convert", "{old}/none", "--to", "{new}"],
+            "does not exist or is not a directory",
+        ),
+        (["data", "convert", "{old}/..", "--to", "{new}"], "no supported data found"),
+        (["data", "convert", "{old}", "--to", "{used}"], "it contains hard_state"),
+        (["data", "convert", "{old}", "--to", "{new}", "--address", "zk1"], "expected host:port"),
+        (["data", "convert", "{old}", "--to", "{old}"], "is a source directory"),
+        (["data", "convert", "{old}", "--to", "{old}/.."], "it contains used"),
+        (["data", "convert", "{old}", "--to", "{snapshot}"], "Not a directory"),
+        (["data", "convert", "{old}", "--log-dir", "{old}/..", "--to", "{new}"], "but no log"),
+        (["data", "convert", "{old}", "{old}", "--to", "{new}"], "is listed twice"),
+        (["data", "export", "{used}", "--to", "{old}"], "is not empty"),
+        (["data", "export", "{old}", "--to", "{new}"], "is not a data directory"),
+        (["data", "export", "{used}", "--to", "{snapshot}"], "Not a directory"),
+    ],
+)
+def test_invalid_invocation_fails_without_writing(
+    tmp_path: Path,
+    old: Path,
+    capsys: pytest.CaptureFixture[str],
+    arguments: list[str],
+    message: str,
+) -> None:
+    new, used = tmp_path / "new", tmp_path / "used"
+    assert main(["data", "convert", str(old), "--to", str(used)]) == 0
+    snapshot = next(old.glob("version-2/snapshot.*"))
+    names = {"old": old, "new": new, "used": used, "snapshot": snapshot}
+    given = [argument.format(**names) for argument in arguments]
+    assert main(given) == (2 if "--address" in given or "--to" not in given else 1)
+    assert message in capsys.readouterr().err
+    assert not new.exists()
+
+
+@pytest.mark.parametrize("size", [1_000_000, 3_000_000])
+def test_export_reports_the_required_jute_maxbuffer(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], size: int
+) -> None:
+    """ZooKeeper cannot load a snapshot that contains a znode much larger than its default size limit."""
+    server = Server(zxid=1)
+    server.record(*server.create("/big", bytes(size)))
+    (tmp_path / "log.1").write_bytes(log(server.transactions))
+    assert main(["data", "convert", str(tmp_path), "--to", str(tmp_path / "new")]) == 0
+    assert main(["data", "export", str(tmp_path / "new"), "--to", str(tmp_path / "back")]) == 0
+    advice = capsys.readouterr().out.partition("-Djute.maxbuffer=")[2]
+    assert int(advice.split()[0]) > size if size > 1 << 20 else not advice
+
+
+@pytest.mark.parametrize(
+    ("write", "inner"),
+    [
+        (write_sample_data, "version-2"),
+        (write_sample_data, "data/version-2"),
+        (write_sample_data, ""),
+        (write_raftkeeper, "log"),
+        (write_raftkeeper, "data/log"),
+    ],
+)
+def test_startup_on_unconverted_data_suggests_a_working_convert_command(
+    tmp_path: Path, write: Callable[[Path], object], inner: str
+) -> None:
+    directory = tmp_path / "old volume"
+    (directory / inner).mkdir(parents=True)
+    write(directory / inner)
+    before = contents(directory)
+    with pytest.raises(NodeError) as raised:
+        lock_data(Config.model_validate({"storage": {"data_dir": directory}}))
+    assert contents(directory) == before
+    command = str(raised.value).split("`")[1].replace("NEW_DIRECTORY", str(tmp_path / "new"))
+    assert main(shlex.split(command)[1:]) == 0
+
+
+def test_startup_beside_zookeepers_data_is_refused_unless_the_directory_has_its_own_name(
+    tmp_path: Path,
+) -> None:
+    (tmp_path / "version-2").mkdir()
+    with pytest.raises(NodeError, match="on a volume with ZooKeeper data"):
+        lock_data(Config.model_validate({"storage": {"data_dir": tmp_path / "data"}}))
+    assert [path.name for path in tmp_path.iterdir()] == ["version-2"]
+    lock_data(Config.model_validate({"storage": {"data_dir": tmp_path / "raftkeeper"}})).close()
