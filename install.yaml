@@ -2211,7 +2211,7 @@ spec:
                       ensemble:
                         type: object
                         description: A running ensemble to import from. The importer copies its changes
-                          until the cut-over. A ZooKeeper ensemble needs either learner or znodeCopy.
+                          until the cutover. A ZooKeeper ensemble needs either learner or znodeCopy.
                           Other sources get a znode copy.
                         required:
                         - servers
@@ -2237,7 +2237,7 @@ spec:
                           learner:
                             type: object
                             description: A ZooKeeper StatefulSet to take over, so that applications keep
-                              running with their sessions. The cut-over scales the StatefulSet to zero,
+                              running with their sessions. The cutover scales the StatefulSet to zero,
                               and points its client Service at this cluster.
                             required:
                             - serviceAccountName
@@ -2461,11 +2461,11 @@ spec:
                           pattern: ^[a-z0-9_.]+$
                           maxLength: 64
                         default: []
-                      cutOver:
+                      cutover:
                         type: boolean
                         description: Finish the import and admit clients. Except in a takeover, stop all
                           writers of the source first. Source volumes are not copied until this field
-                          is true and no other pod uses them. Setting it back to false cancels a cut-over
+                          is true and no other pod uses them. Setting it back to false cancels a cutover
                           that has not completed.
                         default: false
                     x-kubernetes-validations:
@@ -2921,7 +2921,7 @@ spec:
                     enum:
                     - Pending
                     - Copying
-                    - ReadyForCutOver
+                    - ReadyForCutover
                     - CuttingOver
                     - Failed
                     - AwaitingClients
@@ -2936,7 +2936,7 @@ spec:
                     type: string
                   lastFailure:
                     type: string
-                    description: The error of the last failed Job, kept until the phase is Copying, ReadyForCutOver
+                    description: The error of the last failed Job, kept until the phase is Copying, ReadyForCutover
                       or Completed.
               recovery:
                 type: object

@@ -1,10 +1,10 @@
 # Moves the data on a stopped ZooKeeper ensemble's volumes into a new cluster. See docs/migrating/kubernetes.md.
 #
 #   kubectl apply -f import-from-volumes.yaml
-#   kubectl wait raftkeepercluster/keeper --for=jsonpath='{.status.import.phase}'=ReadyForCutOver --timeout=1h
+#   kubectl wait raftkeepercluster/keeper --for=jsonpath='{.status.import.phase}'=ReadyForCutover --timeout=1h
 #   ... stop all writers of ZooKeeper ...
 #   kubectl scale statefulset zookeeper --replicas=0
-#   kubectl raftkeeper cutover keeper     # or set cutOver to true
+#   kubectl raftkeeper cutover keeper     # or set cutover to true
 #   ... start the writers again with the connectString in the ConfigMap keeper-discovery ...
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
@@ -24,4 +24,4 @@ spec:
         # The fsGroup of ZooKeeper's pods. The default suits the official (1000) and Bitnami (1001) images.
         # supplementalGroups: [2000]
       # The volumes are not copied, and the cluster admits no clients, until this is true.
-      cutOver: false
+      cutover: false

@@ -1,8 +1,8 @@
 # Moves a ZooKeeper StatefulSet into a new cluster while applications keep running. See docs/migrating/kubernetes.md.
 #
 #   kubectl apply -f import.yaml
-#   kubectl wait raftkeepercluster/keeper --for=jsonpath='{.status.import.phase}'=ReadyForCutOver --timeout=1h
-#   kubectl raftkeeper cutover keeper     # or set cutOver to true
+#   kubectl wait raftkeepercluster/keeper --for=jsonpath='{.status.import.phase}'=ReadyForCutover --timeout=1h
+#   kubectl raftkeeper cutover keeper     # or set cutover to true
 apiVersion: raftkeeper.io/v1
 kind: RaftKeeperCluster
 metadata:
@@ -21,13 +21,13 @@ spec:
         configMapName: zookeeper
         takeover:
           statefulSet: zookeeper
-          # The cut-over points this Service at the new cluster.
+          # The cutover points this Service at the new cluster.
           service: zookeeper
           serviceAccountName: keeper-import
       # ClickHouse opens a new session instead of resuming its own, so it would be reported as missing.
       # accept: [clients]
-      # The cut-over scales the StatefulSet to zero. Until then, the new cluster admits no clients.
-      cutOver: false
+      # The cutover scales the StatefulSet to zero. Until then, the new cluster admits no clients.
+      cutover: false
 ---
 apiVersion: v1
 kind: ServiceAccount

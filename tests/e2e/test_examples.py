@@ -121,10 +121,10 @@ def check_cluster(site: Site, ensemble: Ensemble, spec: Object) -> None:
         )
         old = zookeeper.ZooKeeper(site.api, site.namespace)
         cli(old.hosts[0], "create", "/imported", "from ZooKeeper")
-        ensemble.wait_for_import("ReadyForCutOver")
+        ensemble.wait_for_import("ReadyForCutover")
         if "volumes" in source:
             old.scale(0)
-        ensemble.change(bootstrap={"import": {"cutOver": True}})
+        ensemble.change(bootstrap={"import": {"cutover": True}})
     observers = spec.get("observers", {}).get("replicas", 0)
     ensemble.wait_settled(spec["replicas"], SETTLE_TIMEOUT_S, observers=observers)
     accepted = ensemble.condition("SpecAccepted")

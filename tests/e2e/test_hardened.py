@@ -118,7 +118,7 @@ def test_import_fills_the_cluster(
     hardened.wait("the pod", hardened.pods)
     create = partial(cli, provider, hardened, "create", "/old", "kept", f"--server={servers[0]}")
     hardened.wait("ZooKeeper to accept a write", lambda: succeeds(create))
-    hardened.wait_for_import("ReadyForCutOver")
+    hardened.wait_for_import("ReadyForCutover")
     if method == "volumes":
         source.scale(0)
     plugin(provider, hardened, "cutover")

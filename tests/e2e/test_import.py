@@ -55,7 +55,7 @@ def test_hbase_runs_through_a_takeover(
     load.start(source.host, ensemble.image)
     grant_role(ensemble)
     ensemble.apply(bootstrap=example_bootstrap("import.yaml"))
-    print(ensemble.wait_for_import("ReadyForCutOver"))
+    print(ensemble.wait_for_import("ReadyForCutover"))
 
     def registrations() -> list[str]:
         """Return the Stat, which includes the session, of the master's and the region server's znodes."""
@@ -64,7 +64,7 @@ def test_hbase_runs_through_a_takeover(
         return [cli(provider, ensemble, source.host, "stat", path) for path in paths]
 
     before, rows = registrations(), 0
-    ensemble.change(bootstrap={"import": {"cutOver": True}})
+    ensemble.change(bootstrap={"import": {"cutover": True}})
     with ThreadPoolExecutor(1) as pool:
         completed = pool.submit(ensemble.wait_for_import, "Completed")
         while not completed.done():
@@ -89,7 +89,7 @@ def test_hbase_runs_through_a_takeover(
     print(f"{message}; {rows} rows written meanwhile; clients: {report}")
 
 
-def test_source_is_restored_after_the_importer_dies_during_the_cut_over(
+def test_source_is_restored_after_the_importer_dies_during_the_cutover(
     ensemble: Ensemble, source: ZooKeeper, api: Api, tmp_path: Path
 ) -> None:
     """The target requires SASL, and TLS with a certificate that has only the Service's name."""
@@ -121,26 +121,26 @@ def test_source_is_restored_after_the_importer_dies_during_the_cut_over(
         IMPORT_TIMEOUT_S,
     )
     ensemble.change(bootstrap={"import": {"accept": ["client.plaintext", "auth.required_schemes"]}})
-    ensemble.wait_for_import("ReadyForCutOver")
+    ensemble.wait_for_import("ReadyForCutover")
 
     # Kubernetes sends SIGTERM even to a pod that is deleted by force. Without its Role, the pod cannot clean up.
     ensemble.wait("the earlier importer to end", lambda: len(import_pods(ensemble)) == 1)
     (importer,) = import_pods(ensemble)
-    ensemble.change(bootstrap={"import": {"cutOver": True}})
+    ensemble.change(bootstrap={"import": {"cutover": True}})
     wait_until(lambda: source.specs()[1] != original[1], timeout_s=120, interval_s=0.02)
     api.delete("rolebindings", space, name_of(binding))
     api.delete("pods", space, importer, grace_s=0)
-    ensemble.change(bootstrap={"import": {"cutOver": False}})
+    ensemble.change(bootstrap={"import": {"cutover": False}})
     ensemble.wait(
         "another importer to fail",
         lambda: "is forbidden" in ensemble.status()["import"].get("lastFailure", ""),
     )
     assert source.specs()[0]["replicas"] < zookeeper.REPLICAS
     api.create("rolebindings", space, binding)
-    ensemble.wait_for_import("ReadyForCutOver")
+    ensemble.wait_for_import("ReadyForCutover")
     assert source.specs() == original
 
-    ensemble.change(bootstrap={"import": {"cutOver": True}})
+    ensemble.change(bootstrap={"import": {"cutover": True}})
     print(ensemble.wait_for_import("Completed"))
 
 
@@ -156,18 +156,18 @@ def test_clickhouse_inserts_survive_import_from_zookeeper(
         before.wait_for_progress()
         source_spec = {"servers": [f"{host}:2181" for host in source.hosts], "znodeCopy": True}
         ensemble.apply(bootstrap={"import": {"ensemble": source_spec}}, placement=SHARED_NODES)
-        ensemble.wait_for_import("ReadyForCutOver")
+        ensemble.wait_for_import("ReadyForCutover")
         before.wait_for_progress()
         (first,) = import_pods(ensemble)
         api.delete("pods", ensemble.namespace, first, grace_s=0)
         ensemble.wait("another importer", lambda: set(import_pods(ensemble)) - {first})
-        ensemble.wait_for_import("ReadyForCutOver")
+        ensemble.wait_for_import("ReadyForCutover")
         before.wait_for_progress()
     assert ensemble.routed_pods(), "the hold keeps clients out, not the Service"
     assert ensemble.condition("Ready")["reason"] == "Importing"
 
     server.stop()
-    ensemble.change(bootstrap={"import": {"cutOver": True}})
+    ensemble.change(bootstrap={"import": {"cutover": True}})
     print(ensemble.wait_for_import("Completed"))
     source.scale(0)
     server.resume(ensemble.host)
@@ -225,14 +225,14 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
     # creates world-readable ones. That must be reported while ZooKeeper still runs.
     def is_decided() -> bool:
         found = ensemble.status().get("import", {})
-        return found.get("phase") == "ReadyForCutOver" or "denied" in found.get("lastFailure", "")
+        return found.get("phase") == "ReadyForCutover" or "denied" in found.get("lastFailure", "")
 
     ensemble.wait("the rehearsal to end", is_decided, IMPORT_TIMEOUT_S)
     if failure := ensemble.status()["import"].get("lastFailure"):
         print(failure)
         assert f"supplementalGroups to [{zookeeper.OFFICIAL_IMAGE_ID}]" in failure
         ensemble.change(bootstrap={"import": {"volumes": {"supplementalGroups": None}}})
-    ensemble.wait_for_import("ReadyForCutOver")
+    ensemble.wait_for_import("ReadyForCutover")
 
     run(source.hosts[0], "create", "/early", "on all members")
     source.scale(2)
@@ -242,7 +242,7 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
     )
     assert not succeeds(lambda: run(ensemble.host, "ls", "/"))
 
-    ensemble.change(bootstrap={"import": {"cutOver": True}})
+    ensemble.change(bootstrap={"import": {"cutover": True}})
     ensemble.wait(
         "the running members to be reported",
         lambda: "in use by zookeeper-0, zookeeper-1" in ensemble.status()["import"]["message"],
@@ -255,13 +255,13 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
 
     # Delete the cluster and recreate it on the same volumes. The volumes already hold the imported data, so the
     # import must not run again and overwrite the newer write.
-    run(ensemble.host, "set", "/early", "after the cut-over")
+    run(ensemble.host, "set", "/early", "after the cutover")
     ensemble.delete()
-    bootstrap["import"]["cutOver"] = True
+    bootstrap["import"]["cutover"] = True
     ensemble.apply(bootstrap=bootstrap)
     ensemble.wait_for_import("Completed")
     ensemble.wait_settled(3)
-    assert run(ensemble.host, "get", "/early") == "after the cut-over"
+    assert run(ensemble.host, "get", "/early") == "after the cutover"
     assert not import_pods(ensemble)
 
 

@@ -43,7 +43,7 @@ def test_migration_succeeds_while_clients_write(release: str) -> None:
             report = migration.cut_over()
         assert tree_of(new) == tree_of(old)
     assert report["done"]
-    assert report["cut_over"]["znodes"] > 10
+    assert report["cutover"]["znodes"] > 10
 
 
 def test_migration_from_zookeeper_3_4_reports_an_unreadable_znode() -> None:
@@ -53,7 +53,7 @@ def test_migration_from_zookeeper_3_4_reports_an_unreadable_znode() -> None:
             client.create("/closed", b"2", acl=[make_digest_acl("another", "secret", all=True)])
             client.create("/closed/below", b"3")
             client.stop()
-        for option in ("--dry-run", "--cut-over"):
+        for option in ("--dry-run", "--cutover"):
             with MigrationProcess(old.address, new.address, option) as migration:
                 assert list(migration.report(1)["unreadable"]["first"]) == ["/closed"]
         assert list(tree_of(new)) == ["/"]

@@ -147,7 +147,7 @@ def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
             written, writers.longest_gap_s = writers.writes, 0.0
             writers.stop()
             stopped = time.monotonic()
-            migration.process.send_signal(migration.CUT_OVER)
+            migration.process.send_signal(migration.CUTOVER)
             free = wait_for_line(migration, "writers may start on the target")
             writers.resume_at(new.address)
             printed, _ = migration.process.communicate(timeout=DEADLINE_S)
@@ -160,7 +160,7 @@ def move(old: Server, new: Server, znodes: int) -> dict[str, Any]:
     return {
         "copied_s": round(copied - started, 1),
         "writes_at_the_source": written,
-        "cut_over_s": round(free - stopped, 2),
+        "cutover_s": round(free - stopped, 2),
         "longest_gap_of_a_client_s": round(writers.longest_gap_s, 2),
         "source_read_again_s": round(check_running - free, 1),
         "total_without_following_s": round(copied - started + check_running - stopped, 1),

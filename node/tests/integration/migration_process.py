@@ -19,7 +19,7 @@ DEADLINE_S = 120
 class MigrationProcess:
     """A running `raftkeeper migrate` command."""
 
-    CUT_OVER = signal.SIGUSR1
+    CUTOVER = signal.SIGUSR1
 
     def __init__(
         self, source: str, target: str, *options: str, auth: tuple[str, str] = AUTH
@@ -61,7 +61,7 @@ class MigrationProcess:
 
     def cut_over(self) -> dict[str, Any]:
         """Trigger the cutover, and return the report of a successful migration."""
-        self.process.send_signal(self.CUT_OVER)
+        self.process.send_signal(self.CUTOVER)
         return self.report(0)
 
     def report(self, code: int) -> dict[str, Any]:

@@ -382,7 +382,7 @@ def test_largest_znode_is_restored_and_migrated_or_fails_the_dry_run(tmp_path: P
             assert "/big needs a request of" in run(*command, "--dry-run", code=1)[1]
         assert "was replaced" in run(*restore, *admin(target), "--sha256=ab", code=1)[1]
         for command in (
-            (*migrate, f"{target.host}:{target.port}", "--cut-over"),
+            (*migrate, f"{target.host}:{target.port}", "--cutover"),
             (*restore, *admin(target), "--yes"),
         ):
             run(*command)

@@ -98,10 +98,10 @@ ROWS: list[Row | list[Row]] = [
     ("restore", "/ --zxid {zxid} --to-backup {directory}/earlier", 0, "earlier"),
     ("history", "/app", 0, "/app/config"),
     ("restore", "/deleted --zxid {zxid} --yes", 0, "/deleted"),
-    ("migrate", f"{{source}} {TO_TARGET} --path /app --cut-over", 0, "target matches"),
+    ("migrate", f"{{source}} {TO_TARGET} --path /app --cutover", 0, "target matches"),
     (
         "migrate",
-        f"{{source}} {TO_TARGET} --path /lock --cut-over --admin-port {{admin_port}}",
+        f"{{source}} {TO_TARGET} --path /lock --cutover --admin-port {{admin_port}}",
         0,
         "target matches",
     ),

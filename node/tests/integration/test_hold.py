@@ -134,7 +134,7 @@ def test_every_kind_of_import_releases_an_ensemble_that_starts_held(
             source = stack.enter_context(Node(tmp_path / "source"))
             with RawClient(source.port, 60).handshake() as client:
                 client.create("/0")
-            command = ["migrate", source.address, target.address, "--cut-over"]
+            command = ["migrate", source.address, target.address, "--cutover"]
         with RawClient(target.port, 60) as client, pytest.raises((EOFError, ConnectionResetError)):
             client.handshake()
         assert CliRunner().invoke(app, command, catch_exceptions=False).exit_code == 0

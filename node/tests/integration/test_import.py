@@ -37,7 +37,7 @@ class Target:
     def __init__(self, node: Node, client: KazooClient, directory: Path) -> None:
         self.node = node
         self.client = client
-        self.cut_over_file = directory / "cut-over"
+        self.cutover_file = directory / "cutover"
         self.result_file = directory / "result"
         self.processes: list[subprocess.Popen[bytes]] = []
 
@@ -51,7 +51,7 @@ class Target:
         return self.processes[-1]
 
     def follow(self, source: str) -> subprocess.Popen[bytes]:
-        options = ("--auth", ":".join(AUTH), "--cut-over-file", self.cut_over_file)
+        options = ("--auth", ":".join(AUTH), "--cutover-file", self.cutover_file)
         return self.start("migrate", source, "--resume", "--znode-copy", *options)
 
     def result(self, process: subprocess.Popen[bytes], code: int) -> dict[str, Any]:
@@ -94,7 +94,7 @@ def test_killed_import_resumes_and_completes_once(
     first.kill()
     old.delete("/app/config")
     old.create("/app/later", b"later")
-    target.cut_over_file.write_text("true")
+    target.cutover_file.write_text("true")
     assert "verified" in target.result(target.follow(address), 0)["message"]
     assert read_tree(target.client) == read_tree(old)
     assert target.record()["phase"] == "complete"
@@ -120,7 +120,7 @@ def test_import_stays_incomplete_after_a_failed_verification(
     old.create("/app/hidden", acl=[make_digest_acl("somebody", "else", all=True)])
     process = target.follow(address)
     target.wait(lambda record: "the cutover will fail" in record.get("message", ""))
-    target.cut_over_file.write_text("true")
+    target.cutover_file.write_text("true")
     result = target.result(process, 1)
     assert result == {
         "error": "the copy is incomplete: /app/hidden could not be read",

@@ -72,9 +72,9 @@ def test_source_changes_are_copied_until_the_cutover(both: tuple[str, str]) -> N
         assert new.last_zxid > old.last_zxid
     assert report["done"]
     assert report["ephemerals"] == {"count": 1, "first": {"/app/member": ""}}
-    cut_over = report["cut_over"]
-    assert cut_over["source_digest"] == cut_over["target_digest"]
-    assert cut_over["znodes"] == 10, "including /zookeeper"
+    cutover = report["cutover"]
+    assert cutover["source_digest"] == cutover["target_digest"]
+    assert cutover["znodes"] == 10, "including /zookeeper"
 
 
 @pytest.fixture
@@ -106,12 +106,12 @@ def test_migration_resumes_after_an_interrupt(
             old.create("/app/after-target", b"2")
             old.delete("/app/config")
             migration.process.send_signal(signal.SIGINT)
-            assert migration.report(3)["cut_over"] is False
+            assert migration.report(3)["cutover"] is False
         old.create("/app/between", b"3")
         with MigrationProcess(address(source), address(target)) as rejected:
             assert rejected.process.wait(60) == 1
             assert "the target already has znodes under /, such as app" in rejected.stderr()
-        with MigrationProcess(address(source), address(target), "--resume", "--cut-over") as last:
+        with MigrationProcess(address(source), address(target), "--resume", "--cutover") as last:
             assert last.report(0)["done"]
         with client_of(address(target)) as new:
             assert read_tree(new) == read_tree(old)
@@ -128,7 +128,7 @@ def test_writes_to_the_target_by_other_clients_are_reported(standalone: tuple[No
             new.set("/app/config", b"theirs")
             new.delete("/app/secret/below")
             new.create("/early")
-            migration.process.send_signal(migration.CUT_OVER)
+            migration.process.send_signal(migration.CUTOVER)
             report = migration.report(1)
             assert "another client changed /app/config" in migration.stderr()
             assert "writers may start" not in migration.stderr()
@@ -144,7 +144,7 @@ def test_writes_to_the_target_by_other_clients_are_reported(standalone: tuple[No
             source.start()
             assert migration.process.wait(DEADLINE_S) == 1
         assert new.exists("/second"), "a reconnect must not discard it"
-        options = "--resume", "--cut-over"
+        options = "--resume", "--cutover"
         with MigrationProcess(address(source), address(target), *options) as migration:
             migration.report(0)
         assert read_tree(new) == read_tree(old)
@@ -162,18 +162,18 @@ def test_resume_overwrites_only_an_unfinished_migration(standalone: tuple[Node, 
         for path in ("/a/old", "/b/old", "/c/old"):
             old.create(path, makepath=True)
         new.create("/c/own", makepath=True)
-        for mode in ("--dry-run", "--cut-over"):
+        for mode in ("--dry-run", "--cutover"):
             code, errors = migrate("/c", mode, "--resume")
             assert (code, "already has znodes under /c" in errors) == (1, True)
         with MigrationProcess(address(source), address(target), "--path", "/a") as killed:
             killed.follow()
-        assert "unfinished migration of /a" in migrate("/b", "--cut-over")[1]
-        assert migrate("/a", "--cut-over", "--resume")[0] == 0
+        assert "unfinished migration of /a" in migrate("/b", "--cutover")[1]
+        assert migrate("/a", "--cutover", "--resume")[0] == 0
         new.create("/a/own")
-        assert migrate("/a", "--cut-over", "--resume")[0] == 0
-        assert migrate("/a", "--cut-over")[0] == 1
-        assert migrate("/b", "--cut-over", "--resume")[0] == 0
-        assert migrate("/a", "--cut-over", "--resume")[0] == 1
+        assert migrate("/a", "--cutover", "--resume")[0] == 0
+        assert migrate("/a", "--cutover")[0] == 1
+        assert migrate("/b", "--cutover", "--resume")[0] == 0
+        assert migrate("/a", "--cutover", "--resume")[0] == 1
         assert all(map(new.exists, ("/a/old", "/a/own", "/b/old", "/c/own")))
 
 
@@ -196,7 +196,7 @@ def test_migration_fails_without_superuser_credentials_or_the_token_file(tmp_pat
         with MigrationProcess(*ends, "--dry-run") as rejected:
             assert rejected.process.wait(60) == 1
             assert "requires a superuser" in rejected.stderr()
-        with MigrationProcess(*ends, "--cut-over", "--target-auth", "digest:super:secret") as done:
+        with MigrationProcess(*ends, "--cutover", "--target-auth", "digest:super:secret") as done:
             assert done.report(0)["done"]
         assert source.terminate() == 0
         assert not (tmp_path / "a" / "data" / "superuser-token").exists()
@@ -229,7 +229,7 @@ def test_migration_resumes_after_the_tool_and_target_leader_are_killed(
             leader = ensemble.nodes[ensemble.leader()]
             leader.kill()
             old.set("/deep", b"y")
-            migration.process.send_signal(migration.CUT_OVER)
+            migration.process.send_signal(migration.CUTOVER)
             wait_until(lambda: "the cutover was refused" in migration.stderr())
             leader.start()
             assert migration.cut_over()["done"]
@@ -245,7 +245,7 @@ def test_migration_succeeds_when_the_source_allows_only_three_connections(tmp_pa
     with Node(tmp_path / "a", **few) as source, Node(tmp_path / "b") as target:
         with client_of(address(source)) as old:
             populate(old)
-            with MigrationProcess(address(source), address(target), "--cut-over") as migration:
+            with MigrationProcess(address(source), address(target), "--cutover") as migration:
                 assert migration.report(0)["done"]
             expected = read_tree(old)
         with client_of(address(target)) as new:
@@ -260,7 +260,7 @@ def test_unreadable_znodes_are_reported_and_fail_the_migration(
     with client_of(address(source)) as old:
         old.create("/open", b"1")
         old.create("/closed", b"2", acl=[make_digest_acl("another", "secret", all=True)])
-        for options in (["--dry-run"], ["--cut-over"]):
+        for options in (["--dry-run"], ["--cutover"]):
             with MigrationProcess(address(source), address(target), *options) as migration:
                 report = migration.report(1)
                 assert "writers may start" not in migration.stderr()
@@ -309,10 +309,10 @@ def test_subtree_is_migrated_with_its_missing_parents(
         old.create("/shop/one/a", b"1", makepath=True)
         old.create("/shop/two", b"2")
         new.create("/own", b"3")
-        options = ("--path", "/shop/one", "--cut-over")
+        options = ("--path", "/shop/one", "--cutover")
         with MigrationProcess(address(source), address(target), *options) as migration:
-            assert migration.report(0)["cut_over"]["znodes"] == 2
-            assert "type cutover" not in migration.stderr(), "--cut-over must not prompt"
+            assert migration.report(0)["cutover"]["znodes"] == 2
+            assert "type cutover" not in migration.stderr(), "--cutover must not prompt"
         assert sorted(read_tree(new)) == ["/", "/own", "/shop", "/shop/one", "/shop/one/a"]
 
 
@@ -331,7 +331,7 @@ async def test_cutover_fails_while_clients_write_to_the_source(
 
         async with TcpProxy(("127.0.0.1", source.port)) as proxy:
             monkeypatch.setattr(proxy.forward.open, "wait", write)
-            plan = MigrationOptions(Server(proxy.address), Server(address(target)), cut_over=True)
+            plan = MigrationOptions(Server(proxy.address), Server(address(target)), cutover=True)
             with pytest.raises(ClientError, match=r"still changing \(most recently /app\)"):
                 await ZnodeCopy(plan, print).run()
 
@@ -348,7 +348,7 @@ async def test_source_write_after_cutover_fails_the_migration(
             if "writers may start" in message:
                 old.set("/app", b"still here")
 
-        plan = MigrationOptions(Server(address(source)), Server(address(target)), cut_over=True)
+        plan = MigrationOptions(Server(address(source)), Server(address(target)), cutover=True)
         outcome = await ZnodeCopy(plan, write_late).run()
     assert not outcome.is_done
     assert "written on the source" in outcome.as_text()
@@ -364,7 +364,7 @@ def test_source_and_target_can_use_different_certificate_authorities(tmp_path: P
         ends = f"127.0.0.1:{source.tls_port}", f"127.0.0.1:{target.tls_port}"
         ours = ("--ca", str(source.authority.file))
         for theirs, code in ((target, 0), (source, 1)):
-            options = (*ours, "--target-ca", str(theirs.authority.file), "--cut-over", "--resume")
+            options = (*ours, "--target-ca", str(theirs.authority.file), "--cutover", "--resume")
             with MigrationProcess(*ends, *options) as migration:
                 assert migration.process.wait(100) == code, migration.stderr()
                 assert ("cannot verify the certificate" in migration.stderr()) == (code == 1)
@@ -380,5 +380,5 @@ def test_resume_needs_no_source_after_a_complete_migration(standalone: tuple[Nod
         assert unfinished.process.wait(DEADLINE_S) == 1
         assert f"cannot reach {stopped}" in unfinished.stderr()
     for addresses in (source, stopped):
-        with MigrationProcess(addresses, target, "--resume", "--cut-over") as migration:
+        with MigrationProcess(addresses, target, "--resume", "--cutover") as migration:
             assert migration.report(0)["done"]

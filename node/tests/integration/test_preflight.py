@@ -74,10 +74,10 @@ def test_acl_scheme_that_the_target_lacks_must_be_accepted(
     ):
         old.create("/a", acl=[make_digest_acl("a", "b", all=True)])
         command = ["migrate", source.address, target.address]
-        for option in ("--dry-run", "--cut-over"):
+        for option in ("--dry-run", "--cutover"):
             assert main([*command, option]) == 1
             assert "[digest]" in capsys.readouterr().err
-        assert main([*command, "--resume", "--cut-over", "--accept", "digest"]) == 0
+        assert main([*command, "--resume", "--cutover", "--accept", "digest"]) == 0
 
 
 def test_only_the_typed_word_requests_a_cutover_and_a_refused_one_can_be_repeated(

@@ -226,7 +226,7 @@ class ToolLoop(SimEventLoop):
 
 
 class Tool:
-    """One process of `raftkeeper migrate --resume --cut-over`."""
+    """One process of `raftkeeper migrate --resume --cutover`."""
 
     def __init__(self, world: Cutover) -> None:
         self.machine = MachineLoop(world.loop, self._guard)

@@ -83,13 +83,13 @@ async def test_znode_copy_admits_clients_only_after_cutover(world: World) -> Non
     await reach(world, "Pending", "Job zoo-import is starting")
     pod = start_pod(world, "zoo-import")
     record(world, pod, "following")
-    await reach(world, "ReadyForCutOver")
+    await reach(world, "ReadyForCutover")
     assert "annotations" not in pod["metadata"]
 
-    world.want(bootstrap={"import": SOURCE | {"cutOver": True}})
+    world.want(bootstrap={"import": SOURCE | {"cutover": True}})
     await reach(world, "CuttingOver")
     pod = world.controllers.of("pods")[pod["metadata"]["name"]]
-    assert pod["metadata"]["annotations"] == {labels.CUT_OVER: "true"}
+    assert pod["metadata"]["annotations"] == {labels.CUTOVER: "true"}
     finish(world, pod, 4, {"error": "/lock is still changing", "cutover_failed": True})
     await world.controllers.tick(seconds=600)
     await reach(world, "Failed", "/lock is still changing")
@@ -97,7 +97,7 @@ async def test_znode_copy_admits_clients_only_after_cutover(world: World) -> Non
     world.want(bootstrap={"import": SOURCE})
     await reach(world, "Pending", "Job zoo-import is starting")
     pod = start_pod(world, "zoo-import")
-    world.want(bootstrap={"import": SOURCE | {"cutOver": True}})
+    world.want(bootstrap={"import": SOURCE | {"cutover": True}})
     record(world, pod, "cutting over")
     await reach(world, "CuttingOver")
     assert not admits_clients(world)
@@ -118,7 +118,7 @@ async def test_znode_copy_admits_clients_only_after_cutover(world: World) -> Non
 
 
 async def test_takeover_that_dies_during_its_cutover_is_replaced_at_once(world: World) -> None:
-    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutover": True}})
     await reach(world, "Pending", "Job zoo-import is starting")
     pod = start_pod(world, "zoo-import")
     record(world, pod, "cutting over")
@@ -133,14 +133,14 @@ async def test_takeover_that_dies_during_its_cutover_is_replaced_at_once(world: 
     record(world, pod, "cutting over")
     finish(world, pod, 1, {"error": "The source serves again", "cutover_failed": True})
     await world.controllers.tick(seconds=600)
-    await reach(world, "Failed", "the cut-over failed: The source serves again")
+    await reach(world, "Failed", "the cutover failed: The source serves again")
 
 
 @pytest.mark.parametrize("event", ["none", "pod dies", "spec changes"])
 async def test_refused_cutover_keeps_its_job_and_can_be_requested_again(
     world: World, event: str
 ) -> None:
-    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutover": True}})
     await reach(world, "Pending", "Job zoo-import is starting")
     record(world, pod := start_pod(world, "zoo-import"), "refused")
     await reach(world, "Failed", "refused. To request it again")
@@ -148,15 +148,15 @@ async def test_refused_cutover_keeps_its_job_and_can_be_requested_again(
         finish(world, pod, 137, {})
     if event == "spec changes":
         world.want(
-            bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True, "accept": ["sasl"]}}
+            bootstrap={"import": {"ensemble": TAKEOVER, "cutover": True, "accept": ["sasl"]}}
         )
     await world.controllers.tick(seconds=600)
     await reach(world, "Failed", "refused. To request it again")
     world.want(bootstrap={"import": {"ensemble": TAKEOVER}})
     await reach(world, "Pending", "Job zoo-import is starting")
     record(world, start_pod(world, "zoo-import"), "following")
-    await reach(world, "ReadyForCutOver")
-    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True}})
+    await reach(world, "ReadyForCutover")
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutover": True}})
     await reach(world, "CuttingOver")
 
 
@@ -181,7 +181,7 @@ async def test_import_without_its_clients_is_neither_undone_nor_completed(
 
 
 async def test_source_that_comes_back_is_reported(world: World) -> None:
-    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutOver": True}})
+    world.want(bootstrap={"import": {"ensemble": TAKEOVER, "cutover": True}})
     await reach(world, "Pending", "Job zoo-import is starting")
     record(world, start_pod(world, "zoo-import"), "complete")
     await reach(world, "Completed")
@@ -207,14 +207,14 @@ async def test_import_from_volumes_asks_for_the_outage_only_after_a_rehearsal(wo
     await reach(world, "Failed", "permission denied")
     await reach(world, "Pending", "waiting for Jobs")
     finish(world, start_pod(world, "zoo-import-1"), 0, {})
-    await reach(world, "ReadyForCutOver")
+    await reach(world, "ReadyForCutover")
 
 
 async def test_import_uses_the_source_volume_with_the_most_recent_data(world: World) -> None:
     mounts = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "zk-2"}}]}
     body = {"kind": "Pod", "metadata": {"namespace": SPACE, "name": "old-2"}, "spec": mounts}
     world.api.put(body, status={"phase": "Running"})
-    world.want(bootstrap={"import": VOLUMES | {"cutOver": True}})
+    world.want(bootstrap={"import": VOLUMES | {"cutover": True}})
     await reach(world, "Pending", "waiting for Jobs")
     for member in range(3):
         finish(world, start_pod(world, f"zoo-import-{member}"), 0, {})

@@ -88,7 +88,7 @@ def test_importer_accepts_a_user_certificate_for_any_name_of_the_client_service(
 
 def test_import_job_digest_ignores_the_cutover_field() -> None:
     before = digest_of(importing({"ensemble": SOURCE}))
-    assert digest_of(importing({"ensemble": SOURCE, "cutOver": True}, replicas=5)) == before
+    assert digest_of(importing({"ensemble": SOURCE, "cutover": True}, replicas=5)) == before
     assert digest_of(importing({"ensemble": {"servers": ["other:2181"]}})) != before
     overrides = {"spec": {"nodeSelector": {"pool": "tools"}}}
     assert digest_of(importing({"ensemble": SOURCE}, jobPodTemplate=overrides)) != before
@@ -109,7 +109,7 @@ def test_network_policy_admits_the_importer_only_during_an_import() -> None:
 
 
 def test_clients_are_routed_to_the_members_before_the_import_releases_them() -> None:
-    """The operator is too slow to take part in the cut-over."""
+    """The operator is too slow to take part in the cutover."""
     cluster = importing({"ensemble": SOURCE}, services={"members": {}})
     assert list(wanted_objects(cluster)) == list(wanted_objects(replace(cluster, importing=False)))
 

@@ -64,7 +64,7 @@ class ImportWorld(World):
         self.began_held = True
         """False if the cluster adopted the volumes of an ensemble that was created without an import."""
         self.must_cancel = False
-        """True from a failed cut-over until the user cancels it."""
+        """True from a failed cutover until the user cancels it."""
 
     @property
     def request(self) -> ImportRequest:
@@ -79,9 +79,9 @@ class ImportWorld(World):
     def held(self) -> bool:
         return self.began_held and not self.complete
 
-    def set_cut_over(self, *, requested: bool) -> None:
+    def set_cutover(self, *, requested: bool) -> None:
         self.must_cancel &= requested
-        want(self, import_request=replace(self.request, cut_over=requested))
+        want(self, import_request=replace(self.request, cutover=requested))
 
     def tick(self) -> None:
         super().tick()
@@ -114,13 +114,13 @@ class ImportWorld(World):
             self.finish(importer, problem="taken over")
         elif self.members and importer.expected != (self.positions[importer.selected],):
             self.finish(importer, problem="the source has run since")
-        elif not self.members and (record.phase == "copying" or not job.cut_over):
+        elif not self.members and (record.phase == "copying" or not job.cutover):
             self.record = replace(record, phase="following")
         elif self.request.takeover and record.phase == "following":
             self.record = replace(record, phase="cutting over")
         elif not self.members and not self.request.takeover and self.source_running:
-            self.finish(importer, problem="still changing", cut_over_failed=True)
-            self.must_cancel = self.request.cut_over and importer in self.importers.values()
+            self.finish(importer, problem="still changing", cutover_failed=True)
+            self.must_cancel = self.request.cutover and importer in self.importers.values()
         else:
             self.record = replace(record, phase="complete")
 
@@ -143,7 +143,7 @@ class ImportWorld(World):
             is_held=self.held,
         )
         jobs = (replace(i.job, current=i.spec == self.spec) for i in self.importers.values())
-        in_use = self.members and self.source_running and self.request.cut_over
+        in_use = self.members and self.source_running and self.request.cutover
         imports = ObservedImport(tuple(jobs), ("zookeeper-0",) if in_use else ())
         return replace(state, ensemble=ensemble, imports=imports)
 
@@ -158,10 +158,10 @@ class ImportWorld(World):
         elif state.previous.completed_import is not None:
             raise InvariantViolation(f"a completed import became {status.phase}")
         following = self.record is not None and self.record.phase == "following"
-        if status.phase == "ReadyForCutOver" and not (self.members or following):
-            raise InvariantViolation("ReadyForCutOver is reported before the copy has finished")
+        if status.phase == "ReadyForCutover" and not (self.members or following):
+            raise InvariantViolation("ReadyForCutover is reported before the copy has finished")
         if self.members and (
-            status.phase == "ReadyForCutOver" or "stop these" in str(status.message)
+            status.phase == "ReadyForCutover" or "stop these" in str(status.message)
         ):
             jobs = state.imports.jobs
             if sum(job.is_rehearsal and job.succeeded for job in jobs) != self.members:
@@ -185,13 +185,13 @@ class ImportWorld(World):
                     self._check_start(position)
                 importer = self._create(COPY)
                 importer.selected, importer.expected = member, position
-            case acts.RequestCutOver(_, uid):
-                if fresh and not self.request.cut_over:
-                    raise InvariantViolation("the cut-over is started without a request")
+            case acts.RequestCutover(_, uid):
+                if fresh and not self.request.cutover:
+                    raise InvariantViolation("the cutover is started without a request")
                 if fresh and self.must_cancel:
-                    raise InvariantViolation("a failed cut-over is retried")
+                    raise InvariantViolation("a failed cutover is retried")
                 importer = self._with_uid(uid)
-                importer.job = replace(importer.job, cut_over=True)
+                importer.job = replace(importer.job, cutover=True)
             case acts.DeleteImportJob(_, uid):
                 self.must_cancel &= fresh
                 self.zombies.append(self.importers.pop(self._with_uid(uid).job.member))
@@ -199,7 +199,7 @@ class ImportWorld(World):
                 super()._change_kubernetes(action, late=late, fresh=fresh)
 
     def _check_volumes_are_free(self, *, fresh: bool) -> None:
-        if fresh and (self.source_running or not self.request.cut_over):
+        if fresh and (self.source_running or not self.request.cutover):
             raise InvariantViolation("the volumes are read before the source has been stopped")
 
     def _check_start(self, position: tuple[int, ...]) -> None:
@@ -238,7 +238,7 @@ class ImportRun(Run):
         running = [one for one in world.importers.values() if not one.job.finished_ms]
         match kind:
             case "cut over":
-                world.set_cut_over(requested=number % 3 > 0)
+                world.set_cutover(requested=number % 3 > 0)
             case "source":
                 world.source_running = number % 3 == 0
             case "kill importer" if running:
@@ -252,27 +252,27 @@ class ImportRun(Run):
                 pass
 
     def converge(self) -> int:
-        """Stop the source, request a cut-over, and reconcile until the cluster converges.
+        """Stop the source, request a cutover, and reconcile until the cluster converges.
 
-        If an earlier cut-over has failed, cancel it first.
+        If an earlier cutover has failed, cancel it first.
         """
         world = self.world
         world.source_running = False
         copy = world.importers.get(COPY)
-        if copy is not None and copy.job.cut_over_failed:
-            world.set_cut_over(requested=False)
+        if copy is not None and copy.job.cutover_failed:
+            world.set_cutover(requested=False)
             self._cancelling = True
         else:
-            world.set_cut_over(requested=True)
+            world.set_cutover(requested=True)
         return super().converge()
 
     _cancelling = False
 
     def step(self, *, dies: bool = False) -> acts.Plan:
         plan = super().step(dies=dies)
-        if self._cancelling and plan.reason == "AwaitingCutOver":
+        if self._cancelling and plan.reason == "AwaitingCutover":
             self._cancelling = False
-            self.world.set_cut_over(requested=True)
+            self.world.set_cutover(requested=True)
         return plan
 
     def check_converged(self) -> None:

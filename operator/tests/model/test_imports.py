@@ -40,22 +40,22 @@ def run_until(run: ImportRun, reason: str) -> None:
 
 
 def migrate(members: int, decide: Decide = decide) -> ImportRun:
-    """Run an import in which the user first requests a cut-over while the source is still active.
+    """Run an import in which the user first requests a cutover while the source is still active.
 
-    That cut-over must not complete. The user cancels it, stops the source and cuts over again.
+    That cutover must not complete. The user cancels it, stops the source and cuts over again.
     """
     run = ImportRun(ImportWorld(first_desired(3, ()), members), decide)
     world = run.world
-    run_until(run, "AwaitingCutOver")
-    world.set_cut_over(requested=True)
+    run_until(run, "AwaitingCutover")
+    world.set_cutover(requested=True)
     for _ in range(30):
         run.step(dies=True)
         world.tick()
     assert not world.complete
-    world.set_cut_over(requested=False)
-    run_until(run, "AwaitingCutOver")
+    world.set_cutover(requested=False)
+    run_until(run, "AwaitingCutover")
     world.source_running = False
-    world.set_cut_over(requested=True)
+    world.set_cutover(requested=True)
     run_until(run, "Reconciled")
     run.check_converged()
     return run
@@ -79,24 +79,24 @@ def test_recreated_cluster_does_not_repeat_a_completed_import(members: int) -> N
 def test_import_never_starts_on_an_ensemble_that_admits_clients(members: int) -> None:
     run = ImportRun(ImportWorld(first_desired(3, ()), members), decide)
     run.world.began_held = run.world.source_running = False
-    run.world.set_cut_over(requested=True)
+    run.world.set_cutover(requested=True)
     run_until(run, "ImportFailed")
     assert not run.world.importers
 
 
 @pytest.mark.parametrize("is_canceled", [False, True])
-def test_takeover_that_dies_during_the_cut_over_has_a_successor(*, is_canceled: bool) -> None:
+def test_takeover_that_dies_during_the_cutover_has_a_successor(*, is_canceled: bool) -> None:
     run = ImportRun(world := ImportWorld(first_desired(3, ()), 0, takeover=True), decide)
-    run_until(run, "AwaitingCutOver")
-    world.set_cut_over(requested=True)
+    run_until(run, "AwaitingCutover")
+    world.set_cutover(requested=True)
     run.step()
     world.tick()
     assert world.record is not None
     assert world.record.phase == "cutting over"
     run.move("kill importer", 0)
-    world.set_cut_over(requested=not is_canceled)
+    world.set_cutover(requested=not is_canceled)
     run.step()
-    run_until(run, "AwaitingCutOver" if is_canceled else "Reconciled")
+    run_until(run, "AwaitingCutover" if is_canceled else "Reconciled")
     assert world.complete != is_canceled
 
 
@@ -109,17 +109,17 @@ def ignore_volume_users(state: ObservedState) -> ObservedState:
     return replace(state, imports=replace(state.imports, volume_users=()))
 
 
-def assume_cut_over(state: ObservedState) -> ObservedState:
+def assume_cutover(state: ObservedState) -> ObservedState:
     assert state.desired.import_request is not None
-    request = replace(state.desired.import_request, cut_over=True)
+    request = replace(state.desired.import_request, cutover=True)
     return replace(state, desired=replace(state.desired, import_request=request))
 
 
 @pytest.mark.parametrize(
     ("members", "distort", "error"),
     [
-        (0, assume_cut_over, "without a request"),
-        (0, lambda state: with_jobs(state, cut_over_failed=False), "failed cut-over is retried"),
+        (0, assume_cutover, "without a request"),
+        (0, lambda state: with_jobs(state, cutover_failed=False), "failed cutover is retried"),
         (3, ignore_volume_users, "before the source has been stopped"),
         (3, lambda state: with_jobs(state, position=()), "not known to be the most recent"),
     ],
@@ -150,7 +150,7 @@ def test_import_converges_after_random_events(
     run = ImportRun(world, decide)
     try:
         if is_running:
-            run_until(run, "AwaitingCutOver")
+            run_until(run, "AwaitingCutover")
         for kind, number in moves:
             run.move(kind, number)
         run.converge()

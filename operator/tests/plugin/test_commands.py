@@ -341,33 +341,33 @@ def importing(phase: str, *then: str) -> Resources:
     stale = {"observedGeneration": 3, "import": {"phase": "Failed", "message": "an old error"}}
     later = [{"observedGeneration": 4, "import": {"phase": p, "message": "why"}} for p in then]
     api = Resources({"observedGeneration": 3, "import": {"phase": phase}}, [stale, *later])
-    api.clusters["zoo"]["spec"]["bootstrap"] = {"import": {"cutOver": False}}
+    api.clusters["zoo"]["spec"]["bootstrap"] = {"import": {"cutover": False}}
     return api
 
 
 def test_cutover_ignores_stale_status_and_reports_the_final_result() -> None:
-    api = importing("ReadyForCutOver", "CuttingOver", "Completed")
+    api = importing("ReadyForCutover", "CuttingOver", "Completed")
     assert "import Completed: why" in output_of(api, "cutover", "zoo")
-    assert api.changed == {"bootstrap": {"import": {"cutOver": True}}}
+    assert api.changed == {"bootstrap": {"import": {"cutover": True}}}
     with pytest.raises(RequestFailed, match="why"):
-        output_of(importing("ReadyForCutOver", "Failed"), "cutover", "zoo")
+        output_of(importing("ReadyForCutover", "Failed"), "cutover", "zoo")
     with pytest.raises(RequestFailed, match="why"):
         output_of(
-            importing("ReadyForCutOver", "AwaitingClients", "ClientsMissing"), "cutover", "zoo"
+            importing("ReadyForCutover", "AwaitingClients", "ClientsMissing"), "cutover", "zoo"
         )
 
 
 def test_cutover_is_not_requested_during_the_initial_copy() -> None:
     api = importing("Copying")
-    with pytest.raises(RequestFailed, match="is in phase Copying, expected ReadyForCutOver"):
+    with pytest.raises(RequestFailed, match="is in phase Copying, expected ReadyForCutover"):
         output_of(api, "cutover", "zoo")
     assert not api.changed
 
 
 def test_cutover_can_be_canceled_only_before_it_completes() -> None:
-    api = importing("Failed", "Pending", "ReadyForCutOver")
-    assert "ReadyForCutOver" in output_of(api, "cutover", "zoo", "--cancel")
-    assert api.changed == {"bootstrap": {"import": {"cutOver": False}}}
+    api = importing("Failed", "Pending", "ReadyForCutover")
+    assert "ReadyForCutover" in output_of(api, "cutover", "zoo", "--cancel")
+    assert api.changed == {"bootstrap": {"import": {"cutover": False}}}
     with pytest.raises(RequestFailed, match="already completed"):
         output_of(importing("CuttingOver", "Completed"), "cutover", "zoo", "--cancel")
 

@@ -326,7 +326,7 @@
   message: import cannot be removed before it has completed
 - case: import without a source
   kind: RaftKeeperCluster
-  spec: {bootstrap: {import: {cutOver: true}}}
+  spec: {bootstrap: {import: {cutover: true}}}
   message: exactly one of ensemble and volumes must be set
 - case: takeover and znode copy
   kind: RaftKeeperCluster

@@ -52,7 +52,7 @@ PROGRESS_INTERVAL_S = 30.0
 """Interval between progress lines when standard error is not a terminal."""
 
 POLL_S = 0.1
-"""Interval between reads of --cut-over-file. It is short because any delay lengthens the write pause."""
+"""Interval between reads of --cutover-file. It is short because any delay lengthens the write pause."""
 
 ZNODE_COPY_LOSSES = (
     "Sessions, ephemeral znodes, locks, watches and quotas will be lost. Container and TTL znodes"
@@ -279,15 +279,15 @@ def migrate(
             "znodes on the target that do not exist on the source. Does nothing after a complete migration.",
         ),
     ] = False,
-    cut_over: Annotated[
+    cutover: Annotated[
         bool,
         typer.Option(
-            "--cut-over",
+            "--cutover",
             help="Cut over as soon as the initial copy is complete. Exits if the preflight fails. For a "
             "znode copy, stop all writes to the source first.",
         ),
     ] = False,
-    cut_over_file: Annotated[
+    cutover_file: Annotated[
         Path | None, typer.Option(hidden=True, help="Cut over when this file contains `true`.")
     ] = None,
     dry_run: Annotated[
@@ -332,15 +332,15 @@ def migrate(
     if not new.identities and new.fetch_token is None:
         new = replace(new, identities=old.identities)
     options = MigrationOptions(
-        old, new, path, resume, dry_run, cut_over, verify_source=not skip_source_check
+        old, new, path, resume, dry_run, cutover, verify_source=not skip_source_check
     )
-    preflight = Preflight(new, log, old, source_config, accept or (), is_unattended=cut_over)
+    preflight = Preflight(new, log, old, source_config, accept or (), is_unattended=cutover)
     if new_ensemble is not None:
         if znode_copy or path != "/":
             raise typer.BadParameter("--stop-command excludes --znode-copy and --path")
         new_shadow = partial(Shadow, verify_digest=not ignore_digest)
         takeover = Takeover(new_ensemble(old, source_config), preflight, log, new_shadow)
-        _run_takeover(takeover, options, cut_over_file, result_file, as_json=as_json)
+        _run_takeover(takeover, options, cutover_file, result_file, as_json=as_json)
     try:
         reason = "you selected it" if znode_copy else asyncio.run(why_no_takeover(old, path))
     except CannotReach:
@@ -356,18 +356,18 @@ def migrate(
             f"If its quorum port is closed, pass --znode-copy. {ZNODE_COPY_LOSSES}.",
         )
     log(f"making a znode copy, because {reason}. {ZNODE_COPY_LOSSES}")
-    _run_znode_copy(ZnodeCopy(options, log), preflight, cut_over_file, result_file, as_json=as_json)
+    _run_znode_copy(ZnodeCopy(options, log), preflight, cutover_file, result_file, as_json=as_json)
 
 
 def _run_takeover(
     takeover: Takeover,
     options: MigrationOptions,
-    cut_over_file: Path | None,
+    cutover_file: Path | None,
     result_file: Path | None,
     *,
     as_json: bool,
 ) -> NoReturn:
-    if options.cut_over:
+    if options.cutover:
         takeover.cut_over()
 
     was_released_earlier = False
@@ -399,7 +399,7 @@ def _run_takeover(
 
     unverified = "the target serves, so do not start ZooKeeper. Check that the clients have arrived"
     try:
-        summary = asyncio.run(_run(steps(), takeover, cut_over_file))
+        summary = asyncio.run(_run(steps(), takeover, cutover_file))
     except ClientsMissing as error:
         finish(EXIT_CLIENTS_MISSING, f"{error}. {error.hint}".rstrip())
     except ClientError as error:
@@ -425,7 +425,7 @@ def _run_takeover(
 def _run_znode_copy(
     migration: ZnodeCopy,
     preflight: Preflight,
-    cut_over_file: Path | None,
+    cutover_file: Path | None,
     result_file: Path | None,
     *,
     as_json: bool,
@@ -433,7 +433,7 @@ def _run_znode_copy(
     outcome, dry_run = migration.outcome, migration.options.dry_run
     try:
         summary = asyncio.run(
-            _run(supervised.run_copy(migration, preflight), migration, cut_over_file)
+            _run(supervised.run_copy(migration, preflight), migration, cutover_file)
         )
     except ClientError as error:
         log(f"raftkeeper: {error}")
@@ -467,7 +467,7 @@ def _finish(
 
 
 async def _run(
-    steps: Coroutine[Any, Any, str], migration: AnyMigration, cut_over_file: Path | None
+    steps: Coroutine[Any, Any, str], migration: AnyMigration, cutover_file: Path | None
 ) -> str | None:
     """Return the result of `steps`, or None if they were interrupted."""
     loop = asyncio.get_running_loop()
@@ -481,8 +481,8 @@ async def _run(
     if os.isatty(0):
         loop.add_reader(0, _read_line, migration)
     helpers = [asyncio.create_task(_show_progress(migration))]
-    if cut_over_file is not None:
-        helpers.append(asyncio.create_task(_await_request(migration, cut_over_file)))
+    if cutover_file is not None:
+        helpers.append(asyncio.create_task(_await_request(migration, cutover_file)))
     with suppress(asyncio.CancelledError):  # `asyncio.run` cancels the helpers
         return await work
     return None

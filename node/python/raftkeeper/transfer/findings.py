@@ -133,7 +133,7 @@ class Outcome:
             **{name: getattr(findings, name) for name in COUNTERS},
             **{name: _named_as_json(getattr(findings, name)) for name in PATH_CATEGORIES},
             "reconciliation": findings.reconciliation and findings.reconciliation.as_json(),
-            "cut_over": cutover is not None
+            "cutover": cutover is not None
             and {
                 "znodes": cutover.znodes,
                 "source_digest": f"{cutover.source_digest:016x}",

@@ -105,7 +105,7 @@ class Deployment(Lifetime):
 
     def release(self, tool: MigrationProcess) -> None:
         """Cut over, and return as soon as the target serves."""
-        tool.process.send_signal(tool.CUT_OVER)
+        tool.process.send_signal(tool.CUTOVER)
         wait_until(lambda: "the target serves" in tool.stderr() or tool.check_running())
 
     def _execute(self, verb: str, argument: str) -> bool:

@@ -211,7 +211,7 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
         with application(site.address) as app:
             for position, fault, message in faults:
                 site.on_command = at_command(position, partial(fault, tool))
-                tool.process.send_signal(tool.CUT_OVER)
+                tool.process.send_signal(tool.CUTOVER)
                 assert tool.process.wait(300) == (1 if message else -signal.SIGKILL)
                 if message:
                     assert re.search(f"{message}.*The source serves again", tool.stderr())
@@ -225,7 +225,7 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
 
 def test_source_that_comes_back_is_reported(tmp_path: Path) -> None:
     with Deployment(tmp_path, LATEST) as site:
-        site.migrate("--cut-over").report(0)
+        site.migrate("--cutover").report(0)
         assert site.migrate("--resume").report(0)["done"]
         assert not any(member.running for member in site.source.members)
         site.source.start()
@@ -247,10 +247,10 @@ def test_refusals_leave_the_source_serving_and_missing_clients_fail(tmp_path: Pa
 
             tool = site.migrate("--watch", "100s").follow()
             site.on_command = lambda *_: False
-            tool.process.send_signal(tool.CUT_OVER)
+            tool.process.send_signal(tool.CUTOVER)
             wait_until(lambda: "the cutover was refused" in tool.stderr() or tool.check_running())
             site.on_command = lambda *_: None
-            tool.process.send_signal(tool.CUT_OVER)
+            tool.process.send_signal(tool.CUTOVER)
             wait_until(lambda: "no stopped server comes back" in tool.stderr())
             (stopped,) = (member for member in site.source.members if not member.running)
             stopped.launch()
@@ -259,11 +259,11 @@ def test_refusals_leave_the_source_serving_and_missing_clients_fail(tmp_path: Pa
 
             tool = site.migrate("--resume").follow()
             site.on_command = at_command(0, lambda: time.sleep(4.5))
-            tool.process.send_signal(tool.CUT_OVER)
+            tool.process.send_signal(tool.CUTOVER)
             assert tool.process.wait(120) == 1
             assert re.search("the first stop took.*The source serves again", tool.stderr())
 
-            report = site.migrate("--resume", "--cut-over").report(4)
+            report = site.migrate("--resume", "--cutover").report(4)
         finally:
             client.stop()
             client.close()

@@ -90,7 +90,7 @@ def test_what_only_the_operator_uses_is_hidden() -> None:
         build_reference(),
         *map(help_text, ["", "migrate", "console", "backup create", "restore"]),
     ]
-    hidden = r"^\W*import\b|--(result-file|bootstrap-only|cut-over-file|exit-with-stdin)"
+    hidden = r"^\W*import\b|--(result-file|bootstrap-only|cutover-file|exit-with-stdin)"
     assert re.findall(hidden, "\n".join(texts), re.MULTILINE) == []
 
 

@@ -91,7 +91,7 @@ EFFECTS: dict[type, Effect] = {
     plans.ExpandVolume: pod_actions.expand_volume,
     plans.InspectSource: import_actions.inspect_source,
     plans.StartImport: import_actions.start_import,
-    plans.RequestCutOver: import_actions.request_cut_over,
+    plans.RequestCutover: import_actions.request_cutover,
     plans.DeleteImportJob: import_actions.delete_import_job,
     **dict.fromkeys(get_args(plans.MembershipAction), member_actions.change_membership),
     plans.TransferLeadership: member_actions.transfer,

@@ -10,7 +10,7 @@ from raftkeeper_operator.clients.resources import JOBS, PODS
 from raftkeeper_operator.decide.plan import (
     DeleteImportJob,
     InspectSource,
-    RequestCutOver,
+    RequestCutover,
     StartImport,
 )
 from raftkeeper_operator.manifests.import_job import (
@@ -49,12 +49,12 @@ async def start_import(context: ActionContext, action: StartImport) -> None:
     await _create(context, job)
 
 
-async def request_cut_over(context: ActionContext, action: RequestCutOver) -> None:
-    """Request the cut-over by annotating the importer's pod.
+async def request_cutover(context: ActionContext, action: RequestCutover) -> None:
+    """Request the cutover by annotating the importer's pod.
 
     The importer reads the annotation through the Kubernetes downward API.
     """
-    patch = {"metadata": {"uid": action.uid, "annotations": {labels.CUT_OVER: "true"}}}
+    patch = {"metadata": {"uid": action.uid, "annotations": {labels.CUTOVER: "true"}}}
     await context.clients.kube.patch(PODS, context.namespace, action.pod, patch)
 
 

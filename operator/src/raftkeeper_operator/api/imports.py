@@ -18,7 +18,7 @@ Port = Annotated[int, Field(ge=1, le=65535)]
 ImportPhase = Literal[
     "Pending",
     "Copying",
-    "ReadyForCutOver",
+    "ReadyForCutover",
     "CuttingOver",
     "Failed",
     "AwaitingClients",
@@ -45,7 +45,7 @@ class SourceTls(ApiModel):
 class Takeover(ApiModel):
     """A ZooKeeper StatefulSet to take over, so that applications keep running with their sessions.
 
-    The cut-over scales the StatefulSet to zero, and points its client Service at this cluster.
+    The cutover scales the StatefulSet to zero, and points its client Service at this cluster.
     """
 
     stateful_set: ObjectName
@@ -71,7 +71,7 @@ class Takeover(ApiModel):
 
 
 class SourceEnsemble(ApiModel):
-    """A running ensemble to import from. The importer copies its changes until the cut-over.
+    """A running ensemble to import from. The importer copies its changes until the cutover.
 
     A ZooKeeper ensemble needs either takeover or znodeCopy. Other sources get a znode copy.
     """
@@ -145,7 +145,7 @@ class SourceVolumes(ApiModel):
 class ImportSpec(ApiModel):
     """The source from which to initialize a new cluster. The source's data is never modified.
 
-    The cluster admits no clients until the cut-over has been verified. See
+    The cluster admits no clients until the cutover has been verified. See
     docs/migrating/kubernetes.md.
     """
 
@@ -173,11 +173,11 @@ class ImportSpec(ApiModel):
 
     `clients` completes a takeover although sessions have not resumed, which those of ClickHouse never do.
     """
-    cut_over: bool = False
+    cutover: bool = False
     """Finish the import and admit clients. Except in a takeover, stop all writers of the source first.
 
     Source volumes are not copied until this field is true and no other pod uses them. Setting it back to
-    false cancels a cut-over that has not completed.
+    false cancels a cutover that has not completed.
     """
 
 
@@ -190,4 +190,4 @@ class ImportStatus(ApiModel):
     """Number of znodes copied."""
     message: str | None = None
     last_failure: str | None = None
-    """The error of the last failed Job, kept until the phase is Copying, ReadyForCutOver or Completed."""
+    """The error of the last failed Job, kept until the phase is Copying, ReadyForCutover or Completed."""

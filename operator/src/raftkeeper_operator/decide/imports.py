@@ -12,12 +12,12 @@ completion in a Kubernetes object is not enough to prevent that:
 Instead, the importer records its completion in the ensemble's own replicated state, and that record fences every other
 importer. The operator reads it from the leader. Creating or deleting a Job is therefore safe at any time:
 
-    ensemble copy Job: copying ──► following ── cutOver ──► verifying ──► record complete, hold lifted ◄─┐
-    volumes  one rehearsal Job per member ── cutOver ──► one inspection Job per member ──► copy Job ─────┘
+    ensemble copy Job: copying ──► following ── cutover ──► verifying ──► record complete, hold lifted ◄─┐
+    volumes  one rehearsal Job per member ── cutover ──► one inspection Job per member ──► copy Job ─────┘
 
-A failed Job is replaced after a delay, unless it failed during the cut-over. A failed cut-over usually means that a
+A failed Job is replaced after a delay, unless it failed during the cutover. A failed cutover usually means that a
 client is still writing to the source. A retry could succeed between two of those writes, and the later writes would
-be lost. A takeover Job that dies during its cut-over is replaced at once, because its successor restores the source.
+be lost. A takeover Job that dies during its cutover is replaced at once, because its successor restores the source.
 """
 
 from collections.abc import Iterable
@@ -29,7 +29,7 @@ from raftkeeper_operator.decide.plan import (
     DeleteImportJob,
     InspectSource,
     Plan,
-    RequestCutOver,
+    RequestCutover,
     StartImport,
     act,
     wait,
@@ -39,7 +39,7 @@ from raftkeeper_operator.observe.observed_import import COPY, ImportJob, ImportR
 
 STARTING: Final = "StartingImport"
 COPYING: Final = "Importing"
-AWAITING_CUT_OVER: Final = "AwaitingCutOver"
+AWAITING_CUTOVER: Final = "AwaitingCutover"
 CUTTING_OVER: Final = "CuttingOver"
 FAILED: Final = "ImportFailed"
 COMPLETED: Final = "ImportCompleted"
@@ -50,10 +50,10 @@ SOURCE_RESTARTED: Final = "SourceRestarted"
 RETRY_MS: Final = 30_000
 """How long a failed import Job is kept before it is replaced."""
 AWAITING_RECHECK_MS: Final = 10_000
-"""Reconcile interval while waiting for the user to request the cut-over, which may take days."""
-HOW_TO_CUT_OVER: Final = "then set spec.bootstrap.import.cutOver to true"
+"""Reconcile interval while waiting for the user to request the cutover, which may take days."""
+HOW_TO_CUT_OVER: Final = "then set spec.bootstrap.import.cutover to true"
 HOW_TO_REPEAT: Final = (
-    ". To request it again, set spec.bootstrap.import.cutOver to false and then to true"
+    ". To request it again, set spec.bootstrap.import.cutover to false and then to true"
 )
 
 
@@ -126,21 +126,21 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
     """Delete import Jobs that have failed or are outdated, and report each failure until its Job is deleted."""
     observed = facts.state.imports
     jobs, copy = observed.jobs, observed.job(COPY)
-    if not request.cut_over:
-        begun = (job for job in jobs if job.cut_over or job.cut_over_failed)
-        if plan := _delete(facts, begun, STARTING, "the cut-over was canceled"):
+    if not request.cutover:
+        begun = (job for job in jobs if job.cutover or job.cutover_failed)
+        if plan := _delete(facts, begun, STARTING, "the cutover was canceled"):
             return plan
-    if copy is not None and copy.cut_over_failed:
+    if copy is not None and copy.cutover_failed:
         return wait(
             FAILED,
-            f"the cut-over failed: {copy.problem}. To resume following the source, set "
-            "spec.bootstrap.import.cutOver to false",
+            f"the cutover failed: {copy.problem}. To resume following the source, set "
+            "spec.bootstrap.import.cutover to false",
             target=copy.name,
         )
     record = facts.state.ensemble.import_record if facts.state.ensemble else None
     # Only this Job knows that the request was refused. A replacement would cut over, perhaps days later.
-    is_ending = copy is not None and (copy.finished_ms or (copy.cut_over and not copy.current))
-    if is_ending and request.cut_over and record is not None and record.phase == "refused":
+    is_ending = copy is not None and (copy.finished_ms or (copy.cutover and not copy.current))
+    if is_ending and request.cutover and record is not None and record.phase == "refused":
         return wait(FAILED, record.message + HOW_TO_REPEAT)
     is_early = _may_be_running(facts, request)
     why = "the source may be running" if is_early else "the source has stopped"
@@ -169,7 +169,7 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
 
 def _may_be_running(facts: Facts, request: ImportRequest) -> bool:
     """Return whether the import is from volumes, and their servers are not known to have stopped."""
-    return bool(request.members and (not request.cut_over or facts.state.imports.volume_users))
+    return bool(request.members and (not request.cutover or facts.state.imports.volume_users))
 
 
 def _delete(facts: Facts, jobs: Iterable[ImportJob], reason: str, why: str) -> Plan | None:
@@ -180,18 +180,18 @@ def _delete(facts: Facts, jobs: Iterable[ImportJob], reason: str, why: str) -> P
 
 
 def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
-    """Report the progress of the copy Job, and pass the cut-over request on to its pod."""
-    if request.cut_over and not request.members and job.pod and not job.cut_over:
+    """Report the progress of the copy Job, and pass the cutover request on to its pod."""
+    if request.cutover and not request.members and job.pod and not job.cutover:
         return act(
-            RequestCutOver(job.pod, job.pod_uid), CUTTING_OVER, "starting the cut-over", job.pod
+            RequestCutover(job.pod, job.pod_uid), CUTTING_OVER, "starting the cutover", job.pod
         )
     record = ensemble.import_record
     if job.problem or record is None or record.pod != job.pod:
         why = f"is not running: {job.problem}" if job.problem else "is starting"
         return wait(STARTING, f"Job {job.name} {why}", target=job.name)
     if record.phase == "refused":
-        return wait(FAILED, record.message + HOW_TO_REPEAT * request.cut_over, target=job.name)
-    if request.cut_over:
+        return wait(FAILED, record.message + HOW_TO_REPEAT * request.cutover, target=job.name)
+    if request.cutover:
         return wait(CUTTING_OVER, record.message or "cutting over", target=job.name)
     if record.phase != "following":
         return wait(COPYING, record.message or "copying", target=job.name)
@@ -201,7 +201,7 @@ def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
         else "Sessions, ephemeral znodes and quotas will be lost. Stop all writers of the source"
     )
     return wait(
-        AWAITING_CUT_OVER,
+        AWAITING_CUTOVER,
         f"{record.message}. {first}, {HOW_TO_CUT_OVER}",
         target=job.name,
         recheck_ms=AWAITING_RECHECK_MS,
@@ -217,7 +217,7 @@ def _rehearse(facts: Facts, ensemble: Ensemble, request: ImportRequest) -> Plan:
             STARTING, f"the source volumes are in use by {', '.join(users)}; stop these pods"
         )
     return wait(
-        AWAITING_CUT_OVER,
+        AWAITING_CUTOVER,
         f"stop all members of the source, {HOW_TO_CUT_OVER}",
         recheck_ms=AWAITING_RECHECK_MS,
     )

@@ -307,7 +307,7 @@ class StartImport(Action):
 
 
 @dataclass(frozen=True, slots=True)
-class RequestCutOver(Action):
+class RequestCutover(Action):
     """Tell the importer pod to cut over (verify and finish the import)."""
 
     pod: str

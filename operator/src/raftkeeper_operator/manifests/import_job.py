@@ -42,7 +42,7 @@ SOURCE_TLS_DIR: Final = "/etc/raftkeeper/source-tls"
 SOURCE_CONFIG_DIR: Final = "/etc/raftkeeper/source-config"
 QUORUM_TLS_DIR: Final = "/etc/raftkeeper/quorum-tls"
 REQUEST_DIR: Final = "/etc/raftkeeper/request"
-CUT_OVER_FILE: Final = "cut-over"
+CUTOVER_FILE: Final = "cutover"
 ZOOKEEPER_GROUPS: Final = (1000, 1001)
 """IDs of the groups that own the data volumes in the official and Bitnami ZooKeeper images."""
 
@@ -92,14 +92,14 @@ def source_claims(member: SourceMember) -> list[str]:
 def import_digest(cluster: ClusterContext, template: Object) -> str:
     """Return a digest of the settings that import Jobs are built from, used to detect outdated Jobs.
 
-    The cut-over request and the list of target pods are excluded, because changing them does not
+    The cutover request and the list of target pods are excluded, because changing them does not
     make a Job outdated.
     """
     command = _Command([])
     _add_target(command, cluster, ())
     if takeover := _takeover(cluster):
         _add_takeover(command, cluster, takeover)
-    source = _spec(cluster).model_dump(mode="json", exclude={"cut_over"})
+    source = _spec(cluster).model_dump(mode="json", exclude={"cutover"})
     return digest([source, _pod(cluster, template, command)])
 
 
@@ -186,11 +186,11 @@ def _read_ensemble(source: SourceEnsemble) -> _Command:
     command = _Command(["migrate", ",".join(source.servers), "--resume"])
     if source.znode_copy:
         command.arguments.append("--znode-copy")
-    command.arguments.append(f"--cut-over-file={REQUEST_DIR}/{CUT_OVER_FILE}")
-    # The operator requests the cut-over by annotating the Job's pod. Mount that annotation as a file, which the
+    command.arguments.append(f"--cutover-file={REQUEST_DIR}/{CUTOVER_FILE}")
+    # The operator requests the cutover by annotating the Job's pod. Mount that annotation as a file, which the
     # kubelet keeps up to date, so that the running importer sees the request.
-    request = {"fieldPath": f"metadata.annotations['{labels.CUT_OVER}']"}
-    items = [{"path": CUT_OVER_FILE, "fieldRef": request}]
+    request = {"fieldPath": f"metadata.annotations['{labels.CUTOVER}']"}
+    items = [{"path": CUTOVER_FILE, "fieldRef": request}]
     command.mount("request", REQUEST_DIR, {"downwardAPI": {"items": items}})
     if name := source.config_map_name:
         command.mount("source-config", SOURCE_CONFIG_DIR, {"configMap": {"name": name}})

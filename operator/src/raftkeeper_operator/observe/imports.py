@@ -51,7 +51,7 @@ async def read_import(kube: Kube, cluster: ClusterContext, template: Object) -> 
         )
         if source and get_field(source, "spec", "replicas"):
             return ObservedImport(jobs, restarted=name_of(source))
-    if spec.volumes is None or not (spec.cut_over and cluster.importing):
+    if spec.volumes is None or not (spec.cutover and cluster.importing):
         return ObservedImport(jobs)
     users = await volume_users(kube, cluster.namespace, spec.volumes.members)
     return ObservedImport(jobs, tuple(sorted(users)))
@@ -74,13 +74,13 @@ async def _read_job(kube: Kube, body: Object, wanted: str) -> ImportJob:
         current=annotation(body, labels.IMPORT_DIGEST) == wanted and bool(controller_of(body)),
         pod=name_of(pod),
         pod_uid=uid_of(pod),
-        cut_over=bool(annotation(pod, labels.CUT_OVER)),
+        cutover=bool(annotation(pod, labels.CUTOVER)),
         problem=str(result.get("error") or job.problem),
         finished_ms=_finished_ms(body, pod) if job.done else 0,
         # An inspection Job reports its log position only in its pod's termination message. If the pod is gone, the
         # result is lost, so treat the Job as failed.
         succeeded=job.succeeded and (bool(position) or is_rehearsal or not member),
-        cut_over_failed=bool(result.get("cutover_failed")),
+        cutover_failed=bool(result.get("cutover_failed")),
         position=position,
         server=str(result.get("server") or ""),
     )

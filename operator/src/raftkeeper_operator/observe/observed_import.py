@@ -13,11 +13,11 @@ COPY: Final = -1
 class ImportRequest:
     """The normalized `spec.bootstrap.import`."""
 
-    cut_over: bool = False
+    cutover: bool = False
     members: int = 0
     """Number of source members whose volumes are listed, or 0 if the source is a running ensemble."""
     takeover: bool = False
-    """Whether the importer takes over the source, which it stops at the cut-over."""
+    """Whether the importer takes over the source, which it stops at the cutover."""
     accepts_missing_clients: bool = False
 
 
@@ -51,14 +51,14 @@ class ImportJob:
     pod: str = ""
     """Name of the Job's pod, or '' if there is none."""
     pod_uid: str = ""
-    cut_over: bool = False
+    cutover: bool = False
     """Whether the pod has been told to cut over."""
     problem: str = ""
     """Why the Job failed or is not running. Empty if there is no problem."""
     finished_ms: int = 0
     """Time at which the Job ended, or 0 if it has not."""
     succeeded: bool = False
-    cut_over_failed: bool = False
+    cutover_failed: bool = False
     position: tuple[int, ...] = ()
     """The log position of the inspected source member. A greater value means more recent data."""
     server: str = ""
@@ -71,7 +71,7 @@ class ObservedImport:
 
     jobs: tuple[ImportJob, ...] = ()
     volume_users: tuple[str, ...] = ()
-    """Names of non-import pods that mount a source volume. Empty until the cut-over is requested."""
+    """Names of non-import pods that mount a source volume. Empty until the cutover is requested."""
     restarted: str = ""
     """Name of the StatefulSet that a takeover has stopped for good, if it has been scaled up again."""
 

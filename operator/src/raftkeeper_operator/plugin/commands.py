@@ -115,20 +115,20 @@ def restart(context: CommandContext, name: str) -> None:
 
 
 def cut_over(context: CommandContext, name: str, *, cancel: bool, timeout_s: float) -> None:
-    """Request or cancel the cut-over of an import, and wait for the result."""
+    """Request or cancel the cutover of an import, and wait for the result."""
     cluster = context.api.get(CLUSTERS, name)
     spec = ((cluster.get("spec") or {}).get("bootstrap") or {}).get("import")
     if spec is None:
         raise RequestFailed(f"{name} has no spec.bootstrap.import")
     before = views.read_status(cluster).import_ or ImportStatus(phase="Pending")
-    if not (cancel or spec.get("cutOver") or before.phase in {"ReadyForCutOver", "Completed"}):
+    if not (cancel or spec.get("cutover") or before.phase in {"ReadyForCutover", "Completed"}):
         raise RequestFailed(
             f"cannot cut over: the import into {name} is in phase {before.phase}, expected "
-            f"ReadyForCutOver; keep using the source, and see `kubectl raftkeeper status {name}`"
+            f"ReadyForCutover; keep using the source, and see `kubectl raftkeeper status {name}`"
         )
-    change = {"bootstrap": {"import": {"cutOver": not cancel}}}
+    change = {"bootstrap": {"import": {"cutover": not cancel}}}
     generation = context.api.change_spec(CLUSTERS, name, change)["metadata"]["generation"]
-    final = {"Completed", "ClientsMissing", "ReadyForCutOver" if cancel else "Failed"}
+    final = {"Completed", "ClientsMissing", "ReadyForCutover" if cancel else "Failed"}
 
     def poll() -> ImportStatus | None:
         found = views.read_status(context.api.get(CLUSTERS, name))
@@ -138,12 +138,12 @@ def cut_over(context: CommandContext, name: str, *, cancel: bool, timeout_s: flo
         )
 
     what = "was not canceled" if cancel else "did not finish"
-    result = context.wait(poll, timeout_s, f"the cut-over {what}")
+    result = context.wait(poll, timeout_s, f"the cutover {what}")
     if result.phase in {"Failed", "ClientsMissing"}:
         raise RequestFailed(str(result.message))
     if cancel and result.phase == "Completed":
         raise RequestFailed(
-            f"cannot cancel the cut-over: it has already completed, and {name} admits clients"
+            f"cannot cancel the cutover: it has already completed, and {name} admits clients"
         )
     context.console.print(views.show_import(result))
 

@@ -22,7 +22,7 @@ PIPE_WIDTH = 100_000
 TRANSFER_TIMEOUT_S = 60.0
 PLAN_TIMEOUT_S = 1_800.0
 BACKUP_TIMEOUT_S = 3_600.0
-CUT_OVER_TIMEOUT_S = 1_800.0
+CUTOVER_TIMEOUT_S = 1_800.0
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -105,9 +105,9 @@ def build_parser() -> argparse.ArgumentParser:
     cutover = add("cutover", "finish an import; unless it is a takeover, stop the writers first")
     cutover.add_argument("name", help="cluster name")
     cutover.add_argument(
-        "--cancel", action="store_true", help="cancel a cut-over that has not completed"
+        "--cancel", action="store_true", help="cancel a cutover that has not completed"
     )
-    _add_timeout(cutover, CUT_OVER_TIMEOUT_S)
+    _add_timeout(cutover, CUTOVER_TIMEOUT_S)
 
     _add_backup(add("backup", "create an on-demand backup"))
     _add_console(add("console", "open the web console, which runs in a temporary pod"))

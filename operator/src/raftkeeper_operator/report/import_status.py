@@ -11,7 +11,7 @@ from raftkeeper_operator.observe.observed_state import ObservedState
 PHASES: Final[dict[str, ImportPhase]] = {
     imports.STARTING: "Pending",
     imports.COPYING: "Copying",
-    imports.AWAITING_CUT_OVER: "ReadyForCutOver",
+    imports.AWAITING_CUTOVER: "ReadyForCutover",
     imports.CUTTING_OVER: "CuttingOver",
     imports.FAILED: "Failed",
 }
@@ -45,4 +45,4 @@ def _last_failure(state: ObservedState, phase: ImportPhase) -> str:
     for job in state.imports.jobs:
         if job.finished_ms and not job.succeeded and job.problem:
             return job.problem
-    return "" if phase in {"Copying", "ReadyForCutOver"} else state.previous.import_failure
+    return "" if phase in {"Copying", "ReadyForCutover"} else state.previous.import_failure

@@ -17,7 +17,7 @@ from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import CLUSTERS, STATEFUL_SETS
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.imports import AWAITING_CUT_OVER, COPYING
+from raftkeeper_operator.decide.imports import AWAITING_CUTOVER, COPYING
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.target_template import ROLLOUT_RESTART_IGNORED
 from raftkeeper_operator.observe.fields import Object, condition, get_field, name_of, uid_of
@@ -37,7 +37,7 @@ from raftkeeper_operator.report.verdict import Verdict, merge_conditions, with_s
 
 log = structlog.get_logger(__name__)
 
-NOT_BLOCKED = frozenset({Reason.HIBERNATED, Reason.UPGRADE_QUEUED, AWAITING_CUT_OVER, COPYING})
+NOT_BLOCKED = frozenset({Reason.HIBERNATED, Reason.UPGRADE_QUEUED, AWAITING_CUTOVER, COPYING})
 """Plan reasons that can last for hours in normal operation.
 
 They are excluded from the blocked-plan metric, so they do not trigger its alert.

@@ -122,7 +122,7 @@ class StatefulSetControl:
         patch = {"metadata": {"annotations": {IMPORTER: self._importer, TARGET: target}}}
         objects = [("statefulsets", self.name), *[("services", self.service)] * bool(self.service)]
         async with self.api.session() as session:
-            # Undoing the cut-over to another target, which may have been released, would restart stale servers.
+            # Undoing the cutover to another target, which may have been released, would restart stale servers.
             for kind, name in objects:
                 found = await self._call(session, "GET", kind, name)
                 recorded = found["metadata"].get("annotations", {})
@@ -194,7 +194,7 @@ class StatefulSetControl:
         if pods != (listed := list(map(_pod, self.members))):
             return f"has the pods {pods}, but the source lists {listed}. List every pod, in order"
         if not spec.get("volumeClaimTemplates"):
-            return "has no volumeClaimTemplates, so an aborted cut-over could lose its data. Use znodeCopy"
+            return "has no volumeClaimTemplates, so an aborted cutover could lose its data. Use znodeCopy"
         if spec.get("persistentVolumeClaimRetentionPolicy", {}).get("whenScaled") == "Delete":
             return "deletes the volumes of stopped pods. Set persistentVolumeClaimRetentionPolicy.whenScaled to Retain"
         if spec["template"]["spec"].get("terminationGracePeriodSeconds") == 0:
@@ -205,7 +205,7 @@ class StatefulSetControl:
         found = await self._call(session, "GET", "statefulsets", self.name)
         if found["metadata"]["generation"] != self._generation:
             raise ClientError(
-                f"someone else changed StatefulSet {self.name} during the cut-over. Suspend its operator,"
+                f"someone else changed StatefulSet {self.name} during the cutover. Suspend its operator,"
                 " autoscaler or GitOps controller"
             )
         return found

@@ -67,7 +67,7 @@ class MigrationOptions:
     """Continue an unfinished migration, which changes and deletes existing znodes on the target."""
     dry_run: bool = False
     """Check both ensembles without writing anything."""
-    cut_over: bool = False
+    cutover: bool = False
     """Cut over as soon as the copy is complete, because the writers have already stopped."""
     verify_source: bool = True
     """Whether to reject a source that is a RaftKeeper 2.x member with connected clients."""
@@ -203,7 +203,7 @@ class ZnodeCopy:
             ClientError: The migration failed before the cutover.
         """
         self._guard, self._permits = guard, permits
-        if self.options.cut_over:
+        if self.options.cutover:
             self.changes.cut_over()
         try:
             await self._run()

@@ -37,7 +37,7 @@ async def test_resume_is_not_suggested_if_the_source_stops_after_cutover(
         if "writers may start on the target" in line:
             source.stop()
 
-    plan = MigrationOptions(source.server, target.server, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, cutover=True)
     outcome = await ZnodeCopy(plan, notify).run()
     assert messages[-1].startswith(f"cannot reach {source.server.addresses}")
     assert "--resume" not in messages[-1]
@@ -78,7 +78,7 @@ async def test_recursive_watch_support_is_probed_at_most_twice(
     supported = iter([False] * losses + [True])
     source.watches = lambda: next(supported)
     messages: list[str] = []
-    plan = MigrationOptions(source.server, target.server, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, cutover=True)
     assert (await ZnodeCopy(plan, messages.append).run()).is_done
     assert any("does not support recursive watches" in line for line in messages) == warned
 

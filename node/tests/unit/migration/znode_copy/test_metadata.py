@@ -126,7 +126,7 @@ async def test_migration_resumes_after_any_interruption(source: FakeServer) -> N
 
             target.call = call
             create(source.client, "/doomed", b"")
-            plan = MigrationOptions(source.server, target.server, resume=True, cut_over=True)
+            plan = MigrationOptions(source.server, target.server, resume=True, cutover=True)
             with suppress(ClientError):
                 await ZnodeCopy(plan, print).run()
             source.client.call(wire.delete_request("/doomed"))
@@ -148,7 +148,7 @@ async def test_import_request_from_an_old_connection_is_rejected(
     assert (await migrate(source, target)).is_done
     delayed = [request for request in requests if wire.buffer(b"/a") in request]
     write(source.client, "/a", b"newer")
-    plan = MigrationOptions(source.server, target.server, resume=True, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, resume=True, cutover=True)
     assert (await ZnodeCopy(plan, print).run()).is_done
     assert {target.client.call(request).error for request in delayed} == {wire.BAD_VERSION}
     assert read(target.client, "/a") == b"newer"

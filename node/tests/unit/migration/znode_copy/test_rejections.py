@@ -20,7 +20,7 @@ async def test_migration_can_resume_after_the_target_disk_fills(
     source: FakeServer, target: FakeServer
 ) -> None:
     reject(target, wire.request(wire.IMPORT, b""), -1)
-    plan = MigrationOptions(source.server, target.server, resume=True, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, resume=True, cutover=True)
     with pytest.raises(ClientError, match=r"cannot be written.*full disk.*--resume to continue"):
         await ZnodeCopy(plan, print).run()
     target.call = target.client.call
@@ -39,7 +39,7 @@ async def test_failed_deletion_on_the_target_is_reported_and_prevents_the_cutove
 
     alter_imports(target, add_child)
     messages: list[str] = []
-    plan = MigrationOptions(source.server, target.server, resume=True, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, resume=True, cutover=True)
     outcome = await ZnodeCopy(plan, messages.append).run()
     assert not outcome.is_done
     assert "/left: deletion failed" in outcome.as_text()
@@ -54,6 +54,6 @@ async def test_read_timeout_is_not_treated_as_deletion(
     messages: list[str] = []
     with pytest.raises(ClientError, match="operation timed out"):
         await ZnodeCopy(
-            MigrationOptions(source.server, target.server, cut_over=True), messages.append
+            MigrationOptions(source.server, target.server, cutover=True), messages.append
         ).run()
     assert not any("writers may start" in line for line in messages)

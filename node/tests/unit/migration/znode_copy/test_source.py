@@ -89,7 +89,7 @@ async def test_source_without_the_zookeeper_znode_is_migrated(
         Reply(wire.OK, names) if request == listing else source.client.call(request)
     )
     create(target.client, "/zookeeper/old", b"old")
-    plan = MigrationOptions(source.server, target.server, cut_over=True)
+    plan = MigrationOptions(source.server, target.server, cutover=True)
     with pytest.raises(ClientError, match="such as zookeeper/old"):
         await supervised.run_copy(ZnodeCopy(plan, print), Preflight(target.server, print))
     assert (await ZnodeCopy(plan, print).run()).is_done
@@ -120,7 +120,7 @@ async def test_raftkeeper_v2_source_must_be_a_single_member_without_clients(
         Server(",".join([source.server.addresses] * addresses)),
         target.server,
         dry_run=dry_run,
-        cut_over=True,
+        cutover=True,
     )
     with pytest.raises(ClientError, match="could no longer fail over"):
         await ZnodeCopy(plan, print).run()
@@ -145,7 +145,7 @@ async def test_raftkeeper_v2_source_must_resolve_to_one_member(
         lambda _, *rest: resolve(host, *rest) + resolve(second, *rest),
     )
     migration = ZnodeCopy(
-        MigrationOptions(Server(f"keepers:{port}"), target.server, cut_over=True), print
+        MigrationOptions(Server(f"keepers:{port}"), target.server, cutover=True), print
     )
     if is_one_host:
         assert (await migration.run()).is_done
@@ -163,7 +163,7 @@ async def test_raftkeeper_v2_source_is_accepted_if_safe_or_checks_are_disabled(
 ) -> None:
     """Reading a standalone server is harmless, because its clients have no other member to fail over to."""
     imitate_raftkeeper(source, mode, clients)
-    plan = MigrationOptions(source.server, target.server, cut_over=True, verify_source=checks)
+    plan = MigrationOptions(source.server, target.server, cutover=True, verify_source=checks)
     assert (await ZnodeCopy(plan, print).run()).is_done
 
 
