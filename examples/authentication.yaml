@@ -9,7 +9,7 @@ stringData:
     admin:replace-this-password
     app:replace-this-password-too
 ---
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: authenticated

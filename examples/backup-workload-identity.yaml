@@ -1,6 +1,6 @@
 # Nightly backups without static keys. Keep the annotation and the schedule for your cloud, and allow the
 # ServiceAccount zoo to use that identity. This is experimental; see docs/operating/backup.md.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: zoo
@@ -12,7 +12,7 @@ spec:
       iam.gke.io/gcp-service-account: zoo-backups@my-project.iam.gserviceaccount.com
       azure.workload.identity/client-id: 00000000-0000-0000-0000-000000000000
 ---
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperBackupSchedule
 metadata:
   name: zoo-s3
@@ -22,7 +22,7 @@ spec:
   destination:
     s3: {bucket: my-backups, prefix: zoo, region: eu-west-1}
 ---
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperBackupSchedule
 metadata:
   name: zoo-gcs
@@ -32,7 +32,7 @@ spec:
   destination:
     gcs: {bucket: my-backups, prefix: zoo}
 ---
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperBackupSchedule
 metadata:
   name: zoo-azure

@@ -2,7 +2,7 @@
 # The Secret s3-credentials must contain AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 # To avoid static keys, see backup-workload-identity.yaml.
 # This file needs the cluster from raftkeepercluster.yaml, and a PersistentVolumeClaim named backups.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperBackupSchedule
 metadata:
   name: zoo-nightly
@@ -21,7 +21,7 @@ spec:
     keepLast: 14
 ---
 # An on-demand backup to a volume.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperBackup
 metadata:
   name: zoo-before-the-move
@@ -34,7 +34,7 @@ spec:
 ---
 # A new cluster restored from that backup. Sessions in the backup, and their ephemeral znodes, remain until they
 # expire.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: zoo-restored

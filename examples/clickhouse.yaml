@@ -9,7 +9,7 @@
 #     - {name: keeper, mountPath: /etc/clickhouse-server/config.d/keeper.xml, subPath: clickhouse.xml}
 #   volumes:
 #   - {name: keeper, configMap: {name: clickhouse-keeper-discovery}}
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: clickhouse-keeper

@@ -5,7 +5,7 @@
 #
 # Any client that can reach the nodes can connect. Combine this with authentication.yaml and
 # `tls: {client: {mode: Required}}`. The operator's certificate then covers the advertised node addresses.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: exposed

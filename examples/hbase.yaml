@@ -1,5 +1,5 @@
 # RaftKeeper as the coordination service for HBase.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: hbase-keeper

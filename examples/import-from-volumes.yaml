@@ -6,7 +6,7 @@
 #   kubectl scale statefulset zookeeper --replicas=0
 #   kubectl raftkeeper cutover keeper     # or set cutover to true
 #   ... start the writers again with the connectString in the ConfigMap keeper-discovery ...
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: keeper

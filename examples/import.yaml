@@ -3,7 +3,7 @@
 #   kubectl apply -f import.yaml
 #   kubectl wait raftkeepercluster/keeper --for=jsonpath='{.status.import.phase}'=ReadyForCutover --timeout=1h
 #   kubectl raftkeeper cutover keeper     # or set cutover to true
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: keeper

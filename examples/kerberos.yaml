@@ -5,7 +5,7 @@
 #     kadmin ktadd -k zookeeper.keytab zookeeper/kerberized-client-$route.NAMESPACE.svc.cluster.local
 #   done
 #   kubectl create secret generic kerberized-keytab --from-file=keytab=zookeeper.keytab
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: kerberized

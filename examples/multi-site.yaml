@@ -1,7 +1,7 @@
 # One of three sites of an ensemble that survives the loss of any datacenter. Apply it in each of the three
 # Kubernetes clusters, and change only localSite. docs/operating/multi-site.md explains the DNS names and
 # the two Secrets.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: zoo

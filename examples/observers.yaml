@@ -1,5 +1,5 @@
 # Three voters and two observers. Observers serve reads and connections, but do not vote.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: observed

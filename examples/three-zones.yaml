@@ -1,6 +1,6 @@
 # One member in each of three zones, which tolerates the loss of any zone. The zone names must match the
 # topology.kubernetes.io/zone label of your nodes.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: zoo

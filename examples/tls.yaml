@@ -3,7 +3,7 @@
 # secretName with:
 #
 #   issuerRef: {name: my-issuer}
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: zoo

@@ -40,7 +40,7 @@ def check_case(api: Api, namespace: str, number: int, case: dict[str, Any]) -> s
     kind = KINDS[case["kind"]]
     name = case.get("name", f"case-{number}")
     body: dict[str, Any] = {
-        "apiVersion": "raftkeeper.io/v1",
+        "apiVersion": "raftkeeper.io/v1beta1",
         "kind": case["kind"],
         "metadata": {"name": name},
         "spec": case["spec"],
@@ -69,7 +69,11 @@ def check_case(api: Api, namespace: str, number: int, case: dict[str, Any]) -> s
 def try_before_bootstrap(api: Api, namespace: str, name: str, case: dict[str, Any]) -> str:
     """Check that the change is accepted before bootstrap, then mark the cluster as bootstrapped."""
     copy_name = f"{name}-copy"
-    body = {"apiVersion": "raftkeeper.io/v1", "kind": case["kind"], "metadata": {"name": copy_name}}
+    body = {
+        "apiVersion": "raftkeeper.io/v1beta1",
+        "kind": case["kind"],
+        "metadata": {"name": copy_name},
+    }
     kind = KINDS[case["kind"]]
     api.create(kind, namespace, {**body, "spec": {"paused": True, **case["from"]}})
     try:

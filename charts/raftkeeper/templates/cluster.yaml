@@ -1,4 +1,4 @@
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   name: {{ .Values.name | default .Release.Name }}
@@ -14,7 +14,7 @@ metadata:
 spec: {{- toYaml .Values.spec | nindent 2 }}
 {{- if .Values.backup.enabled }}
 ---
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperBackupSchedule
 metadata:
   name: {{ .Values.name | default .Release.Name }}

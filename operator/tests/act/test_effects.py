@@ -88,7 +88,7 @@ async def empty(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[Harne
     servers = KeeperServers(Keepers(), tmp_path)
     api.put(
         {
-            "apiVersion": "raftkeeper.io/v1",
+            "apiVersion": "raftkeeper.io/v1beta1",
             "kind": "RaftKeeperCluster",
             "metadata": {"namespace": SPACE, "name": "zoo"},
             "spec": {"replicas": 3, "upgrade": {"minHealthySeconds": 0}},

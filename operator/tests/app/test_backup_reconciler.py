@@ -51,7 +51,7 @@ def observation(
 def put_backup(api: FakeApi, name: str = "b", **metadata: Any) -> Object:
     return api.put(
         {
-            "apiVersion": "raftkeeper.io/v1",
+            "apiVersion": "raftkeeper.io/v1beta1",
             "kind": "RaftKeeperBackup",
             "metadata": {"namespace": "default", "name": name, **metadata},
             "spec": {"cluster": "zoo", "destination": DESTINATION},
@@ -227,7 +227,7 @@ async def test_schedule_creates_one_backup_and_reports_its_next_run(
 ) -> None:
     api.put(
         {
-            "apiVersion": "raftkeeper.io/v1",
+            "apiVersion": "raftkeeper.io/v1beta1",
             "kind": "RaftKeeperBackupSchedule",
             "metadata": {"namespace": "default", "name": "nightly"},
             "spec": {"cluster": "zoo", "schedule": "@daily", "destination": DESTINATION},
@@ -254,7 +254,7 @@ async def test_each_schedule_backs_up_to_its_own_destination(api: FakeApi, kube:
         destination = {"volume": {"claimName": f"claim-{name}"}}
         api.put(
             {
-                "apiVersion": "raftkeeper.io/v1",
+                "apiVersion": "raftkeeper.io/v1beta1",
                 "kind": "RaftKeeperBackupSchedule",
                 "metadata": {"namespace": "default", "name": name},
                 "spec": {"cluster": "zoo", "schedule": "@daily", "destination": destination},
@@ -335,7 +335,7 @@ async def test_earlier_success_does_not_hide_an_invalid_schedule(
     await reconcile_backups(kube, observation())
     api.put(
         {
-            "apiVersion": "raftkeeper.io/v1",
+            "apiVersion": "raftkeeper.io/v1beta1",
             "kind": "RaftKeeperBackupSchedule",
             "metadata": {"namespace": "default", "name": "nightly"},
             "spec": {"cluster": "zoo", "destination": DESTINATION, **spec},
@@ -401,7 +401,7 @@ async def test_schedules_with_long_names_find_their_own_backups(api: FakeApi, ku
     for name in names:
         api.put(
             {
-                "apiVersion": "raftkeeper.io/v1",
+                "apiVersion": "raftkeeper.io/v1beta1",
                 "kind": "RaftKeeperBackupSchedule",
                 "metadata": {"namespace": "default", "name": name},
                 "spec": {"cluster": "zoo", "schedule": "@daily", "destination": DESTINATION},

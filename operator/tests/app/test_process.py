@@ -106,7 +106,7 @@ def start(tmp_path: Path, api: FakeApi) -> Iterator[Callable[..., Operator]]:
 
 def create_cluster(api: FakeApi) -> None:
     meta = {"namespace": "ns", "name": "zoo"}
-    kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
+    kind = {"apiVersion": "raftkeeper.io/v1beta1", "kind": "RaftKeeperCluster"}
     api.put({**kind, "metadata": meta, "spec": {"replicas": 3}})
 
 
@@ -221,7 +221,7 @@ def test_deeply_nested_spec_fails_only_its_own_cluster(
         json.JSONEncoder, "encode", lambda *given: encode(*given).replace('"NESTED"', nested)
     )
     kind, odd = (
-        {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"},
+        {"apiVersion": "raftkeeper.io/v1beta1", "kind": "RaftKeeperCluster"},
         (CLUSTER[0], "tenant", "odd"),
     )
     spec = {"podTemplate": {"spec": {"x": "NESTED"}}}

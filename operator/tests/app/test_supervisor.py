@@ -15,7 +15,7 @@ from raftkeeper_operator.manifests.cluster_context import OperatorContext
 
 
 def put_cluster(api: FakeApi, name: str, **meta: Any) -> Object:
-    kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
+    kind = {"apiVersion": "raftkeeper.io/v1beta1", "kind": "RaftKeeperCluster"}
     return api.put({**kind, "metadata": {"namespace": "ns", "name": name, **meta}, "spec": {}})
 
 

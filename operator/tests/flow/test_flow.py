@@ -166,7 +166,7 @@ async def world(api: FakeApi, kube: Kube, tmp_path: Path) -> AsyncIterator[World
     controllers = Controllers(api, servers)
     api.put(
         {
-            "apiVersion": "raftkeeper.io/v1",
+            "apiVersion": "raftkeeper.io/v1beta1",
             "kind": "RaftKeeperCluster",
             "metadata": {"namespace": SPACE, "name": "zoo", "annotations": {}},
             "spec": {"replicas": 3},

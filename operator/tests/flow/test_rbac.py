@@ -98,7 +98,7 @@ def put_schedule(world: World) -> None:
     """Create a schedule that runs every minute and keeps one backup, so that old backups are deleted."""
     world.api.put(
         {
-            "apiVersion": "raftkeeper.io/v1",
+            "apiVersion": "raftkeeper.io/v1beta1",
             "kind": "RaftKeeperBackupSchedule",
             "metadata": {"namespace": SPACE, "name": "often"},
             "spec": {
@@ -140,6 +140,6 @@ async def restore_another(world: World) -> None:
     # Delete the old cluster's volumes. Otherwise, the operator would adopt them instead of restoring the backup.
     for claim in world.controllers.of("persistentvolumeclaims"):
         world.api.objects.by_key.pop(("persistentvolumeclaims", SPACE, claim))
-    kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
+    kind = {"apiVersion": "raftkeeper.io/v1beta1", "kind": "RaftKeeperCluster"}
     world.api.put({**kind, "metadata": meta, "spec": spec})
     await world.start("")((SPACE, "zoo"))

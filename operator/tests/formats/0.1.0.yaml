@@ -1,5 +1,5 @@
 # Written by freeze.py. Do not edit.
-apiVersion: raftkeeper.io/v1
+apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster
 metadata:
   namespace: ns
@@ -317,7 +317,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: bootstrap
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 00000000-0000-0000-0000-000000000004
@@ -345,7 +345,7 @@ metadata:
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 00000000-0000-0000-0000-000000000004

@@ -18,7 +18,7 @@ async def test_volume_loss_timer_resets_on_node_return_or_operator_restart(
     api: FakeApi, kube: Kube
 ) -> None:
     meta = {"namespace": "ns", "name": "zoo"}
-    kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
+    kind = {"apiVersion": "raftkeeper.io/v1beta1", "kind": "RaftKeeperCluster"}
     api.put({**kind, "metadata": meta, "spec": {"replicas": 3}})["metadata"]["uid"]
     match = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["node1"]}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [match]}]}

@@ -31,7 +31,7 @@ class Harness:
         self.metrics = Metrics("1")
         self.now = 100.0
         self.reporter = Reporter(kube, EventRecorder(kube, "test"), self.metrics, lambda: self.now)
-        kind = {"apiVersion": "raftkeeper.io/v1", "kind": "RaftKeeperCluster"}
+        kind = {"apiVersion": "raftkeeper.io/v1beta1", "kind": "RaftKeeperCluster"}
         self.api.put({**kind, "metadata": {"namespace": NAMESPACE, "name": NAME}, "spec": {}})
 
     def body(self) -> Object:

@@ -56,9 +56,9 @@ PATHS = {
     "servicemonitors": ("/apis/monitoring.coreos.com/v1", True),
     "prometheusrules": ("/apis/monitoring.coreos.com/v1", True),
     "storageclasses": ("/apis/storage.k8s.io/v1", False),
-    "raftkeeperclusters": ("/apis/raftkeeper.io/v1", True),
-    "raftkeeperbackups": ("/apis/raftkeeper.io/v1", True),
-    "raftkeeperbackupschedules": ("/apis/raftkeeper.io/v1", True),
+    "raftkeeperclusters": ("/apis/raftkeeper.io/v1beta1", True),
+    "raftkeeperbackups": ("/apis/raftkeeper.io/v1beta1", True),
+    "raftkeeperbackupschedules": ("/apis/raftkeeper.io/v1beta1", True),
 }
 
 

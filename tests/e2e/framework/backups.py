@@ -42,7 +42,7 @@ def kind_of(suffix: str = "") -> Object:
 
     `suffix` selects a related kind, such as RaftKeeperBackupSchedule.
     """
-    return {"apiVersion": "raftkeeper.io/v1", "kind": f"RaftKeeperBackup{suffix}"}
+    return {"apiVersion": "raftkeeper.io/v1beta1", "kind": f"RaftKeeperBackup{suffix}"}
 
 
 def make_claim(api: Api, namespace: str) -> None:

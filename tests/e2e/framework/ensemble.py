@@ -58,7 +58,7 @@ class Ensemble:
         repository, _, tag = self.image.rpartition(":")
         image = {"repository": repository, "tag": tag}
         body = {
-            "apiVersion": "raftkeeper.io/v1",
+            "apiVersion": "raftkeeper.io/v1beta1",
             "kind": "RaftKeeperCluster",
             "metadata": {"name": self.name},
             "spec": {**DEFAULTS, "image": image, **spec},

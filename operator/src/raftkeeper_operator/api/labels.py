@@ -3,7 +3,7 @@
 from typing import Final
 
 GROUP: Final = "raftkeeper.io"
-VERSION: Final = "v1"
+VERSION: Final = "v1beta1"
 API_VERSION: Final = f"{GROUP}/{VERSION}"
 
 APPLICATION: Final = "raftkeeper"

@@ -6,7 +6,7 @@ A test checks this list against the operator's RBAC rules.
 from dataclasses import dataclass
 from urllib.parse import quote
 
-GROUP = "raftkeeper.io"
+from raftkeeper_operator.api.labels import GROUP, VERSION
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,9 +33,9 @@ class Resource:
         return "/".join(parts)
 
 
-CLUSTERS = Resource(GROUP, "v1", "RaftKeeperCluster", "raftkeeperclusters")
-BACKUPS = Resource(GROUP, "v1", "RaftKeeperBackup", "raftkeeperbackups")
-SCHEDULES = Resource(GROUP, "v1", "RaftKeeperBackupSchedule", "raftkeeperbackupschedules")
+CLUSTERS = Resource(GROUP, VERSION, "RaftKeeperCluster", "raftkeeperclusters")
+BACKUPS = Resource(GROUP, VERSION, "RaftKeeperBackup", "raftkeeperbackups")
+SCHEDULES = Resource(GROUP, VERSION, "RaftKeeperBackupSchedule", "raftkeeperbackupschedules")
 STATEFUL_SETS = Resource("apps", "v1", "StatefulSet", "statefulsets")
 PODS = Resource("", "v1", "Pod", "pods")
 VOLUME_CLAIMS = Resource("", "v1", "PersistentVolumeClaim", "persistentvolumeclaims")

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: backup
     raftkeeper.io/backup: nightly-1
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperBackup
     name: nightly-1
     uid: b1

@@ -11,7 +11,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: bootstrap
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -36,7 +36,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: bootstrap
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c

@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -32,7 +32,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: config
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -144,7 +144,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: members
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -182,7 +182,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: client
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -217,7 +217,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: discovery
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -268,7 +268,7 @@ metadata:
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -351,7 +351,7 @@ metadata:
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -386,7 +386,7 @@ metadata:
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -568,7 +568,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: client-route
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -599,7 +599,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: client-route
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -630,7 +630,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: client-route
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -661,7 +661,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member-service
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -693,7 +693,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member-service
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -725,7 +725,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member-service
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -757,7 +757,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member-service
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -789,7 +789,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member-service
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -821,7 +821,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member-service
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -854,7 +854,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c

@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/managed-by: raftkeeper-operator
     raftkeeper.io/cluster: zoo
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -30,7 +30,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: config
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -110,7 +110,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: members
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -148,7 +148,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: client
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -178,7 +178,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: discovery
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -225,7 +225,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: client-route
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -256,7 +256,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: client-route
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -287,7 +287,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: client-route
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
@@ -319,7 +319,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c

@@ -12,7 +12,7 @@ metadata:
     raftkeeper.io/cluster: zoo
     app.kubernetes.io/component: member
   ownerReferences:
-  - apiVersion: raftkeeper.io/v1
+  - apiVersion: raftkeeper.io/v1beta1
     kind: RaftKeeperCluster
     name: zoo
     uid: 0f0e0d0c
