@@ -4,6 +4,7 @@ The probes use only the four-letter commands `mntr`, `conf` and `envi`. They nee
 ZooKeeper.
 """
 
+import asyncio
 import json
 import re
 import ssl
@@ -14,7 +15,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NamedTuple
 
-from raftkeeper.client.dial import dial
+from raftkeeper.client.dial import open_socket
+from raftkeeper.daemon_threads import start_in_daemon_thread
 from raftkeeper.protocol.addresses import CLIENT_PORT, split_address
 from raftkeeper.protocol.problems import Problem, Runbook
 from raftkeeper.protocol.serving_state import NO_LEADER, ServingState
@@ -125,27 +127,67 @@ class MemberReport:
     problems: tuple[Problem, ...] = ()
 
 
+async def exchange_command(
+    endpoint: tuple[str, int],
+    command: str,
+    timeout_s: float,
+    tls: ssl.SSLContext | None = None,
+    tls_name: str = "",
+) -> str:
+    """Send a four-letter command and return the response. Canceling the call closes its connection.
+
+    Args:
+        endpoint: The server's host and client port.
+        command: The command, such as `srvr`.
+        timeout_s: The limit for connecting, for the TLS handshake, and for each read.
+        tls: The TLS settings, or None for a plaintext port.
+        tls_name: The name that the server's certificate must have, if it is not the endpoint's host.
+
+    Raises:
+        OSError: The connection failed. This includes TimeoutError and ssl.SSLError.
+    """
+    server_name = (tls_name or endpoint[0]) if tls else None
+    sock = await asyncio.wait_for(open_socket(*endpoint), timeout_s)
+    async with asyncio.timeout(timeout_s):
+        reader, writer = await asyncio.open_connection(
+            sock=sock, ssl=tls, server_hostname=server_name
+        )
+    try:
+        writer.write(command.encode())
+        response = b""
+        while len(response) < RESPONSE_BYTES_MAX:
+            chunk = await asyncio.wait_for(reader.read(RESPONSE_BYTES_MAX), timeout_s)
+            if not chunk:  # the server ends its response by closing the connection
+                break
+            response += chunk
+        return response.decode(errors="replace")
+    finally:
+        # An orderly close of a TLS connection would wait for the server.
+        writer.transport.abort()
+
+
 def send_command(
     address: str, command: str, timeout_s: float, tls: ssl.SSLContext | None = None
 ) -> str:
-    """Send a four-letter command and return the response. Raises ProbeError on failure."""
+    """Run `exchange_command` for a blocking caller. Raises ProbeError on failure."""
     try:
         endpoint = split_address(address, CLIENT_PORT)
     except ValueError as error:
         raise ProbeError(str(error)) from None
+
+    def run() -> str:
+        return asyncio.run(exchange_command(endpoint, command, timeout_s, tls))
+
     try:
-        with dial(endpoint, timeout_s, tls) as sock:
-            sock.sendall(command.encode())
-            response = b""
-            while (chunk := sock.recv(65536)) and len(response) < RESPONSE_BYTES_MAX:
-                response += chunk
+        # The caller's thread may already be running an event loop.
+        return start_in_daemon_thread("command", run).result()
     except TimeoutError as error:
         raise ProbeError(
             f"{address} did not respond within {timeout_s:g} s; if this is a TLS port, pass --ca"
         ) from error
     except OSError as error:
-        raise ProbeError(f"cannot reach {address}: {error.strerror or error}") from error
-    return response.decode(errors="replace")
+        reason = error.strerror or str(error) or "it closed the connection"
+        raise ProbeError(f"cannot reach {address}: {reason}") from error
 
 
 def fetch_metrics(

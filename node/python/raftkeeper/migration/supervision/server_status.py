@@ -5,8 +5,7 @@ import re
 import ssl
 from typing import Final
 
-from raftkeeper.client.dial import open_socket
-from raftkeeper.client.health import RESPONSE_BYTES_MAX
+from raftkeeper.client.health import exchange_command
 from raftkeeper.client.session import CONNECT_S, Server
 from raftkeeper.protocol.addresses import format_address
 
@@ -34,31 +33,9 @@ async def ask_server(
     """Send a four-letter command to one address of `server`, and return its response, or '' if there is none."""
     for name in (*server.tls_names, endpoint[0]):
         try:
-            return await _ask(server, endpoint, name, command, timeout_s)
+            return await exchange_command(endpoint, command, timeout_s, server.tls, name)
         except ssl.SSLCertVerificationError:
-            continue
+            continue  # the certificate may have another of the accepted names
         except OSError:
             break
     return ""
-
-
-async def _ask(
-    server: Server, endpoint: tuple[str, int], name: str, command: str, timeout_s: float
-) -> str:
-    # `send_command` cannot be used, because it cannot be canceled, and verifies only the address's own name.
-    sock = await asyncio.wait_for(open_socket(*endpoint), timeout_s)
-    async with asyncio.timeout(timeout_s):
-        reader, writer = await asyncio.open_connection(
-            sock=sock, ssl=server.tls, server_hostname=name if server.tls else None
-        )
-    try:
-        writer.write(command.encode())
-        response = b""
-        while len(response) < RESPONSE_BYTES_MAX:
-            chunk = await asyncio.wait_for(reader.read(RESPONSE_BYTES_MAX), timeout_s)
-            if not chunk:
-                break
-            response += chunk
-        return response.decode(errors="replace")
-    finally:
-        writer.transport.abort()
