@@ -129,6 +129,9 @@ class Report:
         read, expired = counts.pop("znodes_read"), counts.pop("ephemerals_expired")
         counts["system_znodes_added"] = counts["znodes"] - (read - expired)
         skipped = Counter({SERVER_METADATA: len(loaded.skipped), EXPIRED: expired})
+        warnings = [*loaded.warnings, *unsupported_scheme_warnings(state.schemes())]
+        if state.is_digest_inconclusive:
+            warnings.append(INCONCLUSIVE_DIGEST)
         return cls(
             position=loaded.position.text,
             reconciliation=Reconciliation(read + len(loaded.skipped), read - expired, skipped),
@@ -136,11 +139,7 @@ class Report:
             zxid=state.zxid,
             counts=counts,
             files=[str(path) for path in loaded.files],
-            warnings=[
-                *loaded.warnings,
-                *unsupported_scheme_warnings(state.schemes()),
-                *[INCONCLUSIVE_DIGEST] * state.is_digest_inconclusive,
-            ],
+            warnings=warnings,
             sessions=state.ephemeral_owners(LISTED_SESSIONS_MAX),
             keeps_sessions=loaded.keeps_sessions,
         )

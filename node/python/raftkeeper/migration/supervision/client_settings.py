@@ -1,4 +1,8 @@
-"""Compares what clients can observe on the source with the settings of a target member."""
+"""Compares what clients can observe on the source with the settings of a target member.
+
+A difference counts only if it takes something from clients. The target may have a higher limit or an additional
+feature. Every other setting must be equal, so that one that is added to `public_settings` is compared by default.
+"""
 
 import json
 import os
@@ -16,28 +20,49 @@ from raftkeeper.server.settings.public import public_settings
 _ZOOKEEPER_CONNECTIONS_PER_ADDRESS: Final = 60
 """The default of `maxClientCnxns`, which the translator does not carry over."""
 _LIMITS: Final = (
-    "client.connections_max client.connections_per_address_max client.frame_bytes_max session.max_timeout_ms"
-).split()
+    "client.connections_max",
+    "client.connections_per_address_max",
+    "client.frame_bytes_max",
+    "session.max_timeout_ms",
+)
 """Settings that may be higher on the target. A value below 1 sets no fixed limit."""
 _OFFERS: Final = (
-    "client.tls_port client.read_only_mode auth.sasl_users_file auth.kerberos_keytab auth.super_digest "
-    "auth.super_subject auth.super_user features.ttl_nodes"
-).split()
+    "client.tls_port",
+    "client.read_only_mode",
+    "auth.sasl_users_file",
+    "auth.kerberos_keytab",
+    "auth.super_digest",
+    "auth.super_subject",
+    "auth.super_user",
+    "features.ttl_nodes",
+)
 """Features that the target may add."""
 _HARMLESS: Final = (
-    "client.read_only_mode session.min_timeout_ms four_letter.whitelist auth.super_digest auth.super_subject "
-    "auth.super_user features.reconfig features.container_check_interval_ms features.container_unused_ms"
-).split()
+    "client.read_only_mode",
+    "session.min_timeout_ms",
+    "four_letter.whitelist",
+    "auth.super_digest",
+    "auth.super_subject",
+    "auth.super_user",
+    "features.reconfig",
+    "features.container_check_interval_ms",
+    "features.container_unused_ms",
+)
 """Settings whose difference is only a warning, because it locks no application out."""
 _IN_CONF: Final = (
-    "client.plaintext client.tls_port client.connections_per_address_max session.min_timeout_ms session.max_timeout_ms"
-).split()
+    "client.plaintext",
+    "client.tls_port",
+    "client.connections_per_address_max",
+    "session.min_timeout_ms",
+    "session.max_timeout_ms",
+)
 """The settings that the `conf` command reveals."""
 _SCHEME_SETTINGS: Final = {
     "sasl": ("auth.sasl_users_file", "auth.kerberos_keytab"),
     "x509": ("client.tls_client_auth",),
     "digest": ("auth.digest_algorithm",),
 }
+"""For each ACL scheme, the settings of which one must be enabled for a client to authenticate with it."""
 
 
 class Objection(NamedTuple):
@@ -58,8 +83,11 @@ class SourceSettings:
     schemes: Collection[str] = ()
     """Authentication schemes that it offers by an unknown mechanism."""
     untranslatable: Collection[str] = ()
+    """An error message for each security setting that RaftKeeper has no equivalent for."""
     sync_limit_ms: int = 0
+    """How long ZooKeeper's leader waits for a follower, or 0 if unknown."""
     sasl_users: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The DIGEST-MD5 passwords by user name."""
     plain_port: int = 0
     tls_port: int = 0
     """The client ports in the configuration file, or 0."""
@@ -68,20 +96,25 @@ class SourceSettings:
     def of_file(cls, file: Path) -> Self:
         """Translate a configuration file, or raise ConfigError."""
         translation = read_translation(file, os.environ)
-        values, schemes = public_settings(translation.get), []
-        if translation.get("auth.kerberos_keytab") == KEYTAB:  # the translator had no JAAS file
-            values["auth.kerberos_keytab"], schemes = False, ["sasl"]
+        values = public_settings(translation.get)
+        schemes = []
+        if translation.get("auth.kerberos_keytab") == KEYTAB:
+            # The translator had no JAAS file, and only guessed Kerberos. Either mechanism may be the right one.
+            values["auth.kerberos_keytab"] = False
+            schemes.append("sasl")
         if not values["client.tls_port"]:
+            # Without a TLS port on the source, no client depends on this setting.
             del values["client.tls_client_auth"]
         if values["client.connections_per_address_max"] < 0:
+            # The file sets no limit, so ZooKeeper's default applied.
             values["client.connections_per_address_max"] = _ZOOKEEPER_CONNECTIONS_PER_ADDRESS
         client: Mapping[str, Any] = translation.values.get("client", {})
         return cls(
-            values,
-            schemes,
-            translation.errors,
-            translation.sync_limit_ms,
-            translation.sasl_users,
+            values=values,
+            schemes=schemes,
+            untranslatable=translation.errors,
+            sync_limit_ms=translation.sync_limit_ms,
+            sasl_users=translation.sasl_users,
             plain_port=client.get("port", 0),
             tls_port=client.get("tls_port", 0),
         )
@@ -92,10 +125,14 @@ class SourceSettings:
         pairs = (line.partition("=") for line in response.splitlines())
         numbers = {name: value for name, _, value in pairs if value.isdecimal()}
         if "maxSessionTimeout" not in numbers:
+            # This is another product, or the command is not allowed.
             return cls()
-        put_settings(translation := Translation("conf"), Path("conf"), numbers)
-        values = public_settings(translation.get)
-        return cls({name: values[name] for name in _IN_CONF}, (), (), translation.sync_limit_ms)
+        translation = Translation("conf")
+        put_settings(translation, Path("conf"), numbers)
+        translated = public_settings(translation.get)
+        # The other values are only the translator's defaults, and say nothing about the source.
+        values = {name: translated[name] for name in _IN_CONF}
+        return cls(values=values, sync_limit_ms=translation.sync_limit_ms)
 
     def compare(self, member: Mapping[str, Any]) -> Iterator[Objection]:
         """Yield each difference from a member's `public_settings` that takes something from clients."""
@@ -108,18 +145,29 @@ class SourceSettings:
 def compare_schemes(member: Mapping[str, Any], schemes: Collection[str]) -> Iterator[Objection]:
     """Yield an objection for each of the source's `schemes` with which no client of the member can authenticate."""
     for scheme, names in _SCHEME_SETTINGS.items():
-        if scheme in schemes and all(member[name] in (False, "none") for name in names):
+        is_offered = any(member[name] not in (False, "none") for name in names)
+        if scheme in schemes and not is_offered:
             text = f"the source uses the scheme {scheme}, which needs {' or '.join(names)}"
+            # A member that skips ACL checks locks nobody out.
             yield Objection(text, scheme, is_warning=member["auth.skip_acl"])
 
 
 def _suffices(name: str, actual: Any, expected: Any) -> bool:
+    """Return whether the target's `actual` value gives clients everything that the source's `expected` one did."""
     if name in _LIMITS:
-        return bool(actual < 1 or 0 < expected <= actual)
+        if actual < 1:
+            return True  # the target has no fixed limit
+        if expected < 1:
+            return False  # the source had none, so clients may exceed any
+        return bool(expected <= actual)
     if name == "four_letter.whitelist":
         return "*" in actual or set(expected) <= set(actual)
-    return actual == expected or (name in _OFFERS and not expected)
+    if name in _OFFERS and not expected:
+        return True  # no client can depend on a feature that the source lacked
+    return bool(actual == expected)
 
 
 def _show(value: object) -> str:
-    return ("on" if value else "off") if isinstance(value, bool) else json.dumps(value)
+    if isinstance(value, bool):
+        return "on" if value else "off"
+    return json.dumps(value)

@@ -143,7 +143,9 @@ class Ownership:
     ) -> None:
         """Make one attempt to complete the record and lift the hold. `encode_release` describes the last arguments."""
         message = message[:MESSAGE_CHARACTERS_MAX]
-        phase: Phase = "released" if contents[1] else "complete"
+        _, sessions = contents
+        # With sessions, the migration is complete only when `conclude` has recorded that their clients arrived.
+        phase: Phase = "released" if sessions else "complete"
         data = replace(self._initial, phase=phase, znodes=znodes, message=message).encode()
         record = import_format.encode_release(
             data, await self.check(importer.session), zxid, contents

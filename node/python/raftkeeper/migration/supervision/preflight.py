@@ -1,6 +1,15 @@
 """The preflight, which stands between the request for a cutover and its first step (ADR 31).
 
-It uses only the client ports, because a target need not have an admin API or allow any four-letter command.
+A cutover stops the source or its writers, so whatever would strand clients on the target must be found before it.
+
+Rules:
+
+1. A cutover starts only right after a run of the checks that found no problem. An earlier result never counts.
+2. A refused request is dropped. Otherwise, a repair hours later would start a cutover that nobody is watching.
+3. Every member of the target is checked, because members can have different settings, and a client may reach any.
+4. A problem is overridden only by its name. One without a name, such as an unreachable target, cannot be accepted.
+
+The checks use only the client ports, because a target need not have an admin API or allow any four-letter command.
 """
 
 import asyncio
@@ -9,11 +18,12 @@ import math
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.health import probe_ensemble
 from raftkeeper.client.session import CONNECT_S, Server, UnusableServer, connected
+from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.zookeeper_members import ServerLine, parse_server_lines
 from raftkeeper.migration.conversion.report import unsupported_scheme_warnings
 from raftkeeper.migration.supervision.client_settings import (
@@ -28,7 +38,7 @@ from raftkeeper.protocol.import_record import Phase
 from raftkeeper.protocol.problems import Runbook
 from raftkeeper.protocol.system_paths import CONFIG
 from raftkeeper.server.settings.sources import ConfigError
-from raftkeeper.transfer.importer import connected_as_superuser, read_status
+from raftkeeper.transfer.importer import Status, connected_as_superuser, read_status
 
 CONFIRMATION: Final = "cutover"
 """The line that requests the cutover on a terminal."""
@@ -38,6 +48,10 @@ PROBE_S: Final = 2.0
 """How long a member may refuse sessions, as it does during an election."""
 
 _REJECTS_WRITES: Final = (Runbook.MEMORY_ALARM, Runbook.WRITES_REJECTED)
+"""The target's problems that would fail the clients' writes. Its other problems are warnings."""
+
+MemberSettings: TypeAlias = Mapping[str, Any]
+"""The `public_settings` of a target member, and its `id`."""
 
 
 @dataclass(slots=True)
@@ -54,33 +68,52 @@ class Preflight:
     is_unattended: bool = False
     """Whether the cutover was requested in advance, so that nobody is there to repeat the request."""
     settings: SourceSettings = field(default_factory=SourceSettings)
+    """The source's settings, as the last run read them."""
     warnings: Sequence[str] = ()
+    """The warnings of the last run, which have all been shown."""
     failure: str = ""
+    """The problems of the last run in one message, or '' if it passed."""
     _was_refused: bool = False
-    _due_at: float = 0.0
+    """Whether a request has been refused. It stays set, so that the operator asks its user to repeat the request."""
+    _due_at: float | None = None
+    """The event loop's time of the next run without a request, or None before the first one."""
 
     async def permits(
         self, inspect: Callable[[], Awaitable[list[Objection]]], *, is_requested: bool
     ) -> bool:
         """Run the checks if they are due, and return whether the cutover may start.
 
-        The caller drops a refused request, so that no cutover starts by surprise later. If `is_unattended`, a
-        refusal raises ClientError instead.
+        Args:
+            inspect: Runs `Preflight.inspect` and the checks of the migration method.
+            is_requested: Whether the cutover is requested. If it is refused, the caller must drop the request.
+
+        Raises:
+            ClientError: The checks failed, and `is_unattended` is set.
         """
-        now = asyncio.get_running_loop().time
         if self.is_unattended:
             self.require(await inspect())
             return True
-        if is_requested or now() >= self._due_at:
-            before = self.failure
-            self._judge(await inspect())
-            self._due_at = now() + RECHECK_S if self.failure else math.inf
-            if is_requested and self.failure:
-                self._was_refused = True
-                self.notify(f"the cutover was refused, and the copy continues: {self.failure}")
-            elif not self.failure or self.failure != before:
-                self.notify(self.failure or "the preflight passed")
-        return is_requested and not self.failure
+
+        now = asyncio.get_running_loop().time
+        is_due = self._due_at is None or now() >= self._due_at
+        if not (is_requested or is_due):
+            return False
+
+        earlier_failure = self.failure
+        self._judge(await inspect())
+        if not self.failure:
+            # A request runs the checks again in any case, so there is no need to repeat them until then.
+            self._due_at = math.inf
+            self.notify("the preflight passed")
+            return is_requested
+
+        self._due_at = now() + RECHECK_S
+        if is_requested:
+            self._was_refused = True
+            self.notify(f"the cutover was refused, and the copy continues: {self.failure}")
+        elif self.failure != earlier_failure:
+            self.notify(self.failure)
+        return False
 
     def require(self, objections: Sequence[Objection]) -> None:
         """Report the warnings, and raise ClientError if there are other objections."""
@@ -91,51 +124,72 @@ class Preflight:
 
     def progress(self, state: str) -> tuple[Phase, str]:
         """Return the phase and message for the import record of a migration that follows its source."""
-        if self.failure or self._was_refused:
-            return (
-                "refused",
-                self.failure or "the cutover was refused, but the preflight passes now",
-            )
-        return "following" if self._due_at else "copying", "; ".join([state, *self.warnings])
+        if self.failure:
+            return "refused", self.failure
+        if self._was_refused:
+            # The request was dropped. With the phase `following`, the operator would wait for it forever.
+            return "refused", "the cutover was refused, but the preflight passes now"
+        message = "; ".join([state, *self.warnings])
+        if self._due_at is None:
+            # `following` invites a cutover, so it must wait for the first run.
+            return "copying", message
+        return "following", message
 
     async def inspect(
         self, schemes: Collection[str], membership: str | None = None
     ) -> list[Objection]:
-        """Check every member of the target, and compare it with the source.
+        """Check every member of the target, compare it with the source, and return all problems and warnings.
 
         Args:
             schemes: The schemes in the source's ACLs.
             membership: The source's /zookeeper/config if its clients keep running, and otherwise None.
         """
         objections = [
-            Objection(one, is_warning=True) for one in unsupported_scheme_warnings(schemes)
+            Objection(text, is_warning=True) for text in unsupported_scheme_warnings(schemes)
         ]
         objections += await self._read_source()
         try:
-            lines, members, missing = await _read_target(self.target)
+            target = await _read_target(self.target)
         except ClientError as error:
-            return [*objections, Objection(str(error) or "the connection to the target was lost")]
+            text = str(error) or "the connection to the target was lost"
+            return [*objections, Objection(text)]
+
         # Applications that restart can be reconfigured, so their settings are binding only if the user supplied them.
         is_binding = membership is not None or self.source_config is not None
-        places: dict[Objection, list[str]] = {}
-        for address, member in members.items():
-            found = list(self.settings.compare(member))
-            found += await self._try_sasl_users(address, member)
-            if not is_binding:
-                found = [one._replace(is_warning=True) for one in found]
-            for one in (*compare_schemes(member, {*schemes, *self.settings.schemes}), *found):
-                places.setdefault(one, []).append(address)
-        objections += [f._replace(text=f"{', '.join(at)}: {f.text}") for f, at in places.items()]
+        objections += await self._compare_members(target.members, schemes, is_binding=is_binding)
         if membership is not None:
-            objections += _compare_published(parse_server_lines(membership), lines)
-        return [*missing, *objections, *await _read_problems(self.target, list(members))]
+            objections += _compare_published(parse_server_lines(membership), target.lines)
+        objections += await _read_problems(self.target, list(target.members))
+        return [*target.objections(), *objections]
 
-    async def _try_sasl_users(self, address: str, member: Mapping[str, Any]) -> list[Objection]:
+    async def _compare_members(
+        self, members: Mapping[str, MemberSettings], schemes: Collection[str], *, is_binding: bool
+    ) -> list[Objection]:
+        """Return each difference from the source once, with the addresses of the members that have it."""
+        all_schemes = {*schemes, *self.settings.schemes}
+        addresses: dict[Objection, list[str]] = {}
+        for address, member in members.items():
+            differences = list(self.settings.compare(member))
+            differences += await self._try_sasl_users(address, member)
+            if not is_binding:
+                differences = [one._replace(is_warning=True) for one in differences]
+            # A missing scheme is always binding, because no change to an application gets it past such an ACL.
+            for objection in (*compare_schemes(member, all_schemes), *differences):
+                addresses.setdefault(objection, []).append(address)
+        return [
+            objection._replace(text=f"{', '.join(where)}: {objection.text}")
+            for objection, where in addresses.items()
+        ]
+
+    async def _try_sasl_users(self, address: str, member: MemberSettings) -> list[Objection]:
         """Log in as each of the source's users. A session resumes before its login, so the arrivals would not tell."""
         if not self.settings.sasl_users:
-            text = "no SASL login was tested, because no passwords of the source are known"
             has_sasl = member["auth.sasl_users_file"] or member["auth.kerberos_keytab"]
-            return [Objection(text, is_warning=True)] if has_sasl else []
+            if not has_sasl:
+                return []
+            text = "no SASL login was tested, because no passwords of the source are known"
+            return [Objection(text, is_warning=True)]
+
         for user, password in self.settings.sasl_users.items():
             login = ((wire.SASL_SCHEME, f"{user}:{password}"),)
             server = replace(self.target, addresses=address, identities=login, passes_hold=True)
@@ -147,6 +201,7 @@ class Preflight:
         return []
 
     async def _read_source(self) -> list[Objection]:
+        """Update `settings`, and return an objection for whatever could not be read or translated."""
         try:
             if self.source_config is not None:
                 self.settings = SourceSettings.of_file(self.source_config)
@@ -156,73 +211,125 @@ class Preflight:
                 self.settings = SourceSettings.of_conf(response)
         except ConfigError as error:
             return [Objection(f"cannot compare the settings: {error}", "settings")]
-        text = f"{'few' if self.settings.values else 'none'} of the source's settings were compared"
-        advice = ". Pass --source-config, or set ensemble.configMapName" if self.source else ""
-        return [Objection(text + advice, is_warning=True)]
+
+        # Without the file, a passed preflight must not suggest that the settings match.
+        amount = "few" if self.settings.values else "none"
+        text = f"{amount} of the source's settings were compared"
+        if self.source is not None:
+            text += ". Pass --source-config, or set ensemble.configMapName"
+        return [Objection(text, is_warning=True)]
 
     def _judge(self, objections: Sequence[Objection]) -> None:
-        accepted = set(self.accepted) - {""}
-        problems = [one for one in objections if not (one.is_warning or one.name in accepted)]
-        warnings = [f"warning: {one.text}" for one in objections if one not in problems]
+        """Set `warnings` and `failure` from the result of a run, and show the warnings that are new."""
+        problems: list[Objection] = []
+        warnings: list[str] = []
+        for objection in objections:
+            # An empty --accept must not match the problems that have no name.
+            is_accepted = bool(objection.name) and objection.name in self.accepted
+            if objection.is_warning or is_accepted:
+                warnings.append(f"warning: {objection.text}")
+            else:
+                problems.append(objection)
+
         for warning in warnings:
             if warning not in self.warnings:
                 self.notify(warning)
-        texts = [f"{one.text} [{one.name}]" if one.name else one.text for one in problems]
         self.warnings = warnings
-        self.failure = f"the preflight failed: {'; '.join(texts)}" if texts else ""
-        if any(one.name for one in problems):
-            self.failure += ". Correct this, or pass a name in brackets to --accept (import.accept)"
+        self.failure = _describe_failure(problems)
 
 
-async def _read_target(
-    target: Server,
-) -> tuple[list[ServerLine], dict[str, Mapping[str, Any]], list[Objection]]:
-    """Return the membership, the settings at each address that accepts a session, and what is wrong with the others."""
+def _describe_failure(problems: Sequence[Objection]) -> str:
+    if not problems:
+        return ""
+    texts = [f"{one.text} [{one.name}]" if one.name else one.text for one in problems]
+    failure = f"the preflight failed: {'; '.join(texts)}"
+    if any(one.name for one in problems):
+        failure += ". Correct this, or pass a name in brackets to --accept (import.accept)"
+    return failure
+
+
+@dataclass(slots=True)
+class _TargetSurvey:
+    """What the target's members have answered. Each probed address is in either `members` or `failures`."""
+
+    cluster_id: str
+    lines: list[ServerLine]
+    """The membership, from /zookeeper/config."""
+    members: dict[str, MemberSettings] = field(default_factory=dict)
+    """The settings at each address that accepts a session."""
+    failures: dict[str, str] = field(default_factory=dict)
+    """Why each of the other addresses does not."""
+
+    async def probe(self, target: Server, address: str) -> None:
+        """Record the answer of one address. Raise ClientError if it belongs to another ensemble."""
+        try:
+            status = await _read_member(replace(target, addresses=address, passes_hold=True))
+        except ClientError as error:
+            self.failures[address] = str(error) or f"{address} closed the connection"
+            return
+        if status.cluster_id != self.cluster_id:
+            # Clients that use this list would be split between two trees.
+            raise ClientError(f"{target.addresses} lists members of different ensembles")
+        self.members[address] = json.loads(status.settings)
+
+    def unchecked(self) -> list[Member]:
+        """Return the members that have not answered at any address."""
+        checked = {settings["id"] for settings in self.members.values()}
+        return [line.member for line in self.lines if line.member.number not in checked]
+
+    def objections(self) -> list[Objection]:
+        """Return a warning for each address that failed, and a problem for each member that was not checked."""
+        # A failed address alone is harmless, because its member may have answered at another one.
+        objections = [
+            Objection(reason, is_warning=True) for _, reason in sorted(self.failures.items())
+        ]
+        for member in self.unchecked():
+            text = f"target member {member.number} ({member.host}) accepts no session. Start it, and list its address"
+            objections.append(Objection(text, "members"))
+        return objections
+
+
+async def _read_target(target: Server) -> _TargetSurvey:
+    """Read the target's membership, and ask every member for its settings. Raise ClientError if none answers."""
     async with connected_as_superuser(target, PROBE_S) as session:
-        cluster_id, port = (await read_status(session)).cluster_id, session.endpoint[1]
+        status = await read_status(session)
+        _, client_port = session.endpoint
+        # Without the sync, a lagging member could omit one that was just added.
         _, (error, body) = await session.send_batch(
             [wire.path_request(wire.SYNC, CONFIG), wire.read_request(wire.GET_DATA, CONFIG)]
         )
     lines = [] if error else parse_server_lines(wire.parse_data(body).decode())
-    members: dict[str, Mapping[str, Any]] = {}
-    failures: dict[str, str] = {}
-
-    async def probe(address: str) -> None:
-        server = replace(target, addresses=address, passes_hold=True)
-        try:
-            try:
-                async with connected_as_superuser(server, PROBE_S) as session:
-                    status = await read_status(session)
-            except UnusableServer:  # a member's token file is valid only for that member
-                async with connected(server, PROBE_S) as session:
-                    status = await read_status(session)
-        except ClientError as error:
-            failures[address] = str(error) or f"{address} closed the connection"
-        else:
-            if status.cluster_id != cluster_id:
-                raise ClientError(f"{target.addresses} lists members of different ensembles")
-            members[address] = json.loads(status.settings)
-
-    def unchecked() -> list[ServerLine]:
-        checked = {member["id"] for member in members.values()}
-        return [line for line in lines if line.member.number not in checked]
+    survey = _TargetSurvey(status.cluster_id, lines)
 
     listed = {format_address(*endpoint) for endpoint in target.endpoints()}
-    await asyncio.gather(*map(probe, listed))
+    await asyncio.gather(*(survey.probe(target, address) for address in listed))
     # A member that is not listed, for example because it joined later, usually has the same client port.
-    others = {format_address(line.member.host, port) for line in unchecked()} - listed
-    await asyncio.gather(*map(probe, others))
-    objections = [Objection(failures[address], is_warning=True) for address in sorted(failures)]
-    for member, _, _ in unchecked():
-        text = f"target member {member.number} ({member.host}) accepts no session. Start it, and list its address"
-        objections.append(Objection(text, "members"))
-    return lines, dict(sorted(members.items())), objections
+    guessed = {format_address(member.host, client_port) for member in survey.unchecked()}
+    await asyncio.gather(*(survey.probe(target, address) for address in guessed - listed))
+
+    # The same problems must give the same message, or every run would report them again.
+    survey.members = dict(sorted(survey.members.items()))
+    return survey
+
+
+async def _read_member(server: Server) -> Status:
+    try:
+        async with connected_as_superuser(server, PROBE_S) as session:
+            return await read_status(session)
+    except UnusableServer:
+        # A member's token file is valid only for that member. The status needs no superuser.
+        async with connected(server, PROBE_S) as session:
+            return await read_status(session)
 
 
 async def _read_problems(target: Server, addresses: Sequence[str]) -> list[Objection]:
     """Return the problems that `raftkeeper status` would show, if the members allow its commands."""
     reports = await asyncio.to_thread(probe_ensemble, addresses, CONNECT_S, target.tls)
-    problems = {(one.runbook, one.member_id): one for report in reports for one in report.problems}
+    # Each member reports a problem of the whole ensemble, with slightly different figures. Keep one of them.
+    problems = {}
+    for report in reports:
+        for problem in report.problems:
+            problems[problem.runbook, problem.member_id] = problem
     return [
         Objection(f"target: {one.message}", "health", is_warning=one.runbook not in _REJECTS_WRITES)
         for one in problems.values()
@@ -232,9 +339,17 @@ async def _read_problems(target: Server, addresses: Sequence[str]) -> list[Objec
 def _compare_published(
     source: Sequence[ServerLine], target: Sequence[ServerLine]
 ) -> list[Objection]:
-    old, new = ({line.client_address for line in lines} - {""} for lines in (source, target))
+    """Warn if the client addresses in /zookeeper/config will change, because Curator follows them."""
+    old = _published_addresses(source)
+    new = _published_addresses(target)
+    if old == new:
+        return []
     text = (
-        f"the source publishes the client addresses {sorted(old)}, and the target {sorted(new)} (client.address)."
+        f"the source publishes the client addresses {old}, and the target {new} (client.address)."
         " Curator connects only to published addresses, unless it is built with ensembleTracker(false)"
     )
-    return [Objection(text, is_warning=True)] if old != new else []
+    return [Objection(text, is_warning=True)]
+
+
+def _published_addresses(lines: Sequence[ServerLine]) -> list[str]:
+    return sorted({line.client_address for line in lines if line.client_address})

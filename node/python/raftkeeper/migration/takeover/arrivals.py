@@ -2,6 +2,14 @@
 
 The only evidence of an arrival is that an imported session resumes. A new session proves nothing, because it may
 belong to another client, so users of an application that never resumes its session must accept the result.
+
+Invariants:
+
+- Each imported session is either awaited or resumed. An awaited one becomes overdue as time passes.
+- The target stops awaiting a session when it resumes, but also when it expires. A count is therefore used only while
+  its sessions are too young to have expired. Later arrivals are missed, which errs toward reporting a failure.
+- `expected` is fixed at the release. It includes the clients whose sessions expired during the cutover. Those can
+  never resume, so the loss of one is always reported.
 """
 
 import math
@@ -13,6 +21,8 @@ from raftkeeper.wording import count, duration
 
 WAIT_MS_MAX: Final = 30_000
 """A session is overdue after this time, or after half of its timeout, which leaves the other half for a repair."""
+COUNTABLE_FRACTION: Final = 0.9
+"""The part of its timeout for which a session cannot have expired, with a margin for the delay of a count."""
 
 
 class Arrivals:
@@ -40,19 +50,23 @@ class Arrivals:
         """The number of sessions that must resume."""
         if self.sessions:  # a count of zero may have missed a client that was reconnecting
             self.expected = max(self.expected, 1)
-        self.pause_s = self._release_pause_s = pause_s
+        self._release_pause_s = pause_s
+        self.pause_s = pause_s
         """The time from the end of the source's quorum until the latest arrival was seen."""
         self._awaited = Counter(timeouts_ms)
+        """The number of sessions that have not been seen to resume, by their timeout in milliseconds."""
         self._elapsed_ms = 0.0
+        """The time from the confirmation of the release until the last `update`."""
         self._unconfirmed_ms = unconfirmed_s * 1000
 
     def update(self, elapsed_s: float, awaited: Mapping[int, int]) -> None:
         """Record the target's counts, `elapsed_s` after the release. `awaited` is keyed by timeout."""
         before = self.resumed
         self._elapsed_ms = elapsed_s * 1000
+        # The sessions have been aging since the release took effect, which may be as early as when it was sent.
         age_ms = self._unconfirmed_ms + self._elapsed_ms
         for timeout_ms in self._awaited:
-            if age_ms < timeout_ms * 0.9:  # later, an expiry would look like an arrival
+            if age_ms < timeout_ms * COUNTABLE_FRACTION:  # later, an expiry looks like an arrival
                 self._awaited[timeout_ms] = awaited.get(timeout_ms, 0)
         if self.resumed > before:
             self.pause_s = round(self._release_pause_s + elapsed_s, 3)
@@ -70,7 +84,10 @@ class Arrivals:
     def is_decided(self) -> bool:
         """Whether waiting is pointless. A session that expired before the release does not end the wait for others."""
         overdue = self._overdue()
-        return overdue == self._awaited.total() or (overdue > 0 and self.has_failed)
+        if overdue == self._awaited.total():
+            return True  # every session has resumed or is overdue
+        # Report a certain failure early, while the user can still repair the route of the other sessions.
+        return overdue > 0 and self.has_failed
 
     def describe(self) -> str:
         """Return the result so far."""
@@ -85,8 +102,9 @@ class Arrivals:
 
     def advise(self) -> str:
         """Return what to do about the missing clients."""
-        waiting = +self._awaited
+        waiting = [timeout_ms for timeout_ms, sessions in self._awaited.items() if sessions > 0]
         if waiting and self._unconfirmed_ms >= min(waiting) / 2:
+            # Much of the time for counting had passed before the first count, so the clients may be fine.
             action = (
                 f"The target confirmed the release only after {self._unconfirmed_ms / 1000:.1f} s, so the others may"
                 " have resumed or expired unseen. Check that their applications work, and accept `clients`"
@@ -101,9 +119,19 @@ class Arrivals:
         return f"{action}. Do not start ZooKeeper, whose data is out of date"
 
     def as_json(self) -> dict[str, float]:
-        names = ("sessions", "expected", "resumed", "expired", "pause_s")
-        return {name: getattr(self, name) for name in names}
+        return {
+            "sessions": self.sessions,
+            "expected": self.expected,
+            "resumed": self.resumed,
+            "expired": self.expired,
+            "pause_s": self.pause_s,
+        }
 
     def _overdue(self) -> int:
-        waits = self._awaited.items()
-        return sum(n for ms, n in waits if self._elapsed_ms >= min(ms / 2, WAIT_MS_MAX))
+        """Return the number of awaited sessions that have had enough time to resume."""
+        overdue = 0
+        for timeout_ms, sessions in self._awaited.items():
+            wait_ms = min(timeout_ms / 2, WAIT_MS_MAX)
+            if self._elapsed_ms >= wait_ms:
+                overdue += sessions
+        return overdue

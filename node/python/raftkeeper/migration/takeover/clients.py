@@ -1,4 +1,13 @@
-"""The source's clients during one cutover: their number, their addresses and their sessions' timeouts (ADR 31)."""
+"""The source's clients during one cutover: their number, their addresses and their sessions' timeouts (ADR 31).
+
+The number of sessions overstates the number of clients, because a dead client's session lasts until it expires. The
+clients are therefore counted by their connections, and the shadow's transactions keep that number up to date:
+
+    clients now = clients at the survey + sessions opened since - sessions that their clients closed since
+
+A number that is too low would hide a stranded client, and one that is too high only causes a false alarm. So the
+highest count wins, an incomplete count is infinite, and an expiry never lowers the number.
+"""
 
 import ssl
 from collections.abc import Callable, Sequence
@@ -42,6 +51,7 @@ class SourceClients:
         self._initial_clients = 0.0
         """The number of clients at the time of `_surveyed`, according to the highest count."""
         self._surveyed = shadow.session_counts
+        """The shadow's session counts at the survey."""
 
     async def survey(self, membership: str) -> None:
         """Count the clients, and find the addresses that the switch must redirect."""
@@ -52,11 +62,13 @@ class SourceClients:
         await self.count(stopped=0)
 
     async def count(self, *, stopped: int) -> None:
+        """Count the connections on all but `stopped` servers, and keep the result if it is the highest so far."""
         # One count would miss the clients that are reconnecting, as all are after a restore. A count during the
         # rehearsal would miss those that know only a stopped server.
         growth = self._growth()
         connections = await self._source.count_connections(self._membership, stopped)
-        self._initial_clients = max(self._initial_clients, connections - growth)
+        clients_at_survey = connections - growth
+        self._initial_clients = max(self._initial_clients, clients_at_survey)
 
     def objections(self) -> list[Objection]:
         """Return the reasons for which `check_routes` could not verify the switch."""
@@ -76,26 +88,36 @@ class SourceClients:
         return []
 
     def limits_s(self) -> dict[str, float]:
+        """Return how long a client may be without a server and keep its session, keyed by a description."""
         timeouts_ms = self._shadow.session_timeouts_ms()
         if not timeouts_ms or "sessions" in self._preflight.accepted:
             return {}
-        name = f"the shortest session timeout ({duration(timeouts_ms[0])}; to risk it, accept `sessions`)"
-        return {name: max(timeouts_ms[0] / 1000 - RECONNECT_S, 0)}
+        shortest_ms = min(timeouts_ms)
+        name = (
+            f"the shortest session timeout ({duration(shortest_ms)}; to risk it, accept `sessions`)"
+        )
+        return {name: max(shortest_ms / 1000 - RECONNECT_S, 0)}
 
     async def check_routes(self, timeout_s: float) -> None:
+        """Raise ClientError unless the switched addresses lead to the target within `timeout_s`."""
         routes = self._routes
         if not routes.all:
-            return
+            return  # nothing was switched, which `objections` has warned about
+
         is_accepted = "route" in self._preflight.accepted
-        failures = await await_routes(routes, self._probe, 0 if is_accepted else timeout_s)
+        # Waiting counts against the sessions, and is pointless if the cutover continues whatever the result.
+        wait_s = 0 if is_accepted else timeout_s
+        failures = await await_routes(routes, self._probe, wait_s)
         problem = routes.problem(failures)
         if not problem:
             verified = ", ".join(map(str, routes.required(failures)))
             self._notify(f"from this host, these addresses now lead to the target: {verified}")
             return
+
         # If no address that we know has changed and no client is connected, nothing shows that the switch is wrong.
-        is_unknown = not routes.named and len(failures) == len(routes.all) and self._clients() == 0
-        if not (is_accepted or is_unknown):
+        has_no_known_effect = not routes.named and len(failures) == len(routes.all)
+        is_harmless = has_no_known_effect and self._clients() == 0
+        if not (is_accepted or is_harmless):
             raise ClientError(problem)
         self._notify(f"warning: the switch is not verified: {problem}")
 
@@ -110,6 +132,7 @@ class SourceClients:
         return max(self._initial_clients + self._growth(), 0)
 
     def _growth(self) -> int:
+        """Return how many more sessions were opened than their clients closed since the survey."""
         changes = self._shadow.session_counts.since(self._surveyed)
         return changes.opened - changes.closed
 
@@ -117,5 +140,6 @@ class SourceClients:
         return await probe_routes(self._preflight.target, self._contexts(), routes)
 
     def _contexts(self) -> list[ssl.SSLContext]:
+        """Return all TLS settings that the user has given. Any of them may have a certificate that a route accepts."""
         known = (self._source.clients.tls, self._preflight.target.tls, self._source.tls)
         return [context for context in known if context is not None]

@@ -172,6 +172,7 @@ class Fence:
         self._check_speed(limits_s, self._loop.time() - started_at)
 
     async def _check_stay_down(self, before: set[str]) -> None:
+        """Raise ClientError unless the spare followers are down, and stay down. `before` has the serving addresses."""
         stopped = before - await self._source.running()
         if len(stopped) < len(self._spare):
             raise ClientError(
@@ -184,7 +185,9 @@ class Fence:
             await asyncio.sleep(RETRY_S)
             self._observer.check()
             await self._mirror.push(self._shadow, STEP_S)
-            if len(stopped - (running := await self._source.running())) < len(self._spare):
+            running = await self._source.running()
+            if len(stopped - running) < len(self._spare):
+                # A server that comes back after the release would form a quorum with stale data.
                 raise ClientError(
                     f"{', '.join(sorted(stopped & running))} was stopped, but runs again. Stop it through its"
                     " supervisor, and suspend configuration management"

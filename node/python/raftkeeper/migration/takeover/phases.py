@@ -148,7 +148,8 @@ class Takeover:
                     )
                     self.pause_s = await fence.run(self._summarize)
                     return
-            link.role.shadow = None  # the link is cyclic garbage, which must not keep a tree alive
+            # The link is cyclic garbage, which must not keep a tree alive.
+            link.role.shadow = None
             self.notify(f"lost the link to server.{link.leader.number}: {link.error}; reconnecting")
             timeout_s = NO_LEADER_S_MAX
 
@@ -166,7 +167,8 @@ class Takeover:
     ) -> SourceClients | None:
         """Import the link's changes. Return the clients when the cutover can start, and None if the link was lost."""
         assert self.shadow is not None
-        loop, report_at = asyncio.get_running_loop(), 0.0
+        loop = asyncio.get_running_loop()
+        report_at = 0.0
         while link.error is None:
             await mirror.push(self.shadow)
             if not self.is_following:
@@ -183,6 +185,7 @@ class Takeover:
                 if link.error is None:
                     return clients
             elif is_requested:
+                # The preflight refused it. Only a new request may start the cutover.
                 self._is_requested = False
             elif loop.time() >= report_at:
                 phase, message = self.preflight.progress(self.state())
@@ -203,8 +206,10 @@ class Takeover:
     async def _inspect(
         self, link: LeaderLink[QuorumObserver], *, tries_commands: bool
     ) -> list[Objection]:
+        """Run the shared checks and those of a takeover. `tries_commands` also runs the start and switch commands."""
         assert self.shadow is not None
-        state, membership = self.shadow.state, link.role.membership
+        state = self.shadow.state
+        membership = link.role.membership
         objections = await self.preflight.inspect(state.schemes(), membership)
         try:
             await self.source.check_observers(membership)
@@ -222,7 +227,8 @@ class Takeover:
             objections += (await self._survey(link)).objections()
         except ClientError as error:
             return [Objection(str(error)), *objections]
-        warnings += [INCONCLUSIVE_DIGEST] * state.is_digest_inconclusive
+        if state.is_digest_inconclusive:
+            warnings.append(INCONCLUSIVE_DIGEST)
         return objections + [Objection(text, is_warning=True) for text in warnings]
 
     def _limits_s(self) -> dict[str, float]:
@@ -240,7 +246,8 @@ class Takeover:
         released_at = now()
         assert mirror.release_sent_at is not None
         unconfirmed_s = released_at - mirror.release_sent_at
-        arrivals = self.arrivals = self._clients.expect(self.pause_s, unconfirmed_s)
+        arrivals = self._clients.expect(self.pause_s, unconfirmed_s)
+        self.arrivals = arrivals
         while not arrivals.is_decided:
             await asyncio.sleep(COUNT_S)
             awaited = await mirror.count_awaited()

@@ -3,6 +3,13 @@
 A probe opens a session without credentials, so it reveals none to a server that is not the target. An ensemble numbers
 its sessions consecutively, from a start that depends on the millisecond of its creation. A session is therefore the
 target's if its ID lies between those of two sessions that were opened on the target before and after it.
+
+Invariants:
+
+- A route passes only on this positive evidence. A refusal, silence or an error is a failure.
+- A probe leaves no session on ZooKeeper, because the takeover would import it and wait for its client.
+- The switch is all or nothing. If some of the servers' own addresses lead to the target, the switch evidently works on
+  those addresses, and the clients of the remaining ones would be stranded.
 """
 
 import asyncio
@@ -46,11 +53,14 @@ class ClientRoutes:
 
     @property
     def all(self) -> list[ClientRoute]:
+        """Every route, without duplicates."""
         return list(dict.fromkeys([*self.named, *self.servers]))
 
     def required(self, failures: Failures) -> list[ClientRoute]:
         """Return the routes that must lead to the target, given the result of probing `all`."""
-        if self.named and all(route in failures for route in self.servers):
+        no_server_is_switched = all(route in failures for route in self.servers)
+        if self.named and no_server_is_switched:
+            # The switch works on the named addresses alone, so the servers' own are expected to stay as they are.
             return list(self.named)
         return self.all
 
@@ -62,6 +72,7 @@ class ClientRoutes:
             return ""
         text = f"after the switch, these addresses do not lead to the target: {'; '.join(broken)}"
         if not self.named and len(broken) == len(required):
+            # Nothing that was probed has changed, so the switch probably works on an address that we were not given.
             return f"{text}. If clients use other addresses, such as a load balancer's, pass those to --route"
         return f"{text}. Correct the switch, or accept `route` if no client uses them or they are closed to this host"
 
@@ -93,12 +104,13 @@ async def probe_routes(
     Raises:
         ClientError: The target itself is unreachable.
     """
+    # These two sessions enclose those of the probes.
     first = await _open_session(target, CONNECT_S)
     results = await asyncio.gather(*(_probe(route, contexts) for route in routes))
     last = await _open_session(target, CONNECT_S)
     failures = {}
     for route, result in zip(routes, results, strict=True):
-        if isinstance(result, str):
+        if isinstance(result, str):  # no session could be opened
             failures[route] = result
         elif not all(first < session < last for session in result):
             failures[route] = "another ensemble answers"
@@ -117,6 +129,7 @@ async def _probe(route: ClientRoute, contexts: Sequence[ssl.SSLContext]) -> list
 async def _try_each_context(
     route: ClientRoute, contexts: Sequence[ssl.SSLContext]
 ) -> list[int] | str:
+    """Open sessions with the first TLS settings that the route accepts, or return why the first ones failed."""
     if not route.is_tls:
         return await _open_sessions(Server(route.address))
     reasons = []
@@ -130,10 +143,11 @@ async def _try_each_context(
 
 
 async def _open_sessions(server: Server) -> list[int] | str:
+    """Return the IDs of SESSIONS_PER_ROUTE new sessions, or why one could not be opened."""
     # A session on a ZooKeeper that requires a login could not be closed, and would be awaited after the release.
     async with asyncio.timeout(PROBE_S):
         modes = await zookeeper_modes(server)
-    if set(modes.values()) - {"other"}:
+    if any(mode != "other" for mode in modes.values()):
         return "ZooKeeper still answers"
     sessions = []
     for _ in range(SESSIONS_PER_ROUTE):
@@ -146,7 +160,9 @@ async def _open_sessions(server: Server) -> list[int] | str:
 
 
 async def _open_session(server: Server, timeout_s: float) -> int:
-    async with connected(replace(server, identities=(), passes_hold=True), timeout_s) as session:
+    """Open and close a session without credentials, and return its ID."""
+    anonymous = replace(server, identities=(), passes_hold=True)
+    async with connected(anonymous, timeout_s) as session:
         return session.granted.session
 
 
@@ -174,6 +190,7 @@ class _AnyHostContext(ssl.SSLContext):
 
 
 def _anonymous_context() -> ssl.SSLContext:
+    """Return TLS settings that verify nothing. That is safe, because a probe sends no secret."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE

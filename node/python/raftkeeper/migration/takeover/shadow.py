@@ -65,7 +65,7 @@ class Shadow:
         before = self.zxid
         with self._explaining("its transactions"):
             self.state.replay(transaction)
-        if self.zxid != before:
+        if self.zxid != before:  # a repeated transaction must not be counted twice
             self._count_session(transaction)
 
     def verify(self) -> None:
@@ -93,7 +93,9 @@ class Shadow:
         try:
             yield
         except (EngineError, ConversionError) as error:
-            advice = ". To copy it anyway, pass --ignore-digest" * ("digest mismatch" in str(error))
+            advice = ""
+            if "digest mismatch" in str(error):
+                advice = ". To copy it anyway, pass --ignore-digest"
             raise ShadowError(
                 f"cannot follow the source, because of {what} at zxid {format_hex(self.zxid)}: {error}{advice}"
             ) from error

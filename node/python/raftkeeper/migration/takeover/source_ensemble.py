@@ -116,8 +116,12 @@ class ZooKeeperEnsemble:
     async def running(self) -> set[str]:
         """Return the client addresses at which a server runs, even if it is not serving."""
         endpoints = self.clients.endpoints()
-        results = zip(endpoints, await asyncio.gather(*map(self._runs_at, endpoints)), strict=True)
-        return {format_address(*endpoint) for endpoint, runs in results if runs}
+        results = await asyncio.gather(*map(self._runs_at, endpoints))
+        return {
+            format_address(*endpoint)
+            for endpoint, runs in zip(endpoints, results, strict=True)
+            if runs
+        }
 
     async def _runs_at(self, endpoint: tuple[str, int]) -> bool:
         if await ask_server(self.clients, endpoint, "srvr", PROBE_S):
@@ -134,8 +138,10 @@ class ZooKeeperEnsemble:
         """Return the number of connected clients, or infinity unless all but `stopped` servers report it."""
         servers = await self._with_observers(membership)
         asked = (ask_server(servers, one, "srvr", PROBE_S) for one in set(servers.endpoints()))
-        found = re.findall(r"(?m)^Connections: (\d+)", "\n".join(await asyncio.gather(*asked)))
+        responses = await asyncio.gather(*asked)
+        found = re.findall(r"(?m)^Connections: (\d+)", "\n".join(responses))
         if len(found) < len(self.members) - stopped:
+            # A partial sum would excuse the clients of the silent servers.
             return math.inf
         # Each server also counts the connection that asks.
         return sum(int(one) - 1 for one in found)
@@ -159,7 +165,10 @@ class ZooKeeperEnsemble:
     async def _unlisted_observers(self, membership: str) -> dict[int, str]:
         """Return the presumed client address of each observer by its ID, unless `clients` lists them all."""
         observers = [member for member in self.members if not member.votes]
-        if not observers or list((await self.modes()).values()).count("observer") >= len(observers):
+        if not observers:
+            return {}
+        listed_modes = list((await self.modes()).values())
+        if listed_modes.count("observer") >= len(observers):
             return {}
         # A published address is a plaintext port.
         lines = [] if self.clients.tls else parse_server_lines(membership)
@@ -181,7 +190,8 @@ class ZooKeeperEnsemble:
         routes = [
             ClientRoute(format_address(*endpoint), is_tls) for endpoint in servers.endpoints()
         ]
-        if other_port := settings.plain_port if is_tls else settings.tls_port:
+        other_port = settings.plain_port if is_tls else settings.tls_port
+        if other_port:
             for host, _ in servers.endpoints():
                 routes.append(ClientRoute(format_address(host, other_port), not is_tls))
         # Curator replaces its connection string with the published addresses.
@@ -289,7 +299,12 @@ class ZooKeeperEnsemble:
         """Raise ClientError if a source server serves clients within `duration_s`. Use it after the release."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + duration_s
-        while not (back := [one for one, mode in (await self.modes()).items() if mode != "other"]):
+        while True:
+            # After the switch, the source's addresses may lead to the target, whose mode is `other`.
+            modes = await self.modes()
+            back = [address for address, mode in modes.items() if mode != "other"]
+            if back:
+                break
             if loop.time() >= deadline:
                 return
             await asyncio.sleep(RETRY_S)

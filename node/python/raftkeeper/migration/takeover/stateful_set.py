@@ -120,7 +120,9 @@ class StatefulSetControl:
     async def claim(self) -> None:
         target = json.dumps(self.selector, sort_keys=True)
         patch = {"metadata": {"annotations": {IMPORTER: self._importer, TARGET: target}}}
-        objects = [("statefulsets", self.name), *[("services", self.service)] * bool(self.service)]
+        objects = [("statefulsets", self.name)]
+        if self.service:
+            objects.append(("services", self.service))
         async with self.api.session() as session:
             # Undoing the cutover to another target, which may have been released, would restart stale servers.
             for kind, name in objects:

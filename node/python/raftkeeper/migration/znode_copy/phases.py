@@ -202,7 +202,8 @@ class ZnodeCopy:
         Raises:
             ClientError: The migration failed before the cutover.
         """
-        self._guard, self._permits = guard, permits
+        self._guard = guard
+        self._permits = permits
         if self.options.cutover:
             self.changes.cut_over()
         try:
@@ -332,12 +333,15 @@ class ZnodeCopy:
         return importer
 
     async def _may_cut_over(self) -> bool:
+        """Return whether the cutover is requested and the preflight permits it. Drop a refused request."""
         self.changes.wakeup.clear()
         is_requested = self.changes.writers_stopped
         if self._permits is None or await self._permits(is_requested=is_requested):
             return is_requested
-        if is_requested:  # it was refused, so the writers may start again
-            self.changes.writers_stopped = self._is_scan_final = False
+        if is_requested:
+            # It was refused, so the writers may start again, and a scan since the request may miss their writes.
+            self.changes.writers_stopped = False
+            self._is_scan_final = False
         return False
 
     async def _watch(self, source: Session) -> None:

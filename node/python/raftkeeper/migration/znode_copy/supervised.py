@@ -50,8 +50,9 @@ async def run_copy(migration: ZnodeCopy, preflight: Preflight) -> str:
         phase, message = preflight.progress(migration.state())
         if problem := migration.outcome.findings.first_problem():
             message = f"{message}; the cutover will fail because {problem}"
-        stopped = migration.changes.writers_stopped
-        return "cutting over" if stopped else phase, migration.znodes, message
+        if migration.changes.writers_stopped:
+            phase = "cutting over"
+        return phase, migration.znodes, message
 
     async def inspect() -> list[Objection]:
         return await preflight.inspect(migration.outcome.findings.schemes)
@@ -95,7 +96,8 @@ async def import_tree(
     if dry_run:
         async with connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target:
             await count_all(TreeReader(tree, Dialect(reveals_types=True)), target, root, findings)
-        return f"{origin} can be imported{', without its quotas' * has_quotas}; nothing was written"
+        caveat = ", without its quotas" if has_quotas else ""
+        return f"{origin} can be imported{caveat}; nothing was written"
 
     def copied() -> int:
         return findings.seen - len(findings.ephemerals)
