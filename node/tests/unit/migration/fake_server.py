@@ -1,6 +1,7 @@
 """A fake ZooKeeper server, backed by an in-process engine, that supports just the requests a migration needs."""
 
 import asyncio
+import json
 import struct
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
@@ -8,19 +9,21 @@ from contextlib import asynccontextmanager, suppress
 from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import EngineClient, empty_engine
 from raftkeeper.client.session import Reply, Server
+from raftkeeper.migration.config.translation import Translation
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.wire import OPEN_ACL, Znode
+from raftkeeper.server.settings.public import public_settings
 
 SESSION = wire.buffer(struct.pack(">iiq", 0, 30_000, 1) + wire.buffer(bytes(16)))
 """The response to every connect request."""
 TOKEN = bytes(range(16))
 
 
-def bootstrapped_engine() -> Engine:
+def bootstrapped_engine(cluster_id: bytes = bytes(16)) -> Engine:
     """Return a bootstrapped engine with an empty tree."""
     engine = empty_engine()
     first = engine.bootstrap_entry(
-        cluster_id=bytes(16), secret=bytes(32), first_session=1, now_ms=1
+        cluster_id=cluster_id, secret=bytes(32), first_session=1, now_ms=1
     )
     while not engine.apply(1, first, 0):
         pass
@@ -62,6 +65,11 @@ def alter_imports(server: "FakeServer", alter: Callable[[bytes], bytes]) -> None
     server.call = lambda request: server.client.call(
         start + alter(request.removeprefix(start)) if request.startswith(start) else request
     )
+
+
+def publish_settings(server: "FakeServer") -> None:
+    """Make the server report the default settings to a preflight, as member 1."""
+    server.engine.set_public_settings(json.dumps({"id": 1, **public_settings(Translation("").get)}))
 
 
 def create(client: EngineClient, path: str, data: bytes) -> None:

@@ -140,3 +140,31 @@ async def test_ephemeral_deletion_after_cutover_is_not_copied() -> None:
     create(target, "/member", b"new")
     assert await (await tree_copy(source, target)).follow_late(["/member"]) == []
     assert read(target, "/member") == b"new"
+
+
+async def test_write_after_a_refused_request_is_copied(
+    source: FakeServer, target: FakeServer
+) -> None:
+    """The source has no recursive watches, and the scan that preceded the refusal is no longer the final one."""
+    requests = 0
+    at_release: list[bytes] = []
+
+    def write_and_ask_again() -> None:
+        write(source.client, "/a", b"after the refusal")
+        migration.cut_over()
+
+    async def permits(*, is_requested: bool) -> bool:
+        nonlocal requests
+        requests += is_requested
+        if is_requested and requests == 1:
+            asyncio.get_running_loop().call_soon(write_and_ask_again)
+            return False
+        return is_requested
+
+    def notify(line: str) -> None:
+        if "writers may start on the target" in line:
+            at_release.append(read(target.client, "/a"))
+
+    migration = ZnodeCopy(MigrationOptions(source.server, target.server, cutover=True), notify)
+    assert (await migration.run(permits=permits)).is_done
+    assert at_release == [b"after the refusal"]
