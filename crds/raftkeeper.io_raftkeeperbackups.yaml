@@ -18,7 +18,7 @@ spec:
     categories:
     - raftkeeper
   versions:
-  - name: v1
+  - name: v1beta1
     served: true
     storage: true
     schema:

@@ -18,7 +18,7 @@ spec:
     categories:
     - raftkeeper
   versions:
-  - name: v1
+  - name: v1beta1
     served: true
     storage: true
     schema:
@@ -1624,13 +1624,15 @@ spec:
                       RaftKeeper.
 
 
-                      Importing from ClickHouse Keeper, or from RaftKeeper 2.x''s snapshot versions 0,
-                      1 and 3, is experimental.'
+                      A znode copy from ClickHouse Keeper, and the conversion of RaftKeeper 2.x''s snapshot
+                      versions 0, 1 and 3, are
+
+                      experimental.'
                     properties:
                       ensemble:
                         type: object
                         description: A running ensemble to import from. The importer copies its changes
-                          until the cutover. A ZooKeeper ensemble needs either learner or znodeCopy.
+                          until the cutover. A ZooKeeper ensemble needs either takeover or znodeCopy.
                           Other sources get a znode copy.
                         required:
                         - servers
@@ -1653,7 +1655,7 @@ spec:
                             description: Name of a ConfigMap with the source's zoo.cfg, and optionally
                               its java.env. The preflight compares these settings with this cluster's.
                               Otherwise it knows only those that `conf` reports.
-                          learner:
+                          takeover:
                             type: object
                             description: A ZooKeeper StatefulSet to take over, so that applications keep
                               running with their sessions. The cutover scales the StatefulSet to zero,
@@ -1786,8 +1788,8 @@ spec:
                               member.
                             default: false
                         x-kubernetes-validations:
-                        - rule: '!(has(self.learner) && self.znodeCopy)'
-                          message: only one of learner and znodeCopy may be set
+                        - rule: '!(has(self.takeover) && self.znodeCopy)'
+                          message: only one of takeover and znodeCopy may be set
                       volumes:
                         type: object
                         description: The volumes of a stopped ensemble. The data of the most up-to-date
@@ -1810,8 +1812,8 @@ spec:
                               properties:
                                 data:
                                   type: object
-                                  description: ZooKeeper's dataDir, or the snapshot directory of ClickHouse
-                                    Keeper or RaftKeeper 2.x.
+                                  description: ZooKeeper's dataDir, or the snapshot directory of RaftKeeper
+                                    2.x. ClickHouse Keeper's files are not supported.
                                   required:
                                   - claimName
                                   properties:
