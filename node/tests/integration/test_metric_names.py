@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Ensemble
+from raftkeeper.admin.metric_catalog import DECLARATIONS
 
 ROOT = Path(__file__).parents[3]
 
@@ -30,6 +31,11 @@ def test_promtool_objects_only_to_zookeepers_names(exposition: str) -> None:
     )
     assert checked.returncode == 3, checked.stderr  # lint problems, as opposed to a parse error
     assert [line for line in checked.stderr.splitlines() if line.startswith("raftkeeper_")] == []
+
+
+def test_leader_exports_exactly_the_declared_metrics(exposition: str) -> None:
+    exported = re.findall(r"^# TYPE (\w+) (\w+)$", exposition, re.MULTILINE)
+    assert sorted(exported) == sorted((declared.name, declared.kind) for declared in DECLARATIONS)
 
 
 def test_exactly_the_counters_end_in_total(exposition: str) -> None:

@@ -19,7 +19,7 @@ from tests.fake_api.rbac import granted
 from tests.manifests.clusters import OPERATOR, make_cluster
 
 import raftkeeper_operator
-from raftkeeper.admin.prometheus import exported_name
+from raftkeeper.admin.metric_catalog import DECLARATIONS
 from raftkeeper_operator.api.conditions import NORMAL_REASONS, Reason, runbook_page
 from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients import resources
@@ -143,21 +143,12 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
     expressions += [alert["expr"] for alert in alerts()]
     words = set()
     for expression in expressions:
-        bare = re.sub(r"\{[^}]*\}|\[[^]]*\]|(?:by|on|without) \([^)]*\)", " ", expression)
+        bare = re.sub(r"\{[^}]*\}|\[[^]]*\]|(?:by|on|without|ignoring) \([^)]*\)", " ", expression)
         words |= set(re.findall(r"[a-z][a-z0-9_]{2,}", bare))
-    sources = "".join(
-        path.read_text(encoding="utf-8")
-        for path in [
-            *(ROOT / "node/python/raftkeeper/admin").glob("*.py"),
-            ROOT / "node/crates/engine/src/front/status.rs",
-        ]
-    )
-    known = set(re.findall(r'"([a-z][a-z0-9_]{2,})"', sources))
-    known = {exported_name(key) for key in known}
+    known = {declared.name for declared in DECLARATIONS}
     known |= {family.name for family in Metrics("0").registry.collect()}
     known |= {"up", "kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
     known |= {
-        "ignoring",
         "max",
         "sum",
         "rate",

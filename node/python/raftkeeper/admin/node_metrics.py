@@ -3,7 +3,7 @@
 ZooKeeper's metrics keep their names and types, so that existing dashboards and alerts work. Some processing stages
 that ZooKeeper times separately are a single stage here, so their metrics have identical values. Metrics for
 features that RaftKeeper lacks are always 0. A few metrics have no equivalent and are omitted;
-docs/operating/monitoring.md lists them.
+docs/operating/monitoring.md lists them. `metric_catalog` declares each key that is used here.
 """
 
 import resource
@@ -13,6 +13,7 @@ from time import process_time
 from typing import Any, NamedTuple
 
 from raftkeeper._engine import Histogram
+from raftkeeper.admin.metric_catalog import ALWAYS_EMPTY, ALWAYS_ZERO
 from raftkeeper.admin.monitoring import Value, describe_mode, describe_version, read_metrics
 from raftkeeper.admin.problems import grant_age_ms
 from raftkeeper.server.background_writer import dropped_line_count
@@ -22,48 +23,6 @@ from raftkeeper.server.peers.peer_metrics import PeerMetrics
 from raftkeeper.server.view import NodeParts, NodeView
 
 US_PER_MS = 1000
-
-COUNTERS = frozenset(
-    (
-        "add_dead_watcher_stall_time bytes_received_count commit_count connection_drop_count connection_rejected "
-        "connection_request_count connection_revalidate_count dead_watchers_cleared dead_watchers_queued "
-        "diff_count digest_mismatches_count ensemble_auth_fail ensemble_auth_skip ensemble_auth_success "
-        "large_requests_rejected learner_commit_received_count learner_proposal_received_count looking_count "
-        "outstanding_changes_queued outstanding_changes_removed prep_processor_request_queued proposal_count "
-        "quit_leading_due_to_disloyal_voter request_commit_queued request_throttle_wait_count response_bytes "
-        "response_packet_cache_hits response_packet_cache_misses response_packet_get_children_cache_hits "
-        "response_packet_get_children_cache_misses restore_error_count restore_rate_limited_count revalidate_count "
-        "sessionless_connections_expired skip_learner_request_to_next_processor_count snap_count "
-        "snapshot_error_count snapshot_rate_limited_count stale_replies stale_requests stale_requests_dropped "
-        "stale_sessions_expired sync_processor_request_queued throttled_ops tls_handshake_exceeded "
-        "unrecoverable_error_count unsuccessful_handshake quota_exceeded_error_per_namespace"
-    ).split()
-)
-"""The metrics that ZooKeeper declares as counters. As in ZooKeeper, they have no `_total` suffix."""
-
-ALWAYS_ZERO = (
-    "add_dead_watcher_stall_time connection_drop_probability dead_watchers_cleared dead_watchers_queued "
-    "ensemble_auth_skip local_sessions outstanding_changes_queued outstanding_changes_removed "
-    "prep_processor_request_queued quit_leading_due_to_disloyal_voter request_throttle_wait_count "
-    "response_packet_cache_hits response_packet_cache_misses response_packet_get_children_cache_hits "
-    "response_packet_get_children_cache_misses restore_error_count restore_rate_limited_count "
-    "skip_learner_request_to_next_processor_count snapshot_rate_limited_count stale_replies stale_requests "
-    "stale_requests_dropped unrecoverable_error_count"
-).split()
-"""ZooKeeper counters and gauges that are always 0.
-
-RaftKeeper has no prep processor, request throttler, response cache, delayed watcher cleanup or
-local sessions, and it exits after an unrecoverable error.
-"""
-
-ALWAYS_EMPTY = (
-    "close_session_prep_time commit_commit_proc_req_queued concurrent_request_processing_in_commit_processor "
-    "connection_token_deficit dead_watchers_cleaner_latency netty_queued_buffer_capacity "
-    "om_commit_process_time_ms om_proposal_process_time_ms prep_process_time prep_processor_queue_size "
-    "prep_processor_queue_time_ms read_commit_proc_req_queued request_throttle_queue_time_ms restore_time "
-    "time_waiting_empty_pool_in_commit_processor_read_ms"
-).split()
-"""ZooKeeper summary metrics for processing stages that RaftKeeper does not have. They never have samples."""
 
 WATCH_EVENTS = ("created", "deleted", "changed", "children")
 
@@ -246,7 +205,8 @@ def read_zookeeper_numbers(
     received = 0
     if parts.core.members:
         received = max(driver.entry_bytes.count + driver.replayed - driver.commit.count, 0)
-    numbers: dict[str, int | float] = dict.fromkeys(ALWAYS_ZERO, 0) | {
+    numbers: dict[str, int | float] = {declared.key: 0 for declared in ALWAYS_ZERO}
+    numbers |= {
         "digest_mismatches_count": parts.driver.consistency.mismatches,
         "looking_count": elections.begun,
         "request_commit_queued": writes,
@@ -273,7 +233,7 @@ def read_summaries(view: NodeView, parts: NodeParts, engine: dict[str, Any]) -> 
     parts.driver.count_fsyncs()
     reads, writes = (engine_histogram(engine, name) for name in LATENCY_NAMES)
     driver = parts.driver.metrics
-    summaries = {name: Summary(Histogram(())) for name in ALWAYS_EMPTY}
+    summaries = {declared.key: Summary(Histogram(())) for declared in ALWAYS_EMPTY}
     times = {
         ("fsynctime", "sync_processor_queue_flush_time_ms"): driver.fsync,
         ("sync_process_time", "sync_processor_queue_and_flush_time_ms"): driver.block,

@@ -16,7 +16,8 @@ from tests.unit.admin.fake_node import build_view
 from harness.engines import engine_with
 from raftkeeper.admin.http_api import HttpApi
 from raftkeeper.admin.http_commands import COMMANDS
-from raftkeeper.admin.prometheus import COUNTERS, FAMILIES_PER_STEP, exported_name, render_metrics
+from raftkeeper.admin.metric_catalog import COUNTER, DECLARATIONS
+from raftkeeper.admin.prometheus import FAMILIES_PER_STEP, render_metrics
 from raftkeeper.server import limits
 from raftkeeper.server.scheduler import Lane
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
@@ -237,8 +238,7 @@ async def test_monotonic_metrics_are_declared_as_counters() -> None:
     view.parts = replace(view.parts, engine=engine)
     lines = (await render_metrics(view)).decode().splitlines()
     kinds = dict(line.split()[2:] for line in lines if line.startswith("# TYPE"))
-    counters = {name for name, kind in kinds.items() if kind == "counter"}
-    assert counters == set(map(exported_name, COUNTERS))
+    counters = {declared.key for declared in DECLARATIONS if declared.kind == COUNTER}
     growing = {
         name
         for name in engine.metrics()
@@ -252,8 +252,18 @@ async def test_monotonic_metrics_are_declared_as_counters() -> None:
         "auth_failed_count",
     }
     watched = {f"node_{kind}_watch_count" for kind in ("created", "deleted", "changed", "children")}
-    assert growing - gauges - watched <= COUNTERS
+    assert growing - gauges - watched <= counters
     assert {kinds[name] for name in watched} == {"summary"}
+
+
+async def test_undeclared_metric_is_rejected() -> None:
+    view = build_view()
+    assert view.parts is not None
+    engine: Any = view.parts.engine
+    values = engine.metrics() | {"new_events": 1}
+    engine.metrics = lambda: values
+    with pytest.raises(LookupError, match="metric new_events is not declared"):
+        await render_metrics(view)
 
 
 async def test_latency_histogram_has_cumulative_buckets_in_seconds() -> None:
