@@ -14,17 +14,17 @@ import threading
 import structlog
 
 from raftkeeper_operator import __version__
+from raftkeeper_operator.act.failpoints import Failpoints
 from raftkeeper_operator.app.event_loop import EventLoop
-from raftkeeper_operator.app.failpoints import Failpoints
 from raftkeeper_operator.app.health import HealthServer, Progress
 from raftkeeper_operator.app.lease import Lease, LeaseName
 from raftkeeper_operator.app.logs import set_up_logging
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.settings import Settings, read_settings
 from raftkeeper_operator.app.supervisor import Supervisor
 from raftkeeper_operator.clients.errors import KubeError
 from raftkeeper_operator.clients.kube_access import KubeAccess
 from raftkeeper_operator.manifests.cluster_context import OperatorContext
+from raftkeeper_operator.report.metrics import Metrics
 
 log = structlog.get_logger(__name__)
 

@@ -14,8 +14,8 @@ from tests.flow.saved_cluster import SavedCluster
 
 from raftkeeper_operator.act.action_context import Clients
 from raftkeeper_operator.act.executor import EFFECTS, Executor, Report, Result
+from raftkeeper_operator.act.failpoints import Failpoints
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.app.failpoints import Failpoints
 from raftkeeper_operator.clients.keeper import KeeperClient, open_session
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.decide import plan as plans

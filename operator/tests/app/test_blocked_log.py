@@ -9,7 +9,9 @@ from raftkeeper_operator.app.lease import EXIT_LOST
 
 SCRIPT = """
 import structlog
-from raftkeeper_operator.app import background_writer, lease, logs, metrics
+from raftkeeper_operator import background_writer
+from raftkeeper_operator.app import lease, logs
+from raftkeeper_operator.report import metrics
 background_writer.LINES_MAX = 10
 logs.set_up_logging(level="info", console=False)
 for _ in range(100):

@@ -18,8 +18,8 @@ from raftkeeper_operator.app.health import (
     HealthServer,
     Progress,
 )
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.settings import read_settings
+from raftkeeper_operator.report.metrics import Metrics
 
 KEY = ("ns", "c")
 

@@ -15,7 +15,7 @@ from tests.fake_api.objects import Object
 from tests.fake_api.server import FakeApi
 
 from harness.polling import WaitTimeoutError, wait_until
-from raftkeeper_operator.app.failpoints import EXIT_FAILPOINT
+from raftkeeper_operator.act.failpoints import EXIT_FAILPOINT
 from raftkeeper_operator.app.lease import EXIT_LOST
 
 LEASE = ("leases", "operators", "raftkeeper-operator")

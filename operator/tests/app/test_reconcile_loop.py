@@ -7,9 +7,9 @@ import pytest
 
 from raftkeeper_operator.app import reconcile_loop
 from raftkeeper_operator.app.health import Key, Progress
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.reconcile_loop import ReconcileLoops, ReconcileResult
 from raftkeeper_operator.app.wakeups import Wakeups
+from raftkeeper_operator.report.metrics import Metrics
 
 KEY = ("ns", "c")
 Reconcile = Callable[[Key], Awaitable[ReconcileResult]]

@@ -7,11 +7,11 @@ from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.app.health import WITHOUT_TASK_S, Progress
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.settings import read_settings
 from raftkeeper_operator.app.supervisor import Supervisor
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.manifests.cluster_context import OperatorContext
+from raftkeeper_operator.report.metrics import Metrics
 
 
 def put_cluster(api: FakeApi, name: str, **meta: Any) -> Object:

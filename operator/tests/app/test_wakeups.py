@@ -7,8 +7,8 @@ from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.app import wakeups as wakeups_module
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.wakeups import Wakeups, Watches
+from raftkeeper_operator.report.metrics import Metrics
 
 KEY = ("ns", "c")
 

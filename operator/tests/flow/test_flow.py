@@ -18,9 +18,8 @@ from tests.flow.keepers import Keepers, KeeperServers
 
 from raftkeeper_operator.act.action_context import Clients
 from raftkeeper_operator.act.executor import Executor
+from raftkeeper_operator.act.failpoints import ANNOTATION, Failpoints
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.app.failpoints import ANNOTATION, Failpoints
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.reconciler import ClusterReconciler
 from raftkeeper_operator.clients.keeper import KeeperClient, open_session
 from raftkeeper_operator.clients.kube import Kube
@@ -29,6 +28,7 @@ from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observer
 from raftkeeper_operator.report.events import EventRecorder
+from raftkeeper_operator.report.metrics import Metrics
 from raftkeeper_operator.report.reporter import Reporter
 
 KEY = (SPACE, "zoo")

@@ -21,9 +21,9 @@ from tests.manifests.clusters import OPERATOR, make_cluster
 import raftkeeper_operator
 from raftkeeper.admin.metric_catalog import DECLARATIONS
 from raftkeeper_operator.api.conditions import NORMAL_REASONS, Reason, runbook_page
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients import resources
 from raftkeeper_operator.manifests.monitoring import build_prometheus_rule
+from raftkeeper_operator.report.metrics import Metrics
 
 ROOT = Path(__file__).parents[3]
 CHARTS = ROOT / "charts"

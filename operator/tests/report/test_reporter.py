@@ -9,7 +9,6 @@ from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.manifests.pod_template import build_pod_template
@@ -17,6 +16,7 @@ from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.events import EventRecorder
+from raftkeeper_operator.report.metrics import Metrics
 from raftkeeper_operator.report.reporter import Reporter
 
 NAME, NAMESPACE = healthy_cluster().name, healthy_cluster().namespace

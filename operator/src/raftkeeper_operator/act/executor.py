@@ -25,7 +25,7 @@ from raftkeeper_operator.act.action_context import (
     NameConflict,
     PreconditionFailed,
 )
-from raftkeeper_operator.app.failpoints import ANNOTATION, Failpoints
+from raftkeeper_operator.act.failpoints import ANNOTATION, Failpoints
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound, TooManyRequests
 from raftkeeper_operator.clients.keeper import KeeperError
 from raftkeeper_operator.decide import plan as plans

@@ -19,7 +19,7 @@ from typing import Any
 
 import structlog
 
-from raftkeeper_operator.app.background_writer import flush_standard_error
+from raftkeeper_operator.background_writer import flush_standard_error
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
 from raftkeeper_operator.clients.kube_access import Call, KubeAccess
 from raftkeeper_operator.clients.resources import LEASES

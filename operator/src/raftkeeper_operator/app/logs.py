@@ -11,7 +11,7 @@ from typing import Any
 
 import structlog
 
-from raftkeeper_operator.app.background_writer import queue_standard_error
+from raftkeeper_operator.background_writer import queue_standard_error
 
 QUIET_LOGGERS = ("aiohttp.access", "kopf", "kubernetes", "urllib3")
 """Third-party loggers whose level is set to WARNING, because their info messages repeat what the operator logs."""

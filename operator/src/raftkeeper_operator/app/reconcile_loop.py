@@ -13,8 +13,8 @@ from typing import Protocol
 import structlog
 
 from raftkeeper_operator.app.health import Key, Progress
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.wakeups import Wakeups
+from raftkeeper_operator.report.metrics import Metrics
 
 log = structlog.get_logger(__name__)
 

@@ -11,12 +11,11 @@ import structlog
 
 from raftkeeper_operator.act.action_context import Clients
 from raftkeeper_operator.act.executor import Executor
+from raftkeeper_operator.act.failpoints import Failpoints
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.app import kopf_app
 from raftkeeper_operator.app.backup_reconciler import report_orphans
-from raftkeeper_operator.app.failpoints import Failpoints
 from raftkeeper_operator.app.health import Key, Progress
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.app.reconcile_loop import ReconcileLoops
 from raftkeeper_operator.app.reconciler import ClusterReconciler
 from raftkeeper_operator.app.settings import Settings
@@ -32,6 +31,7 @@ from raftkeeper_operator.observe.fields import Object, get_field, is_deleting, n
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observer
 from raftkeeper_operator.report.events import EventRecorder
+from raftkeeper_operator.report.metrics import Metrics
 from raftkeeper_operator.report.reporter import Reporter
 
 log = structlog.get_logger(__name__)

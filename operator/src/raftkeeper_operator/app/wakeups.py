@@ -13,11 +13,11 @@ import structlog
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.app.health import Key
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients.errors import KubeError
 from raftkeeper_operator.clients.kube_access import Call, KubeAccess
 from raftkeeper_operator.clients.resources import JOBS, Resource
 from raftkeeper_operator.observe.objects import CORE
+from raftkeeper_operator.report.metrics import Metrics
 
 log = structlog.get_logger(__name__)
 

@@ -12,7 +12,6 @@ import structlog
 
 from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.api.conditions import Reason
-from raftkeeper_operator.app.metrics import Metrics
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import CLUSTERS, STATEFUL_SETS
@@ -32,6 +31,7 @@ from raftkeeper_operator.report.cluster_status import (
     describe_plan,
 )
 from raftkeeper_operator.report.events import EventRecorder
+from raftkeeper_operator.report.metrics import Metrics
 from raftkeeper_operator.report.pod_labels import label_members
 from raftkeeper_operator.report.verdict import Verdict, merge_conditions, with_stalled
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 import structlog
 
-from raftkeeper_operator.app.background_writer import flush_standard_error
+from raftkeeper_operator.background_writer import flush_standard_error
 
 log = structlog.get_logger(__name__)
 

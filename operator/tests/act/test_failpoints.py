@@ -2,7 +2,7 @@
 
 import pytest
 
-from raftkeeper_operator.app.failpoints import Failpoints
+from raftkeeper_operator.act.failpoints import Failpoints
 from raftkeeper_operator.app.settings import read_settings
 
 

@@ -7,7 +7,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, gene
 from prometheus_client.core import CounterMetricFamily
 from prometheus_client.registry import Collector
 
-from raftkeeper_operator.app.background_writer import dropped_line_count
+from raftkeeper_operator.background_writer import dropped_line_count
 
 PREFIX = "raftkeeper_operator"
 RECONCILE_BUCKETS_S = (0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
