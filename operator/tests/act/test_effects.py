@@ -13,7 +13,7 @@ from tests.flow.keepers import Keepers, KeeperServers
 from tests.flow.saved_cluster import SavedCluster
 
 from raftkeeper_operator.act.action_context import Clients
-from raftkeeper_operator.act.executor import EFFECTS, Executor, Report, Result
+from raftkeeper_operator.act.executor import EFFECTS, Executor
 from raftkeeper_operator.act.failpoints import Failpoints
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.clients.keeper import KeeperClient, open_session
@@ -26,6 +26,7 @@ from raftkeeper_operator.observe.drift import Applied
 from raftkeeper_operator.observe.infrastructure import Infrastructure
 from raftkeeper_operator.observe.observer import Observation, Observer
 from raftkeeper_operator.observe.secret_data import decode
+from raftkeeper_operator.report.action_report import Report, Result
 from raftkeeper_operator.tls.authority import is_signed_by
 from raftkeeper_operator.tls.rotation import PROPAGATION_MS
 

@@ -2,7 +2,6 @@
 
 from tests.clock import Clock
 
-from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app import failure_tracker as module
 from raftkeeper_operator.app.failure_tracker import FailureTracker
 from raftkeeper_operator.decide.backoff import key_of
@@ -14,6 +13,7 @@ from raftkeeper_operator.decide.plan import (
     SetDisruptionBudget,
     wait,
 )
+from raftkeeper_operator.report.action_report import Report, Result
 
 KEY = ("ns", "zoo")
 BUDGET = Plan(SetDisruptionBudget(2, "7"), "UpdatingDisruptionBudget", "…")

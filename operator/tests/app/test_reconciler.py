@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 from tests.decide.states import NOW, empty
 
-from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app import reconciler
 from raftkeeper_operator.app.reconciler import _pause_s, _unchanged_s
 from raftkeeper_operator.decide.plan import Plan, SetDisruptionBudget, wait
 from raftkeeper_operator.observe.observed_state import PreviousStatus
+from raftkeeper_operator.report.action_report import Report, Result
 
 BUDGET = Plan(SetDisruptionBudget(2), "UpdatingDisruptionBudget", "…")
 

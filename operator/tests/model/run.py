@@ -13,12 +13,12 @@ from tests.model.losses import intact_voters
 from tests.model.releases import fitting, is_compatible, level_of
 from tests.model.world import World, want
 
-from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app.failure_tracker import FailureTracker
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import FinishDeletion, Plan
 from raftkeeper_operator.observe.desired_state import ForceQuorum
 from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedState
+from raftkeeper_operator.report.action_report import Report, Result
 
 Decide: TypeAlias = Callable[[ObservedState], Plan]
 Move: TypeAlias = tuple[str, int]

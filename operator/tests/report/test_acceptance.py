@@ -7,13 +7,13 @@ import pytest
 from tests.decide.states import healthy_cluster
 from tests.manifests.clusters import make_cluster
 
-from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import Backoff
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.observe.referenced_objects import ReferencedSecrets
 from raftkeeper_operator.report.acceptance import with_acceptance_conditions
+from raftkeeper_operator.report.action_report import Report, Result
 from raftkeeper_operator.report.verdict import Verdict
 
 VALID: Verdict = ("CertificatesValid", "True", "CertificatesCurrent", "all valid")

@@ -5,8 +5,6 @@ observation.
 """
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
-from enum import Enum
 from typing import Any, get_args
 
 import structlog
@@ -32,30 +30,9 @@ from raftkeeper_operator.decide import plan as plans
 from raftkeeper_operator.decide.plan import Action
 from raftkeeper_operator.observe.fields import annotation
 from raftkeeper_operator.observe.observer import Observation
+from raftkeeper_operator.report.action_report import Report, Result
 
 log = structlog.get_logger(__name__)
-
-
-class Result(Enum):
-    """The outcome of an action."""
-
-    DONE = "done"
-    STALE = "stale"
-    """Not executed, because the state changed after the observation. Reconcile again immediately."""
-    REJECTED = "rejected"
-    """Not executed, because the action cannot succeed yet. `Report.message` gives the reason."""
-    FAILED = "failed"
-    """The action failed in a way that leaves its outcome unknown until the next observation."""
-
-
-@dataclass(frozen=True, slots=True)
-class Report:
-    """The result of executing an action. If the action did not succeed, `message` explains why."""
-
-    result: Result
-    message: str = ""
-    foreign: bool = False
-    """Whether the action was rejected because an object with the same name has a different owner."""
 
 
 Effect = Callable[[ActionContext, Any], Awaitable[None]]

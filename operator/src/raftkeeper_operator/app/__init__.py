@@ -1,1 +1,1 @@
-"""The operator process: startup, kopf integration, leader election, health checks, metrics and reconcile triggers."""
+"""The operator process: startup, kopf integration, leader election, health checks and reconcile triggers."""

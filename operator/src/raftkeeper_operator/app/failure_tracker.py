@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 
 import structlog
 
-from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.app.health import Key
 from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.observe.observed_state import Backoff
+from raftkeeper_operator.report.action_report import Report, Result
 
 log = structlog.get_logger(__name__)
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import structlog
 
-from raftkeeper_operator.act.executor import Executor, Report, Result
+from raftkeeper_operator.act.executor import Executor
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.app.backup_reconciler import reconcile_backups
@@ -22,6 +22,7 @@ from raftkeeper_operator.observe.fields import get_field, is_deleting, uid_of
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.observer import InvalidSpec, Observer
 from raftkeeper_operator.observe.volume_claims import stateful_set_owners
+from raftkeeper_operator.report.action_report import Report, Result
 from raftkeeper_operator.report.reporter import Reporter
 
 log = structlog.get_logger(__name__)

@@ -6,7 +6,6 @@ objects, not only the `ObservedState`.
 
 from collections.abc import Iterator, Sequence
 
-from raftkeeper_operator.act.executor import Report
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.api.names import CLIENT_TLS_PORT
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
@@ -18,6 +17,7 @@ from raftkeeper_operator.manifests.node_config import overridden_settings
 from raftkeeper_operator.manifests.supporting_objects import wanted_objects
 from raftkeeper_operator.observe.fields import get_field
 from raftkeeper_operator.observe.observer import Observation
+from raftkeeper_operator.report.action_report import Report
 from raftkeeper_operator.report.verdict import Verdict
 
 C, R = ConditionType, Reason

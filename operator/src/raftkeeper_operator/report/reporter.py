@@ -10,7 +10,6 @@ from typing import Any
 
 import structlog
 
-from raftkeeper_operator.act.executor import Report, Result
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
@@ -22,6 +21,7 @@ from raftkeeper_operator.decide.target_template import ROLLOUT_RESTART_IGNORED
 from raftkeeper_operator.observe.fields import Object, condition, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.acceptance import with_acceptance_conditions
+from raftkeeper_operator.report.action_report import Report, Result
 from raftkeeper_operator.report.backup_status import backup_condition, last_backup
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster, unobserved_conditions
 from raftkeeper_operator.report.cluster_status import (
