@@ -20,7 +20,7 @@ from harness.cluster import Node
 from harness.command import run_command
 from harness.polling import wait_until
 from raftkeeper.cli.app import app
-from raftkeeper.cli.shell import completion
+from raftkeeper.cli.shell import completion, zkcli
 from raftkeeper.cli.shell.interpreter import Interpreter
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.client.errors import ClientError
@@ -182,6 +182,30 @@ def test_script_stops_at_the_first_error_unless_told_to_keep_going(
     assert stopped.stderr
     continued = run(root, "shell", "--keep-going", stdin=f"{line}\npwd\n")
     assert (continued.exit_code, continued.stdout) == (exit_code, "/\n")
+
+
+def test_create_names_the_missing_parent_and_its_advice_works(root: str) -> None:
+    message = (
+        "cannot create /a/b/c: its parent /a/b does not exist; use --parents to create it too\n"
+    )
+    assert run(root, "create", "/a/b/c", "x").stderr == f"raftkeeper: {message}"
+    assert run(root, "shell", stdin="create a/b/c x\n").stderr == message
+    assert "its parent /queue does not" in run(root, "create", "--sequential", "/queue/").stderr
+    assert script(root, "create --parents /a/b/c x\n") == ["Created /a/b/c"]
+
+
+@pytest.mark.parametrize("words", [("/a",), ("--parents", "/a/b/c")])
+def test_create_names_a_missing_chroot(node: Node, words: tuple[str, ...]) -> None:
+    result = run(f"{node.address}/absent", "create", *words)
+    assert result.exit_code == 1
+    assert "the chroot /absent does not exist" in result.stderr
+
+
+def test_zkcli_reports_a_missing_parent_as_zookeeper_does(
+    root: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert zkcli.main(["-server", root, "create", "/a/b/c", "x"]) == 1
+    assert capsys.readouterr().err == "Node does not exist: /a/b/c\n"
 
 
 def test_tree_find_and_du_commands_report_subtree_contents(root: str) -> None:

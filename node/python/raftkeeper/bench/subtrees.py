@@ -12,7 +12,7 @@ from raftkeeper.client.errors import ClientError, ZnodeError
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.client.znodes.subtree import BATCH, delete_all, list_subtree
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.paths import child_path, parent_of
+from raftkeeper.protocol.paths import child_path, describe_missing_parent, parent_of
 
 DELETE_ATTEMPTS: Final = 3
 """Maximum attempts to delete a subtree.
@@ -103,6 +103,6 @@ def _create_missing(client: Client, path: str, created: list[str]) -> None:
 
 
 def _creation_failed(path: str, error: int) -> BenchError:
-    reason = "its parent does not exist" if error == wire.NO_NODE else explain(error)
+    reason = describe_missing_parent(path) if error == wire.NO_NODE else explain(error)
     hint = "authenticate with --auth, or choose another --root" if error == wire.NO_AUTH else ""
     return BenchError(f"cannot create {path}: {reason}", hint)

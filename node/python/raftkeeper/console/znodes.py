@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from raftkeeper.client.errors import ClientError, ConnectionLost, ZnodeError
 from raftkeeper.client.session import Reply, Server, Session, connected
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.paths import describe_missing_parent
 from raftkeeper.protocol.wire import AclEntry, decode_acl, encode_acl
 from raftkeeper.transfer.walk import Walk
 
@@ -133,7 +134,12 @@ class Znodes:
         return int.from_bytes(body, "big")
 
     async def create(self, path: str, data: bytes, acl: Sequence[AclEntry]) -> None:
-        await self._call(wire.create_request(path, wire.Znode(data, encode_acl(acl))))
+        try:
+            await self._call(wire.create_request(path, wire.Znode(data, encode_acl(acl))))
+        except ZnodeError as error:
+            if error.error != wire.NO_NODE:
+                raise
+            raise ZnodeError(error.error, message=describe_missing_parent(path)) from error
 
     async def write(self, path: str, data: bytes, version: int) -> None:
         await self._call(wire.set_data_request(path, data, version))

@@ -19,6 +19,11 @@ def ancestors_of(path: str) -> Iterator[str]:
         yield path
 
 
+def describe_missing_parent(path: str) -> str:
+    """Explain why creating `path` failed with NONODE. That code refers to the parent, although it names `path`."""
+    return f"its parent {parent_of(path)} does not exist"
+
+
 def is_within(path: str, root: str) -> bool:
     """Return whether `path` is `root` or one of its descendants."""
     return f"{path}/".startswith(f"{root.rstrip('/')}/")

@@ -14,7 +14,13 @@ from typing import Final, Literal, NamedTuple, Protocol
 from raftkeeper.client.errors import ClientError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.acls import is_as_private
-from raftkeeper.protocol.paths import ancestors_of, child_path, has_sequence_number, parent_of
+from raftkeeper.protocol.paths import (
+    ancestors_of,
+    child_path,
+    describe_missing_parent,
+    has_sequence_number,
+    parent_of,
+)
 from raftkeeper.protocol.plans import Step
 from raftkeeper.protocol.system_paths import is_reserved
 from raftkeeper.protocol.wire import STAT_BYTES, ZnodeMetadata
@@ -343,6 +349,8 @@ class SubtreeMerge:
         ):
             if error in {wire.BAD_VERSION, wire.NOT_EMPTY}:
                 failed[record.path] = "a client changed it after the plan was made"
+            elif error == wire.NO_NODE and action == "create":
+                failed[record.path] = describe_missing_parent(record.path)
             elif error != wire.OK:
                 failed[record.path] = wire.describe_error(error)
             elif action != _ADVANCE and digest != record.digest:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.paths import child_path, parent_of
+from raftkeeper.protocol.paths import child_path, describe_missing_parent, parent_of
 from raftkeeper.protocol.system_paths import ZOOKEEPER, is_reserved
 from raftkeeper.protocol.wire import ZnodeMetadata
 from raftkeeper.transfer import import_format
@@ -195,6 +195,9 @@ class TreeCopy:
         for (_, record), (error, change, _, digest) in zip(writes, results, strict=True):
             path = record.path
             ledger.note(path, record.digest, digest, size=len(record.body), is_first=is_first)
+            if error == wire.NO_NODE:
+                findings.unwritten.add(path, describe_missing_parent(path))
+                continue
             if error != wire.OK:
                 findings.unwritten.add(path, wire.describe_error(error))
                 continue

@@ -86,7 +86,7 @@ def _connect_options(parsed: argparse.Namespace) -> Server:
 def _run(options: Server, words: list[str]) -> int:
     is_interactive = not words and sys.stdin.isatty()
     front_end = FrontEnd.PROMPT if is_interactive else FrontEnd.ZKCLI_SCRIPT
-    with closing(Context(options, front_end)) as context:
+    with closing(Context(options, front_end, is_zkcli=True)) as context:
         context.connect(options)
         interpreter = Interpreter(context)
         if is_interactive:

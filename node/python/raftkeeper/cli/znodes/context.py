@@ -36,8 +36,10 @@ class FrontEnd(Enum):
 class Context:
     """The session and output conventions that a znode command runs with. The session is opened on first use."""
 
-    def __init__(self, options: Server, front_end: FrontEnd) -> None:
+    def __init__(self, options: Server, front_end: FrontEnd, *, is_zkcli: bool = False) -> None:
         self.front_end = front_end
+        self.is_zkcli = is_zkcli
+        """Whether the program is `zkCli.sh`, which words errors as ZooKeeper does, even at its prompt."""
         self.directory = None if front_end is FrontEnd.ZKCLI_SCRIPT else "/"
         """The base path for relative paths (changed by `cd`), or None if relative paths are not accepted."""
         self.prints_watches = True

@@ -17,6 +17,7 @@ from raftkeeper.client.errors import ClientError, ZnodeError
 from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import ANY_VERSION, OPEN_ACL, CreateMode
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.paths import describe_missing_parent, parent_of
 from raftkeeper.protocol.plans import EnsembleRef, Plan, plan_deletion, versions_to_delete
 from raftkeeper.transfer.importer import identify
 from raftkeeper.wording import count
@@ -82,9 +83,16 @@ def create(
     path = context.resolve(path, is_prefix=sequential)
     entries = OPEN_ACL if acl is None else parse_acl(acl)
     value = None if data is None and context.in_shell else _read_data(context, data or "")
-    if parents:
-        context.client.ensure_path(path.rpartition("/")[0])
-    created = context.client.create(path, value, entries, mode, ttl_ms or 0)
+    try:
+        if parents:
+            context.client.ensure_path(path.rpartition("/")[0])
+        created = context.client.create(path, value, entries, mode, ttl_ms or 0)
+    except ZnodeError as error:
+        if error.error != wire.NO_NODE or context.is_zkcli:
+            raise
+        raise ClientError(
+            f"cannot create {path}: {_explain_missing(context, error.path)}"
+        ) from error
 
     def print_path() -> None:
         result = {"path": created}
@@ -98,6 +106,15 @@ def create(
         sys.stdout.flush()
         context.expired.wait()
         raise ClientError(f"{created}: the session expired, so the znode was deleted")
+
+
+def _explain_missing(context: Context, path: str) -> str:
+    """Say which znode is missing after creating `path` failed with NONODE, and how to create it."""
+    if parent_of(path) == "/":
+        # The real root always exists, so this is a chroot. --parents creates nothing above it.
+        chroot = context.client.server_path("/")
+        return f"the chroot {chroot} does not exist; connect without it, and create it"
+    return f"{describe_missing_parent(path)}; use --parents to create it too"
 
 
 def _create_mode(
