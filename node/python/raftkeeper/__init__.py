@@ -1,4 +1,11 @@
 """RaftKeeper: a coordination service that speaks the ZooKeeper protocol.
 
 This file imports nothing, so that every command loads only what it needs.
+
+ARCHITECTURE.md lists the packages. These modules import only the standard library:
+
+    daemon_threads   runs calls that may hang, so that they delay neither the event loop nor the exit
+    private_files    creates the files for secrets, and for copies of the state outside a data directory
+    wording          formats and parses counts, sizes and durations
+    testing          a disposable server for applications' tests, which `pytest_plugin` provides as fixtures
 """

@@ -10,6 +10,8 @@
 //!
 //! A read is served entirely by the thread that owns its socket. Writes accumulate in the engine, and the event loop is
 //! woken once per batch. `shared_engine.rs` explains how responses stay in order.
+//!
+//! This crate has no `unsafe` code, and makes no system calls while it holds the lock.
 
 #![forbid(unsafe_code)]
 // Allow a duplicate module, because the loom tests compile `shared_engine.rs` a second time with loom's locks.

@@ -18,6 +18,8 @@
 //! - Each request gets one response, in order.
 //! - No input causes a panic.
 //! - This crate never reads a clock, a file or a random number.
+//!
+//! `front` depends on `machine`, which depends on `store`.
 #![forbid(unsafe_code)]
 
 pub mod auth;

@@ -4,6 +4,9 @@
 //! [`Run`]. The run's threads send the requests, close the sessions and return [`Measurements`].
 //!
 //! The hidden modules are public only for `examples/fleet`, which our own tests and benchmarks run.
+//!
+//! `worker` is a thread's event loop, `arrivals` is the open-loop schedule, and `workload` generates the requests. The
+//! `fleet` example, which is not shipped, holds idle sessions that reconnect. This crate has no `unsafe` code.
 
 #![forbid(unsafe_code)]
 

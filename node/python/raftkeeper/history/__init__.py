@@ -7,6 +7,9 @@ functions block, so an asyncio program must run them in a thread.
     deletion = read_history(source, "/app").deletions[0]
     with load_point(source, deletion.path, deletion.zxids) as earlier:
         Restore(earlier, lambda purpose: source.client_target(purpose=purpose)).execute()
+
+`sources` reads a member's snapshots and log, `replay` applies them, `deletions` groups deletes, `earlier` loads what to
+restore, and `restore` writes it by a plan (ADR 30). This package never runs in a node.
 """
 
 from raftkeeper.history.changes import read_history

@@ -11,4 +11,9 @@
     tls          certificates for all ports
 
 `app` builds and runs a node. This package must not import the admin package, which the caller passes in.
+
+`wiring` builds the driver. This package neither knows file formats nor interprets requests.
+
+Configurable limits are in `settings`. Fixed ones are in `limits`, `peers/link_limits.py`, `storage/storage_options.py`,
+the engine's `front/limits.rs` and `crates/client-io/src/limits.rs`.
 """

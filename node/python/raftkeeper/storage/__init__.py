@@ -3,6 +3,13 @@
 A node calls `DataDirectory.open`, `create` (first start only), `recover` and `start_writer`, in that order. It then
 appends with `Writer.write` and `Writer.poll`, and periodically calls `SnapshotStore.begin` and `Writer.purge`. `layout`
 lists the files. A failed write or fsync is fatal; a full disk is recoverable.
+
+Each format is documented at the top of the module that writes it: `segments`, `hard_state`, `snapshot_file`, and the
+engine's `wal/frame.rs` and `wal/mark.rs`.
+
+At startup, the node loads the newest valid snapshot and replays the log in slices, so that health probes respond. It
+truncates a torn tail, and sets aside corrupt files that the snapshot covers. An ensemble member fetches a lost log tail
+from the leader. Any other corruption is reported with the file, offset and remedy.
 """
 
 from raftkeeper.storage.data_directory import DataDirectory

@@ -2,17 +2,18 @@
 
 lock                    held by the process that uses the directory
 superuser-token         authenticates local tools while the node runs (`server/superuser_token`)
-identity                cluster ID, member ID and disk incarnation
-hard_state              two copies of the term and vote, and the log mark
+identity                cluster ID, member ID, disk incarnation and recovery epoch
+hard_state              the term, vote and log mark, in two slots to survive a torn write or a corrupt sector
 commit_index            how much of the log is known to be committed, for offline tools (`commit_marker`)
-events                  recent events, for the on-call tools (`server/event_file`)
-corrupt, diverged       fault markers (`data_faults`)
-log/<sequence>.log      log segments, numbered consecutively
+events                  recent events, for the on-call tools (`server/event_file`); never synced, and can be deleted
+diverged                the state differs from the majority's, so the member does not serve (`data_faults`)
+corrupt                 the disk lost acknowledged entries or has another history; the member neither serves nor votes
+log/<sequence>.log      preallocated log segments, numbered consecutively
 snapshots/              <index>-<term>.snap, or <index>-<term>.installed.snap if received from another member
-staging/                replacement data in preparation; an unfinished restore if there is no identity
-swap                    commits the staged data, which is being moved into place (`directory_swap`)
-discarded-<epoch>/      the replaced data; a log on a separate volume keeps its part on that volume
-*.corrupt               a quarantined segment or snapshot
+staging/                replacement data in preparation; without an identity, an unfinished restore that stops the node
+swap                    commits the staged data, which the next start finishes moving into place (`directory_swap`)
+discarded-<epoch>/      the replaced data, kept for inspection; a log on a separate volume keeps its part on that volume
+*.corrupt               a quarantined segment or snapshot, kept for inspection
 *.tmp                   an incomplete file, removed at the next start
 """
 

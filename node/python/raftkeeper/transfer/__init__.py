@@ -10,4 +10,6 @@
 | `ledger.py` | Per-znode digests, so that the cutover need not reread the trees |
 | `reading.py` | Bulk reads |
 | `findings.py`, `reconciliation.py` | The reports |
+
+This package never runs in a node.
 """

@@ -17,6 +17,24 @@
 //! watch event is sent before any response that reflects the change.
 //!
 //! This module changes replicated state only by proposing batches.
+//!
+//! # Sharing the node
+//!
+//! A connection's turn ends after about a millisecond of work or a megabyte of responses. A long read continues on a
+//! pinned version while writes proceed (`read/suspended.rs`), and a large response is streamed. Reads wait while a
+//! write is applied, so writes have a size limit; heartbeats and pings do not wait. The `longest_turns` example
+//! measures the worst cases.
+//!
+//! When a shared resource runs low, backpressure comes first, and then the largest consumer pays (ADR 18):
+//!
+//! | resource | when it is low | when it is exhausted |
+//! |---|---|---|
+//! | request and response buffers | large requests wait | the largest consumer is closed; stalled bytes weigh more |
+//! | watches | the largest consumers get THROTTLEDOP | the largest consumer is closed |
+//! | log bandwidth | fair queuing by connection, and by member on the leader | only connections with few pending writes are read |
+//! | TLS handshake slots | fair queuing by address | stalled handshakes from the largest addresses are closed |
+//! | sessions | addresses with many sessions get no more | no new sessions are created |
+//! | connection slots | a connection without a session, or from a much larger address, is closed | if there is none, only clients that resume a session are accepted, into a reserve |
 
 mod activity;
 mod administer;

@@ -6,6 +6,10 @@ The driver and `app` use `transport`, which is built on:
 - `peer_connection`, which dials, `listener`, which accepts, and `authentication`, which authenticates both ends.
 - `handshake` and `codec`, which define and encode the messages.
 - `peer_snapshots`, which sends and fetches snapshots.
+
+A node listens on every local address of a name, and dials all addresses of a member's name (`peer_connection`). It uses
+a name's last answer while DNS is slow or failing (`resolver`). Members can move, but a copy of a volume is refused: a
+member trusts only a process that it has dialed (`locator`, `moves` and ADR 35).
 """
 
 from raftkeeper.server.peers.transport import PeerSettings, PeerTransport

@@ -1,4 +1,8 @@
-"""Node configuration: the schema, its sources, and the settings derived from it."""
+"""Node configuration: the schema, its sources, and the settings derived from it.
+
+A setting is one field. Its TOML key, environment variable, flag and reference entry are generated from it. A name that
+ends in `_ms`, `_bytes` or `bytes_max` accepts units.
+"""
 
 FOUR_LETTER_WORDS = (
     "apiv clrs conf cons crst csnp dirs dump envi ftfl isro lgif mntr pfev rqld ruok srst srvr stat uptm wchc wchp "

@@ -1,6 +1,24 @@
 //! This node's local view of sessions: their deadlines, their leases and the activity reports that renew both.
 //!
 //! The set of existing sessions is replicated, and is stored in the state machine instead.
+//!
+//! A session's password is an HMAC of its ID under a secret from the bootstrap entry. A session that was migrated from
+//! ZooKeeper keeps ZooKeeper's password.
+//!
+//! On the leader, each tick adds overdue sessions to the next batch. A mass expiry takes several entries, and other
+//! sessions overtake it (`tracker.rs`). Server-side delays do not expire sessions:
+//!
+//! - A late tick advances the session clock by only one interval.
+//! - A restart or a new leader resets every session's timeout.
+//! - A reconnect with a valid password counts as activity when it arrives, and takes priority over new sessions.
+//! - A client under backpressure counts as active while it waits for the log, reads responses or sends more data. A
+//!   throttled client counts as active only when it sends.
+//! - No session expires while the leader's log is stalled (`write_path/storage_health.py`), or while a migration holds
+//!   the ensemble (`machine/hold.rs`).
+//!
+//! A member serves a session only under a lease from the leader (`lease.rs` and `ensemble/leases.py`). Without a lease
+//! it resumes no session, even in read-only mode. A member that drains closes the sessions of ClickHouse, which never
+//! resumes them (`abandoned.rs`).
 
 pub mod abandoned;
 pub mod creators;
