@@ -1,7 +1,6 @@
 """Tests for `raftkeeper bench` and its load generator, against real nodes."""
 
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -89,11 +88,11 @@ def run_operations(servers: Servers, dataset: Dataset, load: Load, count: int) -
 
 @contextmanager
 def paused(node: Node) -> Iterator[None]:
-    os.kill(node.pid, signal.SIGSTOP)
+    node.freeze()
     try:
         yield
     finally:
-        os.kill(node.pid, signal.SIGCONT)
+        node.thaw()
 
 
 @contextmanager
@@ -159,8 +158,9 @@ def test_open_loop_latency_includes_the_wait_behind_a_stalled_request(
 ) -> None:
     load = replace(load_of(Workload.GET, connections=1, rate=1000), depth=1)
     with runs.start(servers, dataset, load) as running:
+        wait_for_operations(running, 1)
         with paused(node):
-            time.sleep(0.4)
+            time.sleep(0.4)  # This is the fault. A longer pause is as good.
         result = running.stop()
 
     def count_slow(counts: dict[int, int]) -> int:

@@ -65,7 +65,6 @@ def test_write_in_the_client_socket_of_a_paused_member_is_discarded(
     with RawClient(follower.port) as client:
         client.handshake(SESSION_MS)
         follower.freeze()
-        time.sleep(0.5)  # Let the signal stop every thread.
         client.send(wire.CREATE, wire.create_body("/late", b"", wire.PERSISTENT))
     time.sleep(LEASE_S)  # This is the fault. A longer pause is as good.
     follower.thaw()

@@ -161,8 +161,9 @@ class Process(Lifetime):
         return self.start()
 
     def freeze(self) -> None:
-        """Suspend the process with SIGSTOP."""
+        """Suspend the process with SIGSTOP, and wait until it has stopped."""
         self.process.send_signal(signal.SIGSTOP)
+        wait_until_suspended(self.process.pid)
         self.frozen = True
 
     def thaw(self) -> None:
@@ -224,3 +225,16 @@ def cache_directory() -> Path:
     """Return the directory for downloaded programs, in the user's cache."""
     root = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
     return Path(root) / "raftkeeper"
+
+
+def wait_until_suspended(pid: int) -> None:
+    """Wait until SIGSTOP has taken effect. The other threads keep running until one of them handles the signal."""
+
+    def is_suspended() -> bool:
+        files = Path(f"/proc/{pid}/task").glob("*/stat")
+        states = {file.read_text().rpartition(")")[2].split()[0] for file in files}
+        # A thread that is blocked on a disk (D) stops before it returns from the kernel.
+        return states.isdisjoint({"R", "S"})
+
+    # A thread can exit between the listing and the read.
+    wait_until(is_suspended, f"process {pid} is suspended", interval_s=0.001, retry_on=(OSError,))
