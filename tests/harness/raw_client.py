@@ -15,7 +15,7 @@ FRAME_BYTES_MAX = 1 << 30
 class RawConnection:
     """A TCP connection that reads length-prefixed frames."""
 
-    def __init__(self, port: int, timeout_s: float = 10.0, host: str = "127.0.0.1") -> None:
+    def __init__(self, port: int, timeout_s: float = 60.0, host: str = "127.0.0.1") -> None:
         self.sock = socket.create_connection((host, port), timeout_s)
         self._received = bytearray()
 

@@ -81,8 +81,9 @@ def test_client_that_never_reads_is_dropped_before_memory_use_grows(
     witness.create("/big", b"x" * 1_000_000)
     before = int(dict(read_monitor(node))["zk_resident_memory_bytes"])
     request = read_request_frame(1, GET_DATA, "/big")
-    with RawClient(node.port, timeout_s=2.0) as greedy:
+    with RawClient(node.port) as greedy:
         greedy.handshake()
+        greedy.sock.settimeout(2.0)  # The server may stop reading.
         try:
             greedy.sock.sendall(request * 5_000)
         except (TimeoutError, ConnectionError):

@@ -12,7 +12,8 @@ from typing import NoReturn
 import pytest
 from tests.integration.peer_nodes import CLUSTER, PeerNode, disk, linked_pair, on_uvloop, stop
 
-from harness.polling import async_wait_until
+from harness.cluster.process import wait_until_suspended
+from harness.polling import TIMEOUT_S, async_wait_until
 from harness.tcp_proxy import TcpProxy
 from raftkeeper._engine import frame_body
 from raftkeeper.protocol.sasl import AuthenticationFailed
@@ -336,20 +337,30 @@ async def test_invalid_handshake_closes_only_its_own_connection(data: bytes) -> 
 
 
 @on_uvloop
-async def test_pending_handshakes_are_limited_and_time_out(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+async def test_pending_handshakes_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(link_limits, "HANDSHAKES_MAX", 3)
-    monkeypatch.setattr(link_limits, "HANDSHAKE_TIMEOUT_S", 0.3)
+    monkeypatch.setattr(link_limits, "HANDSHAKE_TIMEOUT_S", 1000.0)
     one = await PeerNode(1).serve()
     idle = [await asyncio.open_connection("127.0.0.1", one.port) for _ in range(5)]
-    for reader, _ in idle:
-        with pytest.raises((asyncio.IncompleteReadError, ConnectionError)):
-            await asyncio.wait_for(reader.readexactly(1), 10.0)
+    await async_wait_until(
+        lambda: sum(reader.at_eof() or bool(reader.exception()) for reader, _ in idle) == 2,
+        "two connections are closed",
+    )
     assert one.transport.metrics.handshakes_overflowed == 2
-    assert one.transport.metrics.handshakes_failed == 3
     for _, writer in idle:
         writer.close()
+    await stop(one)
+
+
+@on_uvloop
+async def test_pending_handshake_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(link_limits, "HANDSHAKE_TIMEOUT_S", 0.01)
+    one = await PeerNode(1).serve()
+    reader, writer = await asyncio.open_connection("127.0.0.1", one.port)
+    with pytest.raises((asyncio.IncompleteReadError, ConnectionError)):
+        await asyncio.wait_for(reader.readexactly(1), TIMEOUT_S)
+    await async_wait_until(lambda: one.transport.metrics.handshakes_failed == 1)
+    writer.close()
     await stop(one)
 
 
@@ -448,6 +459,7 @@ async def test_sigkill_resets_the_link_but_sigstop_does_not() -> None:
     try:
         await async_wait_until(lambda: one.transport.is_up(2))
         process.send_signal(signal.SIGSTOP)
+        wait_until_suspended(process.pid)
         one.transport.send(Heartbeat(1, 2, 1, 1, 1))
         await asyncio.sleep(0.2)  # Allow time for a false "lost" event to appear.
         assert one.events == [("up", 2)]

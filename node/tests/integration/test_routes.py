@@ -13,6 +13,7 @@ from tests.unit.migration.takeover.test_mirror import SESSION, Source, is_releas
 from harness.cluster import Node
 from harness.cluster.certificates import CertificateAuthority
 from harness.cluster.ports import free_port
+from harness.polling import async_wait_until
 from harness.tcp_proxy import Direction, TcpProxy
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CONNECT_S, Server
@@ -317,8 +318,11 @@ async def test_session_that_expires_before_the_release_is_confirmed_has_not_arri
             release = asyncio.create_task(mirror.release(source.shadow, ""))
             await is_sent.wait()
             async with connected_as_superuser(Server(node.address, login), CONNECT_S) as session:
-                while (await read_status(session, counts_awaited=True)).awaited:  # noqa: ASYNC110
-                    await asyncio.sleep(0.05)
+
+                async def has_expired() -> bool:
+                    return not (await read_status(session, counts_awaited=True)).awaited
+
+                await async_wait_until(has_expired, "the session expires", interval_s=0.05)
             proxy.thaw()
             await release
             with pytest.raises(ClientsMissing, match=r"0 of 1 .* confirmed the release only after"):

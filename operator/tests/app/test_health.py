@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from tests.clock import Clock
 
+from harness.polling import TIMEOUT_S
 from raftkeeper_operator.app import health
 from raftkeeper_operator.app.health import (
     LOOP_STALL_S,
@@ -79,7 +80,7 @@ def test_server_exposes_health_and_metrics(clock: Clock) -> None:
 
     def get(path: str) -> tuple[int, str]:
         try:
-            with urllib.request.urlopen(base + path, timeout=5) as response:
+            with urllib.request.urlopen(base + path, timeout=TIMEOUT_S) as response:
                 return response.status, response.read().decode()
         except urllib.error.HTTPError as error:
             with error:
@@ -121,7 +122,7 @@ def test_health_server_listens_on_ipv4_and_ipv6(
         hosts.append("[::1]")
     for host in hosts:
         with urllib.request.urlopen(
-            f"http://{host}:{server.port}/health/live", timeout=5
+            f"http://{host}:{server.port}/health/live", timeout=TIMEOUT_S
         ) as response:
             assert response.status == 200
     server.stop()

@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from harness.polling import TIMEOUT_S, async_wait_until
 from raftkeeper_operator.app import reconcile_loop
 from raftkeeper_operator.app.health import Key, Progress
 from raftkeeper_operator.app.reconcile_loop import ReconcileLoops, ReconcileResult
@@ -62,7 +63,7 @@ async def test_failed_reconcile_is_retried() -> None:
     await asyncio.wait_for(done.wait(), 20)
     assert not task.done()
     assert b'reconcile_total{result="failed"} 3.0' in harness.metrics.page()
-    await harness.loops.shut_down(5)
+    await harness.loops.shut_down(TIMEOUT_S)
     await task
 
 
@@ -82,11 +83,12 @@ async def test_watch_events_do_not_shorten_the_backoff_after_a_failed_reconcile(
 
     harness = Harness(reconcile)
     task = harness.start()
+    await async_wait_until(lambda: calls, "the first reconcile fails")
     for _ in range(20):
         await asyncio.sleep(0.005)
         harness.wakeups.wake(KEY, "pods")
     assert calls == 1
-    await harness.loops.shut_down(5)
+    await harness.loops.shut_down(TIMEOUT_S)
     await task
 
 
@@ -102,7 +104,7 @@ async def test_event_triggers_a_reconcile_immediately() -> None:
     for _ in range(3):
         await asyncio.wait_for(reconciled.get(), 20)
         harness.wakeups.wake(KEY, "pods")
-    await harness.loops.shut_down(5)
+    await harness.loops.shut_down(TIMEOUT_S)
     await task
 
 
@@ -122,7 +124,7 @@ async def test_event_during_a_reconcile_triggers_another_reconcile() -> None:
     task = harness.start()
     await asyncio.wait_for(reconciled.get(), 20)
     await asyncio.wait_for(reconciled.get(), 20)
-    await harness.loops.shut_down(5)
+    await harness.loops.shut_down(TIMEOUT_S)
     await task
 
 
@@ -159,7 +161,7 @@ async def test_shutdown_waits_for_the_running_reconcile() -> None:
     harness = Harness(reconcile)
     task = harness.start()
     await inside.wait()
-    shutdown = asyncio.ensure_future(harness.loops.shut_down(5))
+    shutdown = asyncio.ensure_future(harness.loops.shut_down(TIMEOUT_S))
     await asyncio.sleep(0.01)
     assert not shutdown.done()
     resume.set()
@@ -184,7 +186,7 @@ async def test_hung_reconcile_is_canceled_and_retried(monkeypatch: pytest.Monkey
     harness = Harness(reconcile)
     task = harness.start()
     await asyncio.wait_for(again.wait(), 20)
-    await harness.loops.shut_down(5)
+    await harness.loops.shut_down(TIMEOUT_S)
     await task
 
 

@@ -6,6 +6,7 @@ import pytest
 from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 
+from harness.polling import async_wait_until
 from raftkeeper_operator.app import wakeups as wakeups_module
 from raftkeeper_operator.app.wakeups import Wakeups, Watches
 from raftkeeper_operator.report.metrics import Metrics
@@ -35,10 +36,9 @@ async def test_owned_object_change_triggers_a_reconcile(
         expired = ApiError(410, "Expired", "too old")
         api.faults.append(lambda method, path: expired)
         api.drop_watches()
-        for _ in range(500):
-            if b"watch_restarts_total{" in metrics.page():
-                break
-            await asyncio.sleep(0.01)
+        await async_wait_until(
+            lambda: b"watch_restarts_total{" in metrics.page(), "a watch restarts"
+        )
         api.faults.clear()
         api.put(pod("late", "c"))
         await asyncio.wait_for(event.wait(), 20)

@@ -8,6 +8,7 @@ from kubernetes.config import ConfigException
 from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi, access_to
 
+from harness.polling import TIMEOUT_S
 from raftkeeper_operator.clients import kube as kube_module
 from raftkeeper_operator.clients.errors import (
     Conflict,
@@ -119,7 +120,7 @@ async def test_http_status_maps_to_exception_type(
 
 async def test_refused_connection_raises_unreachable() -> None:
     client = Kube(access_to("http://127.0.0.1:9"))
-    async with asyncio.timeout(2):
+    async with asyncio.timeout(TIMEOUT_S):
         with pytest.raises(Unreachable):
             await client.get(CONFIG_MAPS, "ns", "a")
     await client.close()

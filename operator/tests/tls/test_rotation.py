@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.polling import TIMEOUT_S
 from raftkeeper_operator.tls.authority import (
     AUTHORITY_DAYS,
     LEAF_DAYS,
@@ -70,7 +71,7 @@ def handshake(
             return connected.recv(5).decode()
     finally:
         ours.close()
-        thread.join(5)
+        thread.join(TIMEOUT_S)
 
 
 def now_ms() -> int:

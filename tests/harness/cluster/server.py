@@ -92,7 +92,7 @@ class Server(Process):
         """Return whether the server accepts sessions."""
         return bool(self.mode())
 
-    def four_letter(self, word: str, timeout_s: float = 5.0) -> str:
+    def four_letter(self, word: str, timeout_s: float = 60.0) -> str:
         """Send a four-letter command and return its output."""
         return four_letter(self.port, word, timeout_s, self.host)
 

@@ -11,6 +11,7 @@ from aiohttp.test_utils import TestClient
 from tests.unit.admin.admin_node import TOKEN, AdminNode, serving
 from tests.unit.admin.fake_ensemble import CLUSTER, FakeEnsemble, incarnation
 
+from harness.polling import TIMEOUT_S
 from raftkeeper.admin import membership_api, snapshot_api
 from raftkeeper.admin.errors import Code
 from raftkeeper.server import limits
@@ -61,7 +62,7 @@ async def test_non_utf8_token_returns_401(node: AdminNode) -> None:
     async with serving(node) as client:
         reader, writer = await asyncio.open_connection(client.host, client.port)
         writer.write(b"GET /v1/status HTTP/1.0\r\nAuthorization: Bearer \xff\xfe\r\n\r\n")
-        result = await asyncio.wait_for(reader.read(), 5)
+        result = await asyncio.wait_for(reader.read(), TIMEOUT_S)
         writer.close()
     assert result.split()[1] == b"401"
 

@@ -12,6 +12,7 @@ from tests.unit.admin.admin_node import TOKEN, AdminNode
 from tests.unit.admin.fake_ensemble import FakeEnsemble
 
 from harness.cluster.certificates import CertificateAuthority
+from harness.polling import TIMEOUT_S
 from raftkeeper.admin.admin_server import AdminServer
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls
 from raftkeeper.server.node_error import NodeError
@@ -108,7 +109,7 @@ async def test_renewed_certificate_is_reloaded_and_an_invalid_one_is_ignored(
 
 def certificate_of(address: str) -> str:
     host, _, port = address.rpartition(":")
-    return ssl.get_server_certificate((host, int(port)), timeout=5)
+    return ssl.get_server_certificate((host, int(port)), timeout=TIMEOUT_S)
 
 
 async def test_invalid_token_or_certificate_file_fails_startup(tmp_path: Path) -> None:

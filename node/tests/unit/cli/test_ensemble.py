@@ -19,6 +19,7 @@ from typer.testing import CliRunner
 from raftkeeper.admin import snapshot_api
 from raftkeeper.cli.app import app
 from raftkeeper.client.admin import Access, AdminClient, AdminError
+from raftkeeper.daemon_threads import run_in_daemon_thread
 from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.raft import Remove
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
@@ -252,5 +253,6 @@ async def test_hung_member_does_not_delay_finding_the_leader(node: AdminNode) ->
         with socket.create_server(("127.0.0.1", 0)) as hung:
             endpoints = f"127.0.0.1:{hung.getsockname()[1]}", endpoint(client)
             admin = LeaderClient(Access(endpoints, TOKEN, timeout_s=3600))
-            leader = await asyncio.wait_for(asyncio.to_thread(admin.find_leader), 60)
+            # The event loop joins the threads of `asyncio.to_thread`, so a failure would hang there for an hour.
+            leader = await asyncio.wait_for(run_in_daemon_thread("find", admin.find_leader), 60)
     assert (leader.id, leader.endpoint) == (1, endpoints[1])

@@ -11,6 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from harness.polling import TIMEOUT_S
 from raftkeeper.client.admin import Access, AdminClient, AdminError, read_token, split_endpoint
 from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.diagnostics.reports import MemberState
@@ -40,7 +41,7 @@ def one_shot_server(response: bytes) -> Iterator[str]:
 
 def test_truncated_response_is_reported_as_unreachable() -> None:
     with one_shot_server(TRUNCATED_RESPONSE) as endpoint:
-        client = AdminClient(Access((endpoint,), timeout_s=5.0))
+        client = AdminClient(Access((endpoint,), timeout_s=TIMEOUT_S))
         with pytest.raises(AdminError, match=f"cannot reach {endpoint}") as raised:
             client.ask(endpoint, "GET", "/v1/status")
     assert raised.value.code == "UNREACHABLE"
@@ -53,7 +54,7 @@ def test_failed_download_leaves_no_file(
     if full:
         monkeypatch.setattr("os.fsync", Mock(side_effect=OSError(errno.ENOSPC, "No space left")))
     with one_shot_server(TRUNCATED_RESPONSE) as endpoint:
-        client = AdminClient(Access((endpoint,), timeout_s=5.0))
+        client = AdminClient(Access((endpoint,), timeout_s=TIMEOUT_S))
         with pytest.raises(AdminError, match="No space" if full else "is incomplete or corrupt"):
             client.download(endpoint, "newest", tmp_path / "snapshot")
     assert list(tmp_path.iterdir()) == []
@@ -62,7 +63,7 @@ def test_failed_download_leaves_no_file(
 def test_html_response_is_reported_as_not_coming_from_the_admin_api() -> None:
     page = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>"
     with one_shot_server(page) as endpoint:
-        client = AdminClient(Access((endpoint,), timeout_s=5.0))
+        client = AdminClient(Access((endpoint,), timeout_s=TIMEOUT_S))
         with pytest.raises(AdminError, match="did not return an admin API response"):
             client.ask(endpoint, "GET", "/v1/status")
 

@@ -13,6 +13,7 @@ import pytest
 from yarl import URL
 
 from harness.cluster.ports import free_port
+from harness.polling import async_wait_until
 from raftkeeper.client.admin import Access
 from raftkeeper.client.session import Server
 from raftkeeper.console.app import SECTIONS, serving
@@ -114,8 +115,7 @@ def test_link_expires_and_is_not_replaced_automatically() -> None:
 async def test_sigusr1_prints_a_new_link() -> None:
     async with visit() as visitor:
         signal.raise_signal(signal.SIGUSR1)
-        while len(visitor.links) < 2:  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+        await async_wait_until(lambda: len(visitor.links) == 2, "a new link is printed")
         assert (await visitor.sign_in()).status == 303
 
 

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from harness.cluster.ports import free_port
+from harness.polling import TIMEOUT_S
 from raftkeeper.server import listening
 from raftkeeper.server.listening import accept, bind, close_all
 from raftkeeper.server.node_error import NodeError
@@ -16,7 +17,7 @@ from raftkeeper.server.node_error import NodeError
 def is_reachable(sock: socket.socket, address: str) -> bool:
     sock.listen(1)
     try:
-        socket.create_connection((address, sock.getsockname()[1]), timeout=5).close()
+        socket.create_connection((address, sock.getsockname()[1]), timeout=TIMEOUT_S).close()
     except OSError:
         return False
     return True

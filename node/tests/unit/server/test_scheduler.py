@@ -11,6 +11,7 @@ import pytest
 from harness.cluster.ports import free_port
 from harness.engines import engine_with
 from harness.memory_nodes import FakeClock
+from harness.polling import async_wait_until
 from raftkeeper.server import limits
 from raftkeeper.server.clients import Clients
 from raftkeeper.server.connection_limit import ConnectionLimit
@@ -132,9 +133,8 @@ async def test_four_letter_command_burst_is_scheduled_fairly() -> None:
         for word, source in commands:
             sock = socket.create_connection(("127.0.0.1", port), 30, (source, 0))
             stack.enter_context(sock).sendall(word)
-        while scheduler.waiting_count < len(commands):
-            assert recorder.ran == []
-            await asyncio.sleep(0.001)
+        await async_wait_until(lambda: scheduler.waiting_count >= len(commands), "all are queued")
+        assert recorder.ran == []
         for lane in Lane:
             scheduler.resume(lane)
         await recorder.run_until(len(commands))

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.polling import TIMEOUT_S
 from raftkeeper._engine import DiskThread, FdWakeup
 from raftkeeper.storage.wakeup import WakeupChannel
 
@@ -33,7 +34,9 @@ def wait_for(thread: DiskThread, notify_fd: int, job: int) -> tuple[int, str, in
         done = thread.done()
         if done[0] >= job or done[1]:
             return done
-        assert select.select([notify_fd], [], [], 10)[0], "timed out waiting for the disk thread"
+        assert select.select([notify_fd], [], [], TIMEOUT_S)[0], (
+            "timed out waiting for the disk thread"
+        )
         wakeup.drain()
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness.faulty_files import FaultyFiles, Survival
+from harness.polling import TIMEOUT_S
 from raftkeeper._engine import crc32c
 from raftkeeper.storage.layout import FORMAT_VERSION, snapshot_name
 from raftkeeper.storage.snapshot_file import SnapshotMeta, Summary
@@ -184,7 +185,7 @@ def test_snapshot_directory_changes_are_serialized() -> None:
 
     files.on_remove = on_remove
     store.keep_only(meta_of(7))
-    other.join(10)
+    other.join(TIMEOUT_S)
     assert not other.is_alive()
     names = [path.name for path in files.paths()]
     assert names == [snapshot_name(index, 3, installed=False) for index in (7, 9)]

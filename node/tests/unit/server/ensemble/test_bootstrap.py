@@ -10,6 +10,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from harness.faulty_files import FaultyFiles
+from harness.polling import TIMEOUT_S, async_wait_until
 from raftkeeper.raft import Member
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.bootstrap import (
@@ -131,7 +132,7 @@ async def test_missing_members_are_logged_periodically(
             return [line for line in lines if line["event"] == "ensemble.waiting_for_members"]
 
         bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(TIMEOUT_S):
             while len(events()) < 3:
                 await network.round()
         bootstrap.cancel()
@@ -144,7 +145,7 @@ async def test_missing_members_are_not_logged_on_every_probe(directory: DataDire
     network = Network()
     with capture_logs() as lines:
         bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(TIMEOUT_S):
             while len(network.probed) < 20:
                 await network.round()
         bootstrap.cancel()
@@ -202,7 +203,7 @@ async def test_wiped_bootstrap_member_does_not_create_second_ensemble(
     network = Network()
     network.identities = {"b:1": Identity(b"k" * 16, 2, b"b" * 16), "c:1": waiting(b"c")}
     bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
-    await asyncio.wait({bootstrap}, timeout=0.02)
+    await async_wait_until(lambda: network.adopt, "the member waits to be added")
     assert not bootstrap.done()
     assert len(network.probed) == 2
     assert network.adopt is not None

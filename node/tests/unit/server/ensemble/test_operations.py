@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from tests.unit.server.ensemble.fakes import FakeCore
 
+from harness.polling import TIMEOUT_S
 from raftkeeper.raft import Membership, NotLeader
 from raftkeeper.server.ensemble.operations import Operations
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
@@ -60,7 +61,7 @@ async def test_membership_change_completes_only_after_the_final_config_commits(
     driver: FakeDriver,
 ) -> None:
     change: Any = object()
-    task = asyncio.ensure_future(operations(driver).change(change, 5, timeout_s=5))
+    task = asyncio.ensure_future(operations(driver).change(change, 5, timeout_s=TIMEOUT_S))
     await asyncio.sleep(0)
     driver.core.commit_index = 11
     driver.waiters.check()
@@ -80,7 +81,7 @@ async def test_overwritten_membership_change_raises_not_leader(
     driver: FakeDriver,
 ) -> None:
     change: Any = object()
-    task = asyncio.ensure_future(operations(driver).change(change, 5, timeout_s=5))
+    task = asyncio.ensure_future(operations(driver).change(change, 5, timeout_s=TIMEOUT_S))
     await asyncio.sleep(0)
     driver.core.membership = Membership.of(voters=[1, 2, 3])
     driver.core.config_index = 5
@@ -104,7 +105,7 @@ async def test_leadership_transfer_waits_for_the_new_leader(
     driver: FakeDriver,
 ) -> None:
     driver.core.lead(3)
-    task = asyncio.ensure_future(operations(driver).transfer(2, timeout_s=5))
+    task = asyncio.ensure_future(operations(driver).transfer(2, timeout_s=TIMEOUT_S))
     await asyncio.sleep(0)
     assert driver.core.transfers == [2]
     for leader, done in ((0, False), (2, True)):
@@ -117,8 +118,8 @@ async def test_leadership_transfer_waits_for_the_new_leader(
 
 
 async def test_failed_read_barrier_raises_not_leader(driver: FakeDriver) -> None:
-    passing = asyncio.ensure_future(operations(driver).barrier(timeout_s=5))
-    failing = asyncio.ensure_future(operations(driver).barrier(timeout_s=5))
+    passing = asyncio.ensure_future(operations(driver).barrier(timeout_s=TIMEOUT_S))
+    failing = asyncio.ensure_future(operations(driver).barrier(timeout_s=TIMEOUT_S))
     await asyncio.sleep(0)
     driver.asked[0](True)
     driver.asked[1](False)

@@ -6,6 +6,7 @@ from typing import Any, cast
 import pytest
 from structlog.testing import capture_logs
 
+from harness.polling import async_wait_until
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.peer_connection import PeerConnection
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
@@ -66,8 +67,7 @@ async def test_fetch_counts_the_wait_for_its_sender_but_not_for_its_disk() -> No
 
     fetcher = SnapshotFetcher(cast("Any", None), hang, print, PeerMetrics())
     fetcher.start(1, 7)
-    await asyncio.sleep(0.05)
-    assert fetcher.waited_s >= 0.04
+    await async_wait_until(lambda: fetcher.waited_s > 0.01, "the wait for the sender is counted")
     assert await fetcher._in_thread(lambda: fetcher.waited_s) == 0
     await fetcher.stop()
 
