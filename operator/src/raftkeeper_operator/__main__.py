@@ -42,7 +42,8 @@ def main() -> None:
     threading.stack_size(THREAD_STACK_BYTES)
     settings = read_settings(sys.argv[1:], os.environ)
     set_up_logging(level=settings.log_level, console=settings.log_format == "console")
-    metrics, progress = Metrics(__version__), Progress()
+    metrics = Metrics(__version__)
+    progress = Progress()
     try:
         failpoints = Failpoints(settings.failpoint, honor_annotations=settings.cluster_failpoints)
         lease_access = KubeAccess.from_environment(settings.kubeconfig, connections=1)

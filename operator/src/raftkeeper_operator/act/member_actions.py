@@ -79,7 +79,8 @@ async def transfer(context: ActionContext, action: TransferLeadership) -> None:
 
 async def move_clients(context: ActionContext, action: ClientsAction) -> None:
     """Ask the member in the observed pod to disconnect clients, or to accept them again."""
-    access, endpoint = context.observation.access, context.observation.endpoints.get(action.pod, "")
+    access = context.observation.access
+    endpoint = context.observation.endpoints.get(action.pod, "")
     observed = context.observation.state.pod(action.pod)
     if access is None or not endpoint or observed is None or observed.uid != action.uid:
         raise PreconditionFailed(f"the admin API of {action.pod} is unavailable")
@@ -89,7 +90,8 @@ async def move_clients(context: ActionContext, action: ClientsAction) -> None:
 async def _send_to_leader(
     context: ActionContext, action: MembershipAction | TransferLeadership, config_index: int = 0
 ) -> None:
-    state, leader = context.observation.state, context.observation.responses.leader
+    state = context.observation.state
+    leader = context.observation.responses.leader
     if leader is None:
         raise PreconditionFailed("the ensemble has no leader that the operator can reach")
     key = operation_id(state.uid, state.generation, action)

@@ -51,7 +51,8 @@ async def apply_owned(context: ActionContext, desired: Object) -> None:
 
 async def adopt_object(context: ActionContext, action: AdoptObject) -> None:
     """Make the cluster the controller of an object, provided that it is unchanged since the observation."""
-    resource, observation = resource_of(action.kind), context.observation
+    resource = resource_of(action.kind)
+    observation = context.observation
     body = observation.objects.of(resource)[action.name]
     owners = [*body["metadata"].get("ownerReferences", ()), observation.cluster.owner_reference()]
     patch = {"metadata": {"resourceVersion": version_of(body), "ownerReferences": owners}}
@@ -84,7 +85,8 @@ async def renew_certificate(context: ActionContext, action: RenewCertificate) ->
 
     A CA rotation has several stages, and each call performs at most one.
     """
-    cluster, kube = context.observation.cluster, context.clients.kube
+    cluster = context.observation.cluster
+    kube = context.clients.kube
     names, now_ms = cluster.names, context.clients.clock_ms()
     authority_now = await get_owned(context, SECRETS, names.ca_secret)
     authority = decode(authority_now)
@@ -124,7 +126,8 @@ async def finish_deletion(context: ActionContext, _action: FinishDeletion) -> No
 
 async def _ensure_admin_secret(context: ActionContext) -> None:
     """Generate the admin token and the peer secret if they are missing, keeping existing values."""
-    cluster, kube = context.observation.cluster, context.clients.kube
+    cluster = context.observation.cluster
+    kube = context.clients.kube
     before = await get_owned(context, SECRETS, cluster.names.admin_secret)
     data = {key: randomness.token_urlsafe(SECRET_BYTES) for key in missing_secrets(before)}
     desired = build_admin_secret(cluster, decode(before) | data)
@@ -136,7 +139,8 @@ async def _ensure_admin_secret(context: ActionContext) -> None:
 
 
 async def _remove(context: ActionContext, resource: Resource, name: str, version: str = "") -> None:
-    cluster, kube = context.observation.cluster, context.clients.kube
+    cluster = context.observation.cluster
+    kube = context.clients.kube
     found = await kube.get(resource, context.namespace, name)
     if found is not None and is_owned(found, cluster.name, cluster.uid):
         await kube.delete(resource, context.namespace, name, uid=uid_of(found), version=version)

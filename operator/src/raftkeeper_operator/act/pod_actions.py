@@ -165,7 +165,9 @@ async def _claim(context: ActionContext, name: str, uid: str) -> Object:
 
 async def _delete_claim(context: ActionContext, claim: Object) -> None:
     """Delete a claim, provided that it is unchanged since it was read."""
-    name, uid, version = name_of(claim), uid_of(claim), claim["metadata"]["resourceVersion"]
+    name = name_of(claim)
+    uid = uid_of(claim)
+    version = claim["metadata"]["resourceVersion"]
     await context.clients.kube.delete(
         VOLUME_CLAIMS, context.namespace, name, uid=uid, version=version
     )

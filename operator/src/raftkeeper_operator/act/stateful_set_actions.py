@@ -239,7 +239,8 @@ async def _record(
     context: ActionContext, change: Callable[[dict[str, str]], None], version: str | None = None
 ) -> None:
     """Update the revisions Secret. If `version` is given, fail unless it is the current resource version."""
-    cluster, kube = context.observation.cluster, context.clients.kube
+    cluster = context.observation.cluster
+    kube = context.clients.kube
     body = await _revisions(context)
     if version is not None and version_of(body or {}) != version:
         raise PreconditionFailed("the revisions Secret was modified concurrently")

@@ -36,9 +36,11 @@ class EventLoop(asyncio.SelectorEventLoop):
         """Return the result of `socket.getaddrinfo`. The caller limits the time."""
         query = (host, port, family, type, proto, flags)
         if query not in self._lookups:
-            threading.Thread(
+            thread = threading.Thread(
                 target=self._look_up, args=(query,), name="lookup", daemon=True
-            ).start()
+            )
+            thread.start()
+            # Record it only now, so that a thread that cannot start leaves no lookup that never ends.
             self._lookups[query] = set()
         waiting = self._lookups[query]
         answer = self.create_future()
@@ -59,7 +61,7 @@ class EventLoop(asyncio.SelectorEventLoop):
     def _finish(self, query: Query, found: list[Any], error: Exception | None) -> None:
         for answer in self._lookups.pop(query):
             if answer.cancelled():
-                continue
+                continue  # its caller has timed out, but has not run since
             if error is not None:
                 answer.set_exception(error)
             else:

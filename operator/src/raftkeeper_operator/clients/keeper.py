@@ -123,7 +123,8 @@ class KeeperClient:
         config_index: int = 0,
     ) -> JsonObject:
         """Run an operation. If given, `operation_id` is its idempotency key, and `config_index` its precondition."""
-        body, headers = operation.body, {}
+        body = operation.body
+        headers = {}
         if operation_id:
             headers["Op-Id"] = operation_id
         if config_index:

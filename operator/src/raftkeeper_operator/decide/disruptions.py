@@ -116,7 +116,9 @@ def allow_eviction(facts: Facts) -> Plan | None:
 
 def _next_to_evict(facts: Facts, ensemble: Ensemble) -> Member | None:
     """Return a voter on a cordoned node whose eviction needs the grant. The open budget serves the others too."""
-    for voter in ensemble.voters if facts.desired.site and facts.state.budget else ():
+    if not facts.desired.site or facts.state.budget is None:
+        return None  # a drain needs no grant on a single site, and nothing holds it back without a budget
+    for voter in ensemble.voters:
         if (pod := facts.pod_of(voter)) and pod.cordoned and pod.ready and not pod.terminating:
             return voter
     return None
@@ -145,10 +147,10 @@ def finish_disruption(facts: Facts) -> Plan | None:
     if why := _why_grant_is_needed(facts, ensemble, member):
         message = f"{member.pod} keeps the disruption grant: {why}"
         return wait("GrantHeld", message, why, target=member.pod, recheck_ms=RECHECK_MS)
-    closing = (
-        _set_budget(facts, is_open=False) if facts.desired.site and facts.state.budget else None
-    )
-    return closing or act(
+    # Close a site's budget first. Otherwise it would still allow an eviction when another site has the grant.
+    if facts.desired.site and facts.state.budget and (closing := _set_budget(facts, is_open=False)):
+        return closing
+    return act(
         RevokeGrant(member.id, ensemble.config_index),
         "RevokingGrant",
         f"returning the disruption grant of {member.pod}",
@@ -187,21 +189,24 @@ def reconcile_budget(facts: Facts) -> Plan | None:
         return act(action, "UpdatingDisruptionBudget", message) if action else None
     if ensemble is None:
         # A single site's budget is safe by itself, so it stays as it is if the operator cannot reach the members.
-        return (
-            _set_budget(facts, is_open=False)
-            if facts.desired.site and is_budget_open(facts)
-            else None
-        )
+        # One site of several can no longer tell whether it has the grant.
+        must_close = bool(facts.desired.site) and is_budget_open(facts)
+        return _set_budget(facts, is_open=False) if must_close else None
+    return _set_budget(facts, is_open=_may_be_open(facts, ensemble))
+
+
+def _may_be_open(facts: Facts, ensemble: Ensemble) -> bool:
+    """Return whether the budget should let one pod be unavailable."""
     if facts.desired.site:
+        # Only a disruption opens a site's budget. It then stays open while the site has the grant.
         has_grant = ensemble.granted is not None and facts.is_ours(ensemble.granted)
-        is_open = has_grant and is_budget_open(facts) and not _why_closed(facts, ensemble)
-    elif ensemble.grant is not None and ensemble.grant.holder != OPERATOR_HOLDER:
-        is_open = False
-    elif len(ensemble.voters) < 3:
-        is_open = _covered_pods(facts) == 1 and facts.desired.allow_single_node_drain
-    else:
-        is_open = not _why_closed(facts, ensemble) or _is_budget_spent(facts, ensemble)
-    return _set_budget(facts, is_open=is_open)
+        return has_grant and is_budget_open(facts) and not _why_closed(facts, ensemble)
+    if ensemble.grant is not None and ensemble.grant.holder != OPERATOR_HOLDER:
+        return False  # the holder may stop its member at any time
+    if len(ensemble.voters) < 3:
+        # Any eviction ends the quorum. The spec can accept that for a single node.
+        return _covered_pods(facts) == 1 and facts.desired.allow_single_node_drain
+    return not _why_closed(facts, ensemble) or _is_budget_spent(facts, ensemble)
 
 
 def maintain_budget(facts: Facts) -> Plan | None:
@@ -262,8 +267,10 @@ def _open_budget(facts: Facts, ensemble: Ensemble, member: Member) -> Plan | Non
 
 
 def _set_budget(facts: Facts, *, is_open: bool) -> Plan | None:
-    budget, pods = facts.state.budget, _covered_pods(facts)
-    count = max(0, pods - is_open)
+    budget = facts.state.budget
+    pods = _covered_pods(facts)
+    may_be_unavailable = 1 if is_open else 0
+    count = max(0, pods - may_be_unavailable)
     if budget is not None and budget.min_available == count:
         return None
     return act(

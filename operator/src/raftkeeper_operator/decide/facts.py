@@ -285,10 +285,9 @@ class Facts:
         order, force = self.order, self.desired.force_quorum
         if force is not None and force.restored:
             if self.state.bootstrap is not None and self.state.bootstrap.open:
-                return (
-                    force.epoch
-                )  # the spec was copied from another cluster, and nothing was restored
-            force = None
+                # The spec was copied from another cluster, and nothing was restored.
+                return force.epoch
+            force = None  # a leader does not make this request count as completed
         was_restored = bool(self.cluster_id) and not self.state.previous.cluster_id
         if was_restored and force is not None and (order is None or order.epoch < force.epoch):
             return force.epoch  # only the lost status recorded that this request was ignored

@@ -27,7 +27,9 @@ def refuse_foreign_claims(facts: Facts, slots: Iterable[Slot]) -> Plan | None:
 def refuse_new_pods(facts: Facts, stateful_set: str, replicas: int) -> Plan | None:
     """Return a blocked plan if this number of replicas would create a pod that mounts a foreign claim."""
     slots = (Slot(stateful_set, ordinal) for ordinal in range(replicas))
-    return refuse_foreign_claims(facts, (slot for slot in slots if facts.pod_at(slot) is None))
+    # An existing pod already mounts its claims, and must not keep the other pods from being created.
+    new = (slot for slot in slots if facts.pod_at(slot) is None)
+    return refuse_foreign_claims(facts, new)
 
 
 def conflicts_last(plans: Iterable[Plan]) -> list[Plan]:
@@ -37,6 +39,7 @@ def conflicts_last(plans: Iterable[Plan]) -> list[Plan]:
 
 def conflicting_claims(facts: Facts) -> list[Volume]:
     """Return the foreign claims that have a name that the cluster needs. Any others are harmless."""
+    # A StatefulSet cannot skip an ordinal, so the lower ones are needed too.
     sizes: dict[str, int] = {}
     for slot in (*facts.all_wanted_slots, *facts.occupied_slots):
         sizes[slot.stateful_set] = max(sizes.get(slot.stateful_set, 0), slot.ordinal + 1)
@@ -64,7 +67,7 @@ def adopt_claims_of_members(facts: Facts) -> Plan | None:
     """Label a claim on which a current member is running. Its data proves that it is the cluster's own."""
     ensemble = facts.state.ensemble
     if ensemble is None:
-        return None
+        return None  # only the leader can confirm that a node is a current member
     return facts.first_possible(
         act(
             AdoptVolume(claim.name, claim.uid),

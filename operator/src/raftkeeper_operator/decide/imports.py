@@ -59,7 +59,8 @@ HOW_TO_REPEAT: Final = (
 
 def import_data(facts: Facts) -> Plan | None:
     """Run the Jobs that import another ensemble's data, and delete the Jobs once the import is complete."""
-    state, request = facts.state, facts.desired.import_request
+    state = facts.state
+    request = facts.desired.import_request
     if request is None or not state.importing:
         return _conclude(facts)
     if plan := _discard_jobs(facts, request):
@@ -86,10 +87,12 @@ def import_data(facts: Facts) -> Plan | None:
 
 def released_record(facts: Facts) -> ImportRecord | None:
     """Return the record of an import that admits clients, in the phase to report. The phase `complete` is final."""
-    state, request = facts.state, facts.desired.import_request
+    state = facts.state
+    request = facts.desired.import_request
     record = state.previous.completed_import
     current = state.ensemble.import_record if state.ensemble is not None else None
-    if current and current.complete and not (record and record.phase == "complete"):
+    is_final = record is not None and record.phase == "complete"
+    if current and current.complete and not is_final:
         record = current
     if request is None or record is None or state.importing:
         return None
@@ -105,7 +108,8 @@ def released_record(facts: Facts) -> ImportRecord | None:
 
 def _conclude(facts: Facts) -> Plan | None:
     """Wait for the clients, delete the Jobs, and report what the user must repair. A release is never undone."""
-    observed, record = facts.state.imports, released_record(facts)
+    observed = facts.state.imports
+    record = released_record(facts)
     if record is not None and record.phase == "released":
         return wait(AWAITING_CLIENTS, "waiting for the source's clients to resume their sessions")
     if plan := _delete(facts, observed.jobs, COMPLETED, "the import has ended"):
@@ -190,7 +194,8 @@ def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
         why = f"is not running: {job.problem}" if job.problem else "is starting"
         return wait(STARTING, f"Job {job.name} {why}", target=job.name)
     if record.phase == "refused":
-        return wait(FAILED, record.message + HOW_TO_REPEAT * request.cutover, target=job.name)
+        advice = HOW_TO_REPEAT if request.cutover else ""
+        return wait(FAILED, record.message + advice, target=job.name)
     if request.cutover:
         return wait(CUTTING_OVER, record.message or "cutting over", target=job.name)
     if record.phase != "following":

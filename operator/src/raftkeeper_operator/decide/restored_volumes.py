@@ -40,18 +40,20 @@ def recover_restored_volumes(facts: Facts) -> Plan | None:
     """Return the next action toward the recovery of restored volumes. `explain_restore` reports any wait."""
     bootstrap = facts.state.bootstrap
     if bootstrap is None:
-        return None
+        return None  # there is nowhere to write the isolation until `bootstrap.py` has recreated the ConfigMap
     if not bootstrap.isolated_epoch:
         return _isolate(facts, bootstrap)
     if facts.desired.hibernate:
         return None  # the volumes may not have been replaced yet
+    # Step 3. A container reads the isolation only when it starts.
     for pod in facts.state.pods:
         if pod.uid in bootstrap.outdated_pods and not pod.terminating:
             why = f"restarting {pod.name}, so that it serves no clients from its restored volume"
             return act(DeletePod(pod.name, pod.uid), REASON, why, pod.name)
     if _why_not_ready(facts):
         return None
-    survivor = _named_survivor(facts) or next(iter(_candidates(facts)))
+    # Step 4.
+    survivor = _survivor(facts)
     nodes = _reports(facts)
     # The request is too low if the record of an earlier recovery was lost, and the volumes have been through it.
     epoch = max(
@@ -59,6 +61,7 @@ def recover_restored_volumes(facts: Facts) -> Plan | None:
         facts.desired.force_quorum.epoch if facts.desired.force_quorum else 0,
         *(node.recovery_epoch + 1 for node in nodes.values()),
     )
+    # A corrupt survivor may be unable to report its ensemble.
     cluster_id = nodes[survivor].cluster_id or facts.cluster_id
     return order_recovery(facts, epoch, survivor, cluster_id, bootstrap)
 
@@ -66,7 +69,9 @@ def recover_restored_volumes(facts: Facts) -> Plan | None:
 def explain_restore(facts: Facts) -> Plan | None:
     """Report what the recovery of restored volumes is waiting for, or why it was rejected."""
     if not facts.is_isolated:
-        return reject(OTHER_SITES) if facts.has_other_sites and _requested_epoch(facts) else None
+        if facts.has_other_sites and _requested_epoch(facts):
+            return reject(OTHER_SITES)
+        return None
     if facts.desired.hibernate:
         why = "restore the volumes, and then set hibernate to false"
     else:
@@ -98,15 +103,17 @@ def _requested_epoch(facts: Facts) -> int:
     force = facts.desired.force_quorum
     if force is None or not force.restored or not force.acknowledged:
         return 0
+    # The request stays in the spec afterward, and must not isolate the recovered ensemble again.
     last = max(facts.recovered_epoch, facts.order.epoch if facts.order else 0)
     return force.epoch if force.epoch > last else 0
 
 
 def _isolate(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
     epoch = _requested_epoch(facts)
-    # This operator can neither stop nor fence the members of another site.
-    if not epoch or facts.has_other_sites:
+    if not epoch:
         return None
+    if facts.has_other_sites:
+        return None  # this operator can neither stop nor fence the members of another site
     return act(
         IsolateMembers(
             epoch,
@@ -122,6 +129,15 @@ def _isolate(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
 
 def _named_survivor(facts: Facts) -> str:
     return facts.desired.force_quorum.survivor if facts.desired.force_quorum else ""
+
+
+def _survivor(facts: Facts) -> str:
+    """Return the pod whose data is kept. Call this only if one is named, or there is a candidate."""
+    return _named_survivor(facts) or next(iter(_candidates(facts)))
+
+
+def _is_voter_pod(facts: Facts, pod: str) -> bool:
+    return Slot.of(pod).stateful_set != facts.observer_set
 
 
 def _reports(facts: Facts) -> dict[str, NodeStatus]:
@@ -142,9 +158,7 @@ def _candidates(facts: Facts) -> dict[str, NodeStatus]:
     usable = [
         (pod, node)
         for pod, node in sorted(_reports(facts).items())
-        if node.config
-        and not (node.corruption or node.diverged)
-        and Slot.of(pod).stateful_set != facts.observer_set
+        if node.config and not (node.corruption or node.diverged) and _is_voter_pod(facts, pod)
     ]
     # A copy from after an earlier recovery is newer than any from before it.
     usable.sort(key=lambda item: (item[1].recovery_epoch, item[1].log_end), reverse=True)
@@ -153,12 +167,13 @@ def _candidates(facts: Facts) -> dict[str, NodeStatus]:
 
 def _why_not_ready(facts: Facts) -> str:
     """Return why the recovery cannot start yet, or '' if it can."""
-    candidates = _candidates(facts)
-    survivor = _named_survivor(facts)
-    why = _why_not_survivor(facts, survivor) if survivor else _why_no_choice(facts)
+    named = _named_survivor(facts)
+    why = _why_not_survivor(facts, named) if named else _why_no_choice(facts)
     if why:
         return why
-    node = candidates.get(survivor or next(iter(candidates)))
+    node = _candidates(facts).get(_survivor(facts))
+    # The order names the survivor by its new address, which it must know. A corrupt survivor reports no
+    # membership, so it may have moved too.
     has_moved = node is None or not any(map(facts.is_ours, node.config))
     return why_addresses_are_pending(facts) if has_moved else ""
 
@@ -174,10 +189,11 @@ def _why_not_survivor(facts: Facts, survivor: str) -> str:
     is_last_resort = not candidates and not _unreported(facts)
     if node is not None and node.corruption and is_last_resort:
         return ""
-    why = why_unavailable(facts, survivor) or (node.corruption or node.diverged if node else "")
-    return f"the survivor must be a voter's pod with intact data, and {survivor} is not" + (
-        f": {why}" if why else ""
-    )
+    message = f"the survivor must be a voter's pod with intact data, and {survivor} is not"
+    why = why_unavailable(facts, survivor)
+    if not why and node is not None:
+        why = node.corruption or node.diverged
+    return f"{message}: {why}" if why else message
 
 
 def _why_no_choice(facts: Facts) -> str:
@@ -194,11 +210,8 @@ def _why_no_choice(facts: Facts) -> str:
     if not candidates:
         return f"every volume is empty or corrupt; restore other copies, or {NAME_SURVIVOR} to try a corrupt one"
     newest = next(iter(candidates.values()))
-    found = {n.cluster_id for n in candidates.values() if n.recovery_epoch == newest.recovery_epoch}
-    # Each recovery changes the ensemble's ID, so the ID of copies from before the last one cannot be checked.
-    predates_recovery = facts.order is not None and newest.recovery_epoch < facts.order.epoch
-    if facts.cluster_id and not predates_recovery:
-        found.add(facts.cluster_id)
+    found = _claimed_cluster_ids(facts, newest)
+    # The log positions of different ensembles cannot be compared.
     if len(found) > 1:
         return (
             f"the cluster and its volumes belong to different ensembles ({', '.join(sorted(found))}); "
@@ -208,12 +221,29 @@ def _why_no_choice(facts: Facts) -> str:
     restored = sum(
         node.state != "waiting"
         for pod, node in _reports(facts).items()
-        if Slot.of(pod).stateful_set != facts.observer_set
+        if _is_voter_pod(facts, pod)
     )
-    # A StatefulSet creates an empty claim in place of one that has not been restored yet.
+    # A StatefulSet creates an empty claim in place of one that has not been restored yet. Without a majority, the
+    # missing copies may have committed writes that none of these has.
     if restored < quorum(voters):
         return f"only {restored} of {voters} voters' volumes have data; restore the others, or {NAME_SURVIVOR}"
     return ""
+
+
+def _claimed_cluster_ids(facts: Facts, newest: NodeStatus) -> set[str]:
+    """Return the ensemble IDs that must agree before `newest` is chosen.
+
+    Each recovery changes the ID, so only the IDs from the same recovery epoch are compared.
+    """
+    found = {
+        node.cluster_id
+        for node in _candidates(facts).values()
+        if node.recovery_epoch == newest.recovery_epoch
+    }
+    predates_recovery = facts.order is not None and newest.recovery_epoch < facts.order.epoch
+    if facts.cluster_id and not predates_recovery:
+        found.add(facts.cluster_id)
+    return found
 
 
 def _unreported(facts: Facts) -> list[str]:
@@ -221,5 +251,5 @@ def _unreported(facts: Facts) -> list[str]:
     slots = {*facts.occupied_slots, *(Slot.of(pod.name) for pod in facts.state.pods)}
     for stateful_set in facts.state.stateful_sets:
         slots |= {Slot(stateful_set.name, ordinal) for ordinal in range(stateful_set.replicas)}
-    pods = {slot.pod for slot in slots if slot.stateful_set != facts.observer_set}
+    pods = {slot.pod for slot in slots if _is_voter_pod(facts, slot.pod)}
     return sorted(pods - _reports(facts).keys())

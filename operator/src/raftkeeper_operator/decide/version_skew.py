@@ -11,7 +11,7 @@ from typing import Final
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.observe.ensemble import Ensemble
+from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
 from raftkeeper_operator.observe.observed_state import Pod
 
 LEVEL_SKEW_MAX: Final = 1
@@ -92,23 +92,22 @@ def reject_incompatible_version(facts: Facts, target: str) -> Plan | None:
 
 def hold_until_finalizable(facts: Facts, ensemble: Ensemble, pod: Pod) -> Plan | None:
     """Block the upgrade of `pod` to the next release while a member prevents finalizing the previous upgrade."""
-    desired, node = facts.desired, pod.node
-    is_rollback = facts.state.revisions.target(desired.revision) != desired.revision
-    if is_rollback or node is None or node.feature_level <= level_in_use(facts):
+    if facts.state.revisions.target(facts.desired.revision) != facts.desired.revision:
+        return None  # a rollback must not wait
+    node = pod.node
+    if node is None or node.feature_level <= level_in_use(facts):
+        return None  # there is nothing to finalize
+    if not _is_next_release(facts, node):
         return None
     level = node.feature_level
-    running, wanted = _major_minor(node.version), _major_minor(desired.version)
-    is_next = (running and wanted and running < wanted) or any(
-        other.revision == desired.revision and other.node and other.node.feature_level > level
-        for other in facts.state.pods
-    )
-    blockers = [
-        f"{one.pod} (member {one.id}) "
-        + (f"supports only level {one.feature_level}" if one.active else "is unreachable")
-        for one in ensemble.members
-        if not one.active or one.feature_level < level
-    ]
-    if not is_next or not blockers:
+    blockers = []
+    for member in ensemble.members:
+        name = f"{member.pod} (member {member.id})"
+        if not member.active:
+            blockers.append(f"{name} is unreachable")
+        elif member.feature_level < level:
+            blockers.append(f"{name} supports only level {member.feature_level}")
+    if not blockers:
         return None
     return wait(
         "VersionSkew",
@@ -116,6 +115,16 @@ def hold_until_finalizable(facts: Facts, ensemble: Ensemble, pod: Pod) -> Plan |
         f"start that member on version {node.version}, or remove it",
         *blockers,
     )
+
+
+def _is_next_release(facts: Facts, node: NodeStatus) -> bool:
+    """Return whether the spec asks for a later release than the node's, by its version or by an updated pod's level."""
+    running = _major_minor(node.version)
+    wanted = _major_minor(facts.desired.version)
+    if running and wanted and running < wanted:
+        return True
+    updated = (pod for pod in facts.state.pods if pod.revision == facts.desired.revision)
+    return any(pod.node and pod.node.feature_level > node.feature_level for pod in updated)
 
 
 def _major_minor(version: str) -> tuple[int, int] | None:

@@ -47,7 +47,8 @@ def add_restore(
         "env": [*environment, NO_PEER_PORT, *storage.environment],
         "volumeMounts": [*data_mounts(cluster), *storage.mounts],
     }
-    spec, volumes = template["spec"], storage.volumes
+    spec = template["spec"]
+    volumes = storage.volumes
     tool, user_volumes = build_tool_container(cluster, node_container(template), container)
     # This init container may need the network. Run it last, so that any sidecar that provides the network, such as
     # a service mesh proxy, has already started.

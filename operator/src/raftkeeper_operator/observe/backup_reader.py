@@ -93,7 +93,9 @@ def _backup_spec(body: Object) -> BackupSpec | None:
 
 
 async def _read_backup(kube: Kube, body: Object, spec: BackupSpec, jobs: Bodies) -> ObservedBackup:
-    name, uid, status = name_of(body), uid_of(body), status_of(body)
+    name = name_of(body)
+    uid = uid_of(body)
+    status = status_of(body)
     # A restored object is newer than its backup, and retention goes by age.
     times = (get_field(body, "metadata", "creationTimestamp"), status.get("startedAt"))
     phase = str(status.get("phase") or "")

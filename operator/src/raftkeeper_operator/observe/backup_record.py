@@ -1,4 +1,10 @@
-"""The copy of a finished backup's status in its annotation, which survives a restore of the namespace."""
+"""The copy of a finished backup's status in its annotation, which survives a restore of the namespace.
+
+Backup tools restore an object without its status. A finished backup would then look new, and run again.
+
+Invariant: a record counts only for a backup with the same name, cluster and destination. An edited copy of a manifest
+has the annotation too, and must not pass for a finished backup.
+"""
 
 import json
 from typing import Final
@@ -22,28 +28,27 @@ def status_of(body: Object) -> Object:
     """Return a backup's status, or the recorded one if it has ended and then lost its status."""
     status: Object = body.get("status") or {}
     if status.get("phase") in ENDED:
-        return status
+        return status  # the status is final, and the annotation only copies it
     try:
         recorded = BackupStatus.model_validate(_record(body).get("status"))
     except pydantic.ValidationError:
-        return status
-    return (
-        recorded.model_dump(by_alias=True, exclude_defaults=True)
-        if recorded.phase in ENDED
-        else status
-    )
+        return status  # there is no record, or someone has edited it
+    if recorded.phase not in ENDED:
+        return status  # the operator writes no such record
+    return recorded.model_dump(by_alias=True, exclude_defaults=True)
 
 
 def is_from_other_namespace(body: Object) -> bool:
     """Return whether the backup was taken in another namespace, which may still rely on its file."""
-    return _record(body).get("namespace") not in (None, body["metadata"]["namespace"])
+    taken_in = _record(body).get("namespace")
+    return taken_in is not None and taken_in != body["metadata"]["namespace"]
 
 
 def _record(body: Object) -> Object:
+    """Return the backup's record, or an empty object if it has none or that of another backup."""
     record = parse_json_object(annotation(body, labels.RESULT))
     return record if record.get("backup") == _identity(body) else {}
 
 
 def _identity(body: Object) -> list[object]:
-    """Identify a backup, so that an edited copy of its manifest does not pass for a finished one."""
     return [name_of(body), body["spec"].get("cluster"), body["spec"].get("destination")]

@@ -45,31 +45,44 @@ async def read_claims(
 
     `labeled` has the claims with the cluster's label, by name. The volumes in `state` are not used.
     """
-    has_log = cluster.spec.storage.log is not None
     expected_pods = _expected_pods(cluster, state)
-    expected = {name for pod in expected_pods for name in claim_names(pod, has_log=has_log)}
+    expected = _claims_of(cluster, expected_pods)
     own: list[Object] = []
     foreign: list[Object] = []
     for name, claim in labeled.items():
         is_new = not label(claim, labels.CLAIM) and name in expected
         if is_sealed(claim) or is_new:
             own.append(claim)
-        elif has_member_claim_name(claim):
+        elif has_member_claim_name(claim):  # no pod would mount any other claim
             foreign.append(claim)
-    # The other claims are fetched by name, because a namespace can have any number of them.
-    pods = {*expected_pods, *cluster.wanted_pods, *(name_of(c).partition("-")[2] for c in own)}
-    needed = {name for pod in _with_lower(pods) for name in claim_names(pod, has_log=has_log)}
-    fetched = await asyncio.gather(
-        *(kube.get(VOLUME_CLAIMS, cluster.namespace, n) for n in sorted(needed - labeled.keys()))
-    )
-    # A claim with the cluster's label was created after the listing. The next observation judges it.
-    foreign += [one for one in fetched if one and label(one, labels.CLUSTER) != cluster.name]
+    # A claim is named after its template and its pod, as in `data-zoo-0`.
+    pods_with_claims = {name_of(claim).partition("-")[2] for claim in own}
+    possible_pods = _with_lower({*expected_pods, *cluster.wanted_pods, *pods_with_claims})
+    unlisted = _claims_of(cluster, possible_pods) - labeled.keys()
+    foreign += await _read_unlabeled(kube, cluster, unlisted)
     return own, foreign
 
 
 def is_sealed(claim: Mapping[str, Any]) -> bool:
     """Return whether the operator labeled this claim under its present name."""
     return label(claim, labels.CLAIM) == claim_seal(name_of(claim))
+
+
+def _claims_of(cluster: ClusterContext, pods: Iterable[str]) -> set[str]:
+    has_log = cluster.spec.storage.log is not None
+    return {name for pod in pods for name in claim_names(pod, has_log=has_log)}
+
+
+async def _read_unlabeled(kube: Kube, cluster: ClusterContext, names: set[str]) -> list[Object]:
+    """Return the claims with these names that exist and lack the cluster's label.
+
+    They are fetched by name, because a namespace can have any number of claims.
+    """
+    fetched = await asyncio.gather(
+        *(kube.get(VOLUME_CLAIMS, cluster.namespace, name) for name in sorted(names))
+    )
+    # A claim with the cluster's label was created after the listing. The next observation judges it.
+    return [claim for claim in fetched if claim and label(claim, labels.CLUSTER) != cluster.name]
 
 
 def _expected_pods(cluster: ClusterContext, state: ObservedState) -> set[str]:
@@ -81,8 +94,10 @@ def _expected_pods(cluster: ClusterContext, state: ObservedState) -> set[str]:
     if state.ensemble is not None:
         members = list(state.ensemble.members)
     else:
+        # Without a leader, any known membership counts, so that no member's claim is taken for a foreign one.
         logged = (member for pod in state.pods if pod.node for member in pod.node.config)
         members = [*state.previous.members, *logged]
+    # A member at another site, or in the namespace that the volumes came from, can have the same pod name.
     pods |= {m.pod for m in members if m.address == cluster.names.peer_address(m.pod)}
     if state.ensemble is None and not state.previous.members:
         # The cluster is new or has lost its status, so only the spec says where its members are. Otherwise the spec

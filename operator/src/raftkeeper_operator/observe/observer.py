@@ -379,7 +379,8 @@ def members_of(objects: Objects) -> dict[str, Object]:
 
 
 def _check_size(spec: object) -> None:
-    level, values = [spec], 0
+    level = [spec]
+    values = 0
     for _ in range(SPEC_DEPTH_MAX):
         parents = (one for one in level if isinstance(one, dict | list))
         level = [v for one in parents for v in (one.values() if isinstance(one, dict) else one)]

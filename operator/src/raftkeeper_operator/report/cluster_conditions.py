@@ -340,7 +340,8 @@ def _disruption(facts: Facts) -> Verdict:
 
 
 def _nodes(facts: Facts) -> Verdict:
-    ensemble, kind = facts.state.ensemble, C.NODE_FAULT_TOLERANT
+    ensemble = facts.state.ensemble
+    kind = C.NODE_FAULT_TOLERANT
     if ensemble is None:
         return unknown(kind, facts)
     total = len(ensemble.voters)

@@ -51,7 +51,8 @@ def with_stalled(verdicts: Sequence[Verdict]) -> list[Verdict]:
     cause = next((verdict[2:] for verdict in verdicts if verdict[2] in STALLING), None)
     if cause is None:
         return list(verdicts)
-    reconciling, stalled = ConditionType.RECONCILING.value, ConditionType.STALLED.value
+    reconciling = ConditionType.RECONCILING.value
+    stalled = ConditionType.STALLED.value
     found = [(reconciling, "False", *cause) if one[0] == reconciling else one for one in verdicts]
     return [*found, (stalled, "True", *cause)]
 

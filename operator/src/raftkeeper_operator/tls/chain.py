@@ -25,10 +25,13 @@ def certification_path(chain: Sequence[str], authorities: Sequence[str]) -> list
     in ca.crt. Of several, take the last to expire, because a renewal can leave the old one in the file.
     """
     path = [chain[0]]
-    while len(path) <= ISSUERS_MAX and not (path[-1] in authorities and _is_root(path[-1])):
+    while len(path) <= ISSUERS_MAX:
+        last = path[-1]
+        if last in authorities and _is_root(last):
+            break  # a trusted root ends the path, even if another CA has signed its key too
         issuers = _issuers(path, authorities) or _issuers(path, chain)
         if not issuers:
-            break
+            break  # the issuer is in neither file
         path.append(max(issuers, key=expiry_ms))
     return path
 
