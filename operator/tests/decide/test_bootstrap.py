@@ -197,6 +197,14 @@ def test_enabling_bootstrap_restarts_existing_pods() -> None:
     assert adopt_volumes(Facts(state)) is None
 
 
+def test_enabling_bootstrap_restarts_no_pod_that_has_joined_an_ensemble() -> None:
+    """The ensemble can form, and its leader can stop, before the operator has seen it."""
+    state = replace(retained(), bootstrap=replace(OPEN, opened_ms=NOW))
+    state = change_pod(state, "x-0", ready=True, node=None)
+    state = change_pod(state, "x-1", ready=False, node=healthy_cluster().pods[1].node)
+    assert plan_of(adopt_volumes(Facts(state))).action == DeletePod("x-2", "uid-x-2")
+
+
 def test_adoption_does_nothing_for_a_bootstrapped_or_new_cluster() -> None:
     assert adopt_volumes(Facts(leaderless(healthy_cluster()))) is None
     assert adopt_volumes(Facts(empty())) is None

@@ -275,6 +275,8 @@ def _restart_outdated_pods(facts: Facts, opened_ms: int) -> Plan | None:
     if not all(stateful_set.current for stateful_set in facts.state.stateful_sets):
         return None  # a restarted pod needs the new template, which may add the restore container
     for pod in facts.state.pods:
+        if pod.ready or (pod.node is not None and pod.node.member_id):
+            continue  # it has joined an ensemble whose leader was not observed, and may be needed for the quorum
         if pod.created_ms <= opened_ms and not pod.terminating:
             return act(
                 DeletePod(pod.name, pod.uid),
