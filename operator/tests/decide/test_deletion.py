@@ -76,6 +76,11 @@ def test_renaming_a_blocked_cluster_keeps_the_volume_of_its_predecessor() -> Non
     assert decide(replace(state, deleting=True)).action == FinishDeletion()
 
 
+def test_cluster_that_never_had_a_leader_keeps_the_member_volumes_of_its_predecessor() -> None:
+    state = add_volume(empty(delete_volumes=True), make_volume("x-0", 1))
+    assert decide(replace(state, deleting=True)).action == FinishDeletion()
+
+
 def test_delete_policy_deletes_volumes_that_have_no_owner_reference() -> None:
     """The operator must delete volumes that Kubernetes will not garbage-collect.
 

@@ -24,9 +24,15 @@ from tests.decide.states import (
 )
 from tests.decide.test_sites import first_site
 
-from raftkeeper_operator.decide.disruptions import DRAIN_TURN_MS, reconcile_budget
+from raftkeeper_operator.decide.disruptions import (
+    DRAIN_TURN_MS,
+    disrupt,
+    finish_disruption,
+    reconcile_budget,
+)
 from raftkeeper_operator.decide.facts import Facts, quorum
 from raftkeeper_operator.decide.plan import (
+    Action,
     DeleteDisruptionBudget,
     DeletePod,
     EvictPod,
@@ -34,6 +40,7 @@ from raftkeeper_operator.decide.plan import (
     RevokeGrant,
     SetDisruptionBudget,
     UndrainMember,
+    act,
 )
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
@@ -122,6 +129,56 @@ def test_site_opens_its_budget_only_within_its_grant() -> None:
     ):
         assert decide(ended).action == keep(1)
     assert decide(in_turn(granted, 1)).action == RevokeGrant(1, 7)
+
+
+def budget_action(state: ObservedState) -> Action | None:
+    plan = reconcile_budget(Facts(state))
+    return plan.action if plan else None
+
+
+def test_site_closes_its_budget_before_its_grant_is_revoked() -> None:
+    """Revoking needs a commit, which may never happen. The budget must not wait for it."""
+    opened = with_budget(grant(first_site(), 1), 0)
+    assert budget_action(opened) is None
+    for unsafe in (
+        grant(opened, 2),
+        change_member(opened, 2, active=False),
+        change_pod(opened, "x-0", terminating=True),
+    ):
+        assert budget_action(unsafe) == keep(1)
+
+
+def test_site_keeps_its_grant_while_any_of_its_pods_is_stopping() -> None:
+    """The open budget may have let a drain evict another pod than the one that has the grant."""
+    state = grant(first_site(), 1)
+    assert decide(state).action == RevokeGrant(1, 7)
+    stopping = add_pod(state, make_pod("x-1", None, ready=False, terminating=True))
+    plan = finish_disruption(Facts(stopping))
+    assert plan is not None
+    assert (plan.action, plan.reason) == (None, "GrantHeld")
+
+
+def test_budget_stays_closed_while_the_member_of_an_administrator_is_down() -> None:
+    """The member may return and be stopped again under the same grant."""
+    assert budget_action(break_pod(grant(healthy_cluster(), 2, "ann"), "x-1")) == keep(3)
+
+
+def test_budget_of_two_voters_stays_closed_while_one_is_down() -> None:
+    """An open budget would allow an eviction as soon as the voter is back."""
+    state = with_budget(break_pod(healthy_cluster(replicas=2), "x-1"), 1)
+    assert budget_action(state) == keep(2)
+
+
+def test_budget_is_closed_while_a_voter_is_being_removed() -> None:
+    assert budget_action(change_node(healthy_cluster(), "x-2", draining=True)) == keep(3)
+
+
+def test_rollout_does_not_open_a_budget_that_another_voter_needs_closed() -> None:
+    state = with_budget(change_node(grant(outdated(), 3), "x-1", draining=True), 3)
+    assert state.ensemble is not None
+    eviction = act(EvictPod("x-2", "uid-x-2"), "RestartingPod", "")
+    plan = disrupt(Facts(state), state.ensemble, state.ensemble.members[2], eviction)
+    assert (plan.action, plan.reason) == (None, "DisruptionBlocked")
 
 
 def test_drained_voter_accepts_clients_again_if_its_removal_becomes_unsafe() -> None:

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 from tests.decide.states import (
+    change_ensemble,
     change_member,
     change_node,
     change_pod,
@@ -17,7 +18,7 @@ from raftkeeper_operator.decide.finalization import describe_rollback, finalize_
 from raftkeeper_operator.decide.plan import FinalizeUpgrade
 from raftkeeper_operator.decide.rollout import roll_out
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.decide.version_skew import why_incompatible
+from raftkeeper_operator.decide.version_skew import hold_until_finalizable, why_incompatible
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
@@ -61,6 +62,7 @@ def test_level_stays_unless_the_release_has_proved_itself() -> None:
         change_pod(state, state.pods[1].name, ready=False),
         change_member(state, 2, feature_level=1),
         change_member(state, 2, active=False),
+        change_ensemble(state, is_joint=True),
         replace(state, revisions=replace(state.revisions, good_level=1)),
     ):
         assert finalize_when_due(Facts(unproved)) is None
@@ -89,6 +91,14 @@ def test_dead_observer_holds_only_the_next_minor_release(version: str, is_held: 
     assert plan is not None
     assert (plan.action is None) == is_held
     assert ("x-observer-0 (member 9) is unreachable" in plan.message) == is_held
+
+
+def test_unreachable_member_does_not_hold_a_rollback() -> None:
+    state = change_member(rolling_out("0.3.0"), 3, active=False)
+    assert state.ensemble is not None
+    assert hold_until_finalizable(Facts(state), state.ensemble, state.pods[0]) is not None
+    rejected = replace(state, revisions=replace(state.revisions, rejected="v2"))
+    assert hold_until_finalizable(Facts(rejected), state.ensemble, state.pods[0]) is None
 
 
 def test_next_release_is_compatible_while_there_is_no_leader() -> None:

@@ -30,7 +30,7 @@ from raftkeeper_operator.decide.plan import (
     DeletePod,
     StartRecovery,
 )
-from raftkeeper_operator.decide.recovery import gather_evidence, propose_survivor
+from raftkeeper_operator.decide.recovery import force_recovery, gather_evidence, propose_survivor
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.desired_state import ForceQuorum
 from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
@@ -338,3 +338,9 @@ def test_malformed_recovery_setting_is_ignored(text: str) -> None:
     assert RecoveryOrder.parse(text) is None
     assert RecoveryOrder.parse(ORDER.text) == ORDER
     assert ORDER.pod == "x-3"
+
+
+def test_request_for_restored_volumes_starts_no_recovery_without_isolation() -> None:
+    request = ForceQuorum(1, "", acknowledged=True, restored=True)
+    assert force_recovery(Facts(with_request(lost()))) is not None
+    assert force_recovery(Facts(want(lost(), force_quorum=request))) is None

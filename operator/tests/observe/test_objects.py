@@ -8,7 +8,7 @@ from tests.manifests.clusters import make_cluster
 from raftkeeper_operator.clients.errors import KubeError
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.observe.drift import Applied, find_drift
-from raftkeeper_operator.observe.objects import read_objects
+from raftkeeper_operator.observe.objects import Objects, find_orphans, read_objects
 
 MONITORED = make_cluster({"monitoring": {"serviceMonitor": True, "prometheusRule": True}})
 
@@ -46,3 +46,19 @@ async def test_failure_to_list_a_required_kind_raises(api: FakeApi, kube: Kube) 
     fail_requests(api, 503, "statefulsets")
     with pytest.raises(KubeError):
         await read_objects(kube, "default", "zoo", "0f0e0d0c")
+
+
+def test_objects_that_must_outlive_the_cluster_are_not_adopted() -> None:
+    """Kubernetes deletes an adopted object with the cluster, whatever the retention policy says."""
+    names = MONITORED.names
+    found = {
+        "Secret": (names.admin_secret, names.ca_secret, "copy-of-a-secret"),
+        "PersistentVolumeClaim": ("data-zoo-0",),
+    }
+    by_kind = {
+        kind: {name: {"metadata": {"name": name}} for name in listed}
+        for kind, listed in found.items()
+    }
+    assert find_orphans(Objects(by_kind, frozenset(), {}), names) == (
+        ("Secret", names.admin_secret),
+    )
