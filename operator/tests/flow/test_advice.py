@@ -5,7 +5,7 @@ The advice to delete a claim or to force a recovery is followed in test_flow.py,
 
 import pytest
 from tests.flow.test_flow import KEY, STEPS_MAX, World, world
-from tests.flow.test_import import LIVE, reach
+from tests.flow.test_import import SOURCE, reach
 
 pytestmark = pytest.mark.slow
 
@@ -37,7 +37,7 @@ async def test_recreating_the_cluster_as_advised_keeps_its_data(world: World, pr
     await world.settle("")
     disks = set(world.controllers.disks)
     if problem == "import":
-        await delete_and_apply(world, storage=DELETE, bootstrap={"import": LIVE})
+        await delete_and_apply(world, storage=DELETE, bootstrap={"import": SOURCE})
         await world.run_until("set storage.retention.whenDeleted to Retain")
     else:
         world.want(storage=DELETE)
@@ -62,7 +62,7 @@ async def test_abandoning_an_import_deletes_only_the_partial_copy(world: World) 
     world.api.put(
         {"kind": "PersistentVolumeClaim", "metadata": {"namespace": KEY[0], "name": "data-zk-0"}}
     )
-    world.want(replicas=1, bootstrap={"import": LIVE})
+    world.want(replicas=1, bootstrap={"import": SOURCE})
     await reach(world, "Pending", "Job zoo-import is starting")
     world.want(storage=DELETE)
     await delete_and_apply(world)
