@@ -14,6 +14,12 @@ from raftkeeper.protocol.admin_models.route import Route
 LEADER_POLL_S = 0.1
 """Interval between polls for a leader."""
 
+_REJECTED = frozenset({"CONFIG_INDEX_STALE", "CHANGE_IN_PROGRESS"})
+"""The errors that show that a membership change was not applied, because another one came first."""
+
+_TRANSIENT = frozenset({"NOT_LEADER", "NO_LEADER", "CHANGE_IN_PROGRESS", "UNREACHABLE"})
+"""The errors after which the same request may succeed."""
+
 
 class LeaderClient(AdminClient):
     """An admin client that discovers the leader from any member."""
@@ -43,7 +49,9 @@ class LeaderClient(AdminClient):
         endpoint = next(iter(query_order(overview).values()), "")
         if not endpoint:
             return "", None, problem
-        for linearizable in (True, False) if _leader_in(overview) else (False,):
+        # A linearizable read needs the leader and its quorum. Failing that, the member's own view is better than none.
+        attempts = (True, False) if _leader_in(overview) else (False,)
+        for linearizable in attempts:
             try:
                 query = models.MembersQuery(linearizable=linearizable)
                 return endpoint, self.call(endpoint, routes.MEMBERS, query), problem
@@ -75,10 +83,11 @@ class LeaderClient(AdminClient):
                 headers = {"If-Config-Index": str(config_index), "Op-Id": operation_id}
                 return self.call(leader, route, self.with_timeout(request), headers)
             except AdminError as error:
-                was_rejected = error.code in {"CONFIG_INDEX_STALE", "CHANGE_IN_PROGRESS"}
-                use_latest = use_latest and was_rejected
-                transient = {"NOT_LEADER", "NO_LEADER", "CHANGE_IN_PROGRESS", "UNREACHABLE"}
-                if not (use_latest or error.code in transient) or time.monotonic() > deadline:
+                if error.code not in _REJECTED:
+                    # This attempt may have been applied. Only its config index keeps a retry from applying it again.
+                    use_latest = False
+                may_retry = use_latest or error.code in _TRANSIENT
+                if not may_retry or time.monotonic() > deadline:
                     raise
                 if use_latest:
                     config_index = None

@@ -33,9 +33,11 @@ class ZeroFill:
         """
         filled = 0
         while filled < size:
+            logged_bytes = size - self.log_room_bytes
             # The log starts a segment just before its successor's fill starts, so allow for one chunk of log.
-            is_ahead = size - self.log_room_bytes < LARGE_CHUNK_BYTES + filled // LEAD
-            chunk_bytes = min(SMALL_CHUNK_BYTES if is_ahead else LARGE_CHUNK_BYTES, size - filled)
+            is_ahead = logged_bytes < LARGE_CHUNK_BYTES + filled // LEAD
+            wanted_bytes = SMALL_CHUNK_BYTES if is_ahead else LARGE_CHUNK_BYTES
+            chunk_bytes = min(wanted_bytes, size - filled)
             files.write(fd, bytes(chunk_bytes), filled)
             files.sync(fd)
             filled += chunk_bytes

@@ -4,7 +4,7 @@ A member may restart with different addresses. The leader replicates the client 
 and the peer addresses that the transport has verified (ADR 35).
 """
 
-from raftkeeper.raft import ChangeRejected, Member, RaftCore, RecordAddresses, Role
+from raftkeeper.raft import ChangeRejected, Member, MemberId, RaftCore, RecordAddresses, Role
 from raftkeeper.server.write_path.interfaces import PeerLinks
 from raftkeeper.storage import Writer
 
@@ -20,10 +20,8 @@ class MemberAddresses:
 
     def follow(self) -> None:
         """Tell the transport the recorded addresses, and whether they are committed."""
-        core = self._core
-        self._links.follow_addresses(
-            core.membership, is_committed=core.commit_index >= core.config_index
-        )
+        is_committed = self._core.commit_index >= self._core.config_index
+        self._links.follow_addresses(self._core.membership, is_committed=is_committed)
 
     def tick(self) -> bool:
         """On the leader, propose one log entry with all changed addresses. Return whether it was proposed."""
@@ -31,12 +29,8 @@ class MemberAddresses:
         self.follow()
         if core.role is not Role.LEADER or self._writer.full:
             return False
-        members, moves = core.membership.members, self._links.moves()
-        wanted = ((member, self._client_address_of(member)) for member in members)
-        client = tuple((m.id, address) for m, address in wanted if address != m.client_address)
-        peer = tuple(
-            (m.id, moves[m.id]) for m in members if moves.get(m.id, m.address) != m.address
-        )
+        client = self._find_new_client_addresses()
+        peer = self._find_new_peer_addresses()
         if not client and not peer:
             return False
         try:
@@ -46,11 +40,36 @@ class MemberAddresses:
             return False
         return True
 
+    def _find_new_client_addresses(self) -> tuple[tuple[MemberId, str], ...]:
+        changes = []
+        for member in self._core.membership.members:
+            address = self._client_address_of(member)
+            if address != member.client_address:
+                changes.append((member.id, address))
+        return tuple(changes)
+
+    def _find_new_peer_addresses(self) -> tuple[tuple[MemberId, str], ...]:
+        moves = self._links.moves()
+        changes = []
+        for member in self._core.membership.members:
+            address = moves.get(member.id, member.address)
+            # Recording an address counts as a move, so it must not be done for the one that is recorded already.
+            if address != member.address:
+                changes.append((member.id, address))
+        return tuple(changes)
+
     def _client_address_of(self, member: Member) -> str:
+        """Return the client address that should be recorded for a member, or '' for none."""
         if member.id == self._core.config.member_id:
             configured = self._own
         elif self._links.is_up(member.id):
             configured = self._links.client_address_of(member.id)
         else:
+            # Its configuration is unknown while it is down.
             return member.client_address
-        return configured or (member.client_address if member.is_client_address_assigned else "")
+        if configured:
+            return configured
+        if member.is_client_address_assigned:
+            # An administrator has set it, because the member configures none.
+            return member.client_address
+        return ""

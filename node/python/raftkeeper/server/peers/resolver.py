@@ -116,7 +116,9 @@ class Resolver:
             if idle is None:
                 raise NameNotResolved(f"cannot resolve {address}: too many lookups are in progress")
             del self._names[idle]
-        self._names[address] = name = name or _Name()
+        if name is None:
+            name = _Name()
+        self._names[address] = name
         return name
 
 

@@ -18,7 +18,11 @@ _SWITCHES: Final = (
 
 def public_settings(get: Callable[[str], object]) -> dict[str, Any]:
     """Return the settings that clients can observe, as JSON values. `get` looks up a `section.key`."""
-    found = {name: get(name) for name in _VALUES} | {name: bool(get(name)) for name in _SWITCHES}
-    return {
-        key: sorted(one) if isinstance(one, list | tuple) else one for key, one in found.items()
-    }
+    settings: dict[str, Any] = {}
+    for name in _VALUES:
+        value = get(name)
+        # The order of a list does not matter, and must not look like a difference.
+        settings[name] = sorted(value) if isinstance(value, list | tuple) else value
+    for name in _SWITCHES:
+        settings[name] = bool(get(name))
+    return settings

@@ -3,6 +3,17 @@
 Only the newest verified snapshot and the log after it are essential. Older files serve point-in-time restore, lagging
 followers, and recovery from a corrupt snapshot. They are kept as the settings ask while the volume has room, and are
 otherwise released, oldest first.
+
+    index        purge_index        compact_index
+    log      ────────┼────────────────────┼────────────────────────────►
+    snapshots        S         S          S        S        S
+                     └──── history ───┘   └──── recent ─────┘
+
+Invariants of a plan:
+
+1.  The newest snapshot is kept, whatever the limits.
+2.  Every kept snapshot has the log after it: `purge_index` does not exceed the index of the oldest one.
+3.  `purge_index <= compact_index`, so the Raft core knows of no deleted entry.
 """
 
 import shutil
@@ -36,31 +47,52 @@ class DiskSpace(NamedTuple):
 
     def share(self, log_bytes: int, snapshot_bytes: int) -> int:
         """Return how many of these bytes are on this volume."""
-        return log_bytes * self.has_log + snapshot_bytes * self.has_snapshots
+        total = 0
+        if self.has_log:
+            total += log_bytes
+        if self.has_snapshots:
+            total += snapshot_bytes
+        return total
 
 
 def measure_volumes(data_dir: Path) -> list[DiskSpace]:
     """Return the log's volume, followed by that of the snapshots if it is another one. Raise OSError on failure."""
-    devices = {name: (data_dir / name).stat().st_dev for name in (LOG, SNAPSHOTS)}
-    volumes = []
-    for device in dict.fromkeys(devices.values()):
-        names = [name for name in devices if devices[name] == device]
-        free_bytes = budget_bytes = shutil.disk_usage(data_dir / names[0]).free
-        for file in (file for name in names for file in (data_dir / name).iterdir()):
-            with suppress(FileNotFoundError):
-                budget_bytes += 0 if file.suffix == CORRUPT_SUFFIX else file.stat().st_size
-        volumes.append(DiskSpace(free_bytes, budget_bytes, LOG in names, SNAPSHOTS in names))
-    return volumes
+    log = data_dir / LOG
+    snapshots = data_dir / SNAPSHOTS
+    if log.stat().st_dev == snapshots.stat().st_dev:
+        return [_measure_volume(log, snapshots)]
+    return [_measure_volume(log), _measure_volume(snapshots)]
+
+
+def _measure_volume(*directories: Path) -> DiskSpace:
+    """Measure the one volume that holds all of `directories`."""
+    free_bytes = shutil.disk_usage(directories[0]).free
+    own_bytes = 0
+    for directory in directories:
+        for file in directory.iterdir():
+            if file.suffix == CORRUPT_SUFFIX:
+                # Only an administrator removes a quarantined file, so the member cannot use its space.
+                continue
+            with suppress(FileNotFoundError):  # another thread has just removed or renamed it
+                own_bytes += file.stat().st_size
+    names = {directory.name for directory in directories}
+    return DiskSpace(
+        free_bytes=free_bytes,
+        budget_bytes=free_bytes + own_bytes,
+        has_log=LOG in names,
+        has_snapshots=SNAPSHOTS in names,
+    )
 
 
 def decide_interval(every_log_bytes: int, snapshot_bytes: int, log_budget_bytes: int) -> int:
-    """Return after how many bytes of log the next snapshot is due.
-
-    Snapshots should be at most a third of what the disk writes, unless that makes the replay at startup more than four
-    times as long as configured. A small volume should still hold a few intervals.
-    """
-    wanted = min(max(every_log_bytes, 2 * snapshot_bytes), 4 * every_log_bytes)
-    return max(1, min(wanted, log_budget_bytes // 4))
+    """Return after how many bytes of log the next snapshot is due."""
+    # Snapshots should be at most a third of what the disk writes.
+    interval = max(every_log_bytes, 2 * snapshot_bytes)
+    # The replay at startup should be at most four times as long as configured.
+    interval = min(interval, 4 * every_log_bytes)
+    # A small volume should still hold a few intervals.
+    interval = min(interval, log_budget_bytes // 4)
+    return max(1, interval)
 
 
 def find_turn(last_index: int, interval: int, rank: int, voters: int) -> float:
@@ -70,11 +102,13 @@ def find_turn(last_index: int, interval: int, rank: int, voters: int) -> float:
     grid of log indexes, and uses the nearest. Rounding the grid to a power of two lets them agree without messages,
     and the quarter step keeps them apart if they round differently.
     """
+    due_index = last_index + interval
     if voters == 1:
-        return last_index + interval
-    grid = 1 << (max(1, interval).bit_length() - 1)
+        return due_index
+    grid = 1 << (max(1, interval).bit_length() - 1)  # the largest power of two within the interval
     offset = grid * (rank + 0.25) / voters
-    return offset + grid * round((last_index + interval - offset) / grid)
+    nearest_point = round((due_index - offset) / grid)
+    return offset + grid * nearest_point
 
 
 def largest_request_bytes(log_budget_bytes: int, segment_bytes: int) -> int:
@@ -123,33 +157,60 @@ def plan_retention(
         followers_index: The index after which followers may still need the log.
         is_enough: Returns whether freeing so many bytes of log and of snapshots leaves enough free space.
     """
-    older, recent = bases[:-retain] if history.retention_ms else [], bases[-retain:]
+    recent = bases[-retain:]
 
-    def log_bytes(first: Base, last: Base) -> int:
-        return log_bytes_until(last.index) - log_bytes_until(first.index)
+    def history_bytes(kept: Sequence[Base]) -> int:
+        """Return the size of the snapshots in `kept` that precede the recent ones, and of the log between them."""
+        older = kept[: -len(recent)]
+        if not older:
+            return 0
+        log_bytes = log_bytes_until(recent[0].index) - log_bytes_until(older[0].index)
+        return log_bytes + sum(base.file_bytes for base in older)
 
-    def history_bytes() -> int:
-        extra = kept[: -len(recent)]
-        return sum(one.file_bytes for one in extra) + log_bytes(extra[0], recent[0]) if extra else 0
+    # Start with what the settings ask for.
+    kept: list[Base] = []
+    if history.retention_ms:
+        kept += _thin_out(bases[:-retain], log_bytes_until, history)
+    kept += recent
+    # A restore to the start of the period needs the last snapshot before it. So a snapshot expires with its successor.
+    period_start_ms = now_ms - history.retention_ms
+    while len(kept) > retain and kept[1].time_ms <= period_start_ms:
+        del kept[0]
+
+    limited_by = ""
+    while history_bytes(kept) > history.bytes_max:
+        del kept[0]
+        limited_by = "history.bytes_max"
 
     def frees_enough(index: int) -> bool:
+        """Return whether it is enough to also delete everything before `index`."""
         released = (base for base in bases if base.index < index or base not in kept)
         return is_enough(log_bytes_until(index), sum(base.file_bytes for base in released))
 
-    kept, limited_by = list(older[:1]), ""
-    for base in older[1:]:
-        is_later = base.time_ms - kept[-1].time_ms >= history.retention_ms // STEPS
-        if is_later or log_bytes(kept[-1], base) >= history.bytes_max // STEPS:
-            kept.append(base)
-    kept += recent
-    while len(kept) > retain and kept[1].time_ms <= now_ms - history.retention_ms:
+    purge_index = min(kept[0].index, followers_index)
+    if not frees_enough(purge_index):
+        # Find the lowest index that frees enough. If none does, the search ends at the newest snapshot (invariant 1).
+        candidates = range(purge_index, kept[-1].index)
+        purge_index += bisect_left(candidates, x=True, key=frees_enough)
+    while kept[0].index < purge_index:
+        # Invariant 2. A snapshot is useless without the log after it.
         del kept[0]
-    while history_bytes() > history.bytes_max:
-        kept, limited_by = kept[1:], "history.bytes_max"
-    index = min(kept[0].index, followers_index)
-    if not frees_enough(index):
-        index += bisect_left(range(index, kept[-1].index), x=True, key=frees_enough)
-    while kept[0].index < index:
-        kept, limited_by = kept[1:], "the size of the volume"
-    compact_index = max(index, min(recent[0].index, followers_index))
-    return RetentionPlan(tuple(kept), index, compact_index, history_bytes(), limited_by)
+        limited_by = "the size of the volume"
+
+    # Followers get the log from the oldest recent snapshot on, or from earlier if one of them needs that.
+    replicated_index = min(recent[0].index, followers_index)
+    compact_index = max(purge_index, replicated_index)  # invariant 3
+    return RetentionPlan(tuple(kept), purge_index, compact_index, history_bytes(kept), limited_by)
+
+
+def _thin_out(
+    bases: Sequence[Base], log_bytes_until: Callable[[int], int], history: History
+) -> list[Base]:
+    """Return the oldest snapshot, and each later one that is at least a step after the previous (see `STEPS`)."""
+    kept = list(bases[:1])
+    for base in bases[1:]:
+        elapsed_ms = base.time_ms - kept[-1].time_ms
+        log_bytes = log_bytes_until(base.index) - log_bytes_until(kept[-1].index)
+        if elapsed_ms >= history.retention_ms // STEPS or log_bytes >= history.bytes_max // STEPS:
+            kept.append(base)
+    return kept

@@ -1,7 +1,27 @@
-"""Keeps a member within its disk budget, by starting snapshots and deleting old files. `disk_budget` has the rules."""
+"""Keeps a member within its disk budget, by starting snapshots and deleting old files. `disk_budget` has the rules.
+
+Deleting a file cannot be undone, so a check that is in doubt deletes nothing, and the next one starts over. Invariants:
+
+1.  The log is deleted only up to a snapshot that is known to be durable. A file in the directory is no proof of that,
+    because the fsync after its rename may have failed. Only `Snapshotter.last_index` is.
+2.  A snapshot is verified again before it becomes the only state from which the log can be replayed.
+3.  Nothing is deleted while a snapshot from another member is being installed. That snapshot replaces the local ones,
+    and may be older than they are.
+4.  While the state awaits such a repair, files are deleted only if a volume is short of space.
+5.  The Raft core forgets entries before their segments are removed, so it never asks for an entry that is gone.
+
+Suppose that invariant 1 did not hold:
+
+    snapshots   100        200     renamed, but the directory's fsync has failed
+    log         101 … 200 201 …
+
+If snapshot 100 and the log up to entry 200 were deleted, a power failure could leave no snapshot at all.
+"""
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 from raftkeeper.raft import FollowerState, InvariantViolation
@@ -29,41 +49,73 @@ SPACE_ADVICE: Final = (
     "grow the volume (docs/operating/sizing.md), or remove any discarded-* directories from it"
 )
 
+Headers = list[tuple[SnapshotMeta, int]]
+"""The metadata and file size of each snapshot."""
+
 
 class Retention:
     """Applies the disk budget in the background, even before the member serves, because catching up needs space."""
 
     def __init__(
-        self, driver: Driver, data: DataDirectory, snapshotter: Snapshotter, config: Config
+        self,
+        driver: Driver,
+        data: DataDirectory,
+        snapshotter: Snapshotter,
+        config: Config,
+        measure_volumes: Callable[[Path], list[DiskSpace]] = disk_budget.measure_volumes,
     ) -> None:
+        """Start the periodic checks. The writer and the snapshotter ask for further ones when they create a file."""
         self.snapshot_bytes = 0
         """The file size of the newest snapshot as of the last check, or 0 if there is none."""
         self.history_bytes = 0
+        """The disk space of what is kept only for point-in-time restore, as of the last check."""
         self.early_releases = 0
         """How often history within the retention period was released for lack of space."""
         self.warning = ""
         """Why the state is about to outgrow its volume, or ''. The phrase follows the member's name."""
         self._driver = driver
-        self._core, self._writer, self._clock = driver.core, driver.writer, driver.clock
+        self._core = driver.core
+        self._writer = driver.writer
+        self._clock = driver.clock
         self._data = data
         self._snapshotter = snapshotter
         self._config = config
-        self._oldest_ms: int | None = None
-        self._bootstrap_ms: int | None = None
+        self._measure_volumes = measure_volumes
+
         self._volumes: list[DiskSpace] = []
-        self._first_index = self._verified_index = self._measure_at_us = 0
-        marked = read_commit_marker(data.path, data.snapshots.cluster_id) or EMPTY_LOG
-        self._marked = marked if self._core.term_at(marked.index) == marked.term else EMPTY_LOG
-        self._due, self._checking = asyncio.Event(), asyncio.Lock()
-        self._is_closed = self._is_outdated = False
-        self._newest_index = 0
-        self._writer.space, snapshotter.on_taken = self, self.check
+        """The latest measurement, with the log's volume first. Empty until the first one."""
+        self._measured_index = 0
+        """The index of the newest snapshot when that measurement began."""
+        self._measure_at_us = 0
+        """When the next measurement is due. It is 0 while the budget has not been met, so that every check retries."""
+        self._is_outdated = False
+        """Whether the writer has created a segment, or has failed to, since that measurement began."""
+
+        self._oldest_index = 0
+        """The index of the oldest state that is kept."""
+        self._oldest_ms: int | None = None
+        """The time of that state, or None before the first plan."""
+        self._bootstrap_ms: int | None = None
+        """The time of the ensemble's first entry, once it has been read from the log."""
+        self._verified_index = 0
+        """The snapshot that was last verified for invariant 2."""
+        self._marked = self._read_marker()
+        """The entry that the commit marker names."""
+
+        self._checking = asyncio.Lock()
+        """Held during a check, because the snapshotter starts checks too."""
+        self._due = asyncio.Event()
+        self._is_closed = False
+        self._writer.space = self
+        snapshotter.on_taken = self.check
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     @property
     def window_ms(self) -> int:
         """How far back a restore is possible, as of the last check."""
-        return 0 if self._oldest_ms is None else max(0, self._clock.wall_ms() - self._oldest_ms)
+        if self._oldest_ms is None:
+            return 0
+        return max(0, self._clock.wall_ms() - self._oldest_ms)
 
     async def list_bases(self) -> list[Base]:
         """Return the states from which the log can be replayed up to the applied index, oldest first.
@@ -72,16 +124,18 @@ class Retention:
             OSError: The snapshot directory cannot be read.
             StorageError: The log cannot be read.
         """
-        return self._find_bases(await asyncio.to_thread(self._data.snapshots.headers))
+        headers = await asyncio.to_thread(self._data.snapshots.headers)
+        return self._find_bases(headers)
 
     async def check(self) -> None:
         """Apply the budget if the files may have changed, and start a snapshot if one is due."""
         try:
             async with self._checking:
                 await self._mark_committed()
-                is_new = self._snapshotter.last_index != self._newest_index
-                if is_new or self._is_outdated or self._clock.now_us() >= self._measure_at_us:
+                if self._is_measurement_due():
                     await self._apply_budget()
+                # A member that is catching up takes a snapshot only for space. And a snapshot that starts during a
+                # removal may not find the room that the removal is about to free.
                 if self._driver.serving.is_set() and not self._writer.is_removing:
                     self._snapshot_if_due()
         except InvariantViolation as error:
@@ -101,14 +155,21 @@ class Retention:
     # The writer's `SpaceManager`
 
     def reserved_bytes(self) -> int:
-        return self._volumes[0].share(0, self._unwritten_bytes()) if self._volumes else 0
+        """Return the room that the next snapshot needs on the log's volume. Only a snapshot can shrink the log."""
+        if not self._volumes:
+            return 0
+        return self._log_volume.share(0, self._unwritten_bytes())
 
     def is_reclaiming(self) -> bool:
+        """Return whether a snapshot can free a segment, so that writes should wait instead of being rejected."""
         return self._writer.wal.has_full_segment and self._snapshotter.is_available
 
     def check_soon(self) -> None:
+        """Measure the volumes without waiting for the next periodic check."""
         self._is_outdated = True
         self._due.set()
+
+    # Checks
 
     async def _run(self) -> None:
         while not self._is_closed:
@@ -118,80 +179,142 @@ class Retention:
                 async with asyncio.timeout(limits.HOUSEKEEPING_EVERY_S):
                     await self._due.wait()
 
+    def _is_measurement_due(self) -> bool:
+        """Return whether the files may have changed. A write does not, because segments are preallocated."""
+        has_new_snapshot = self._snapshotter.last_index != self._measured_index
+        return has_new_snapshot or self._is_outdated or self._clock.now_us() >= self._measure_at_us
+
     async def _apply_budget(self) -> None:
-        writer, snapshotter, snapshots = self._writer, self._snapshotter, self._data.snapshots
-        newest_index, was_removing = snapshotter.last_index, writer.is_removing
-        self._newest_index, self._is_outdated, self._measure_at_us = newest_index, False, 0
-        headers, self._volumes = await asyncio.to_thread(
-            lambda: (snapshots.headers(), disk_budget.measure_volumes(self._data.path))
-        )
-        if writer.allocation_error:
+        """Measure the volumes, and delete what the budget has no room for."""
+        newest_index = self._snapshotter.last_index
+        was_removing = self._writer.is_removing
+        self._measured_index = newest_index
+        self._is_outdated = False
+        self._measure_at_us = 0
+        headers, self._volumes = await asyncio.to_thread(self._read_disk)
+
+        if self._writer.allocation_error:
             # A snapshot covers only committed entries. If every member restarts with a full log, no leader can append
             # the entry that would commit them again.
             self._core.note_committed(self._marked.index, self._marked.term)
-        if was_removing or self._driver.installer.is_busy or snapshotter.last_index != newest_index:
+        if was_removing:
+            # The free space lacks the segments that were being removed, so the plan would release too much.
             return
-        if snapshotter.why_blocked() and not any(
-            self._shortfall(one, 0, 0) for one in self._volumes
-        ):
-            return  # The snapshot that repairs the state may be an old one, which needs the log after it.
-        # A later snapshot is corrupt, or is not known to be durable.
+        if self._snapshotter.last_index != newest_index:
+            # A snapshot was taken or installed meanwhile, and `headers` may list files that are gone.
+            return
+        if self._is_held_for_repair():
+            return
+
+        # Invariant 1. A later snapshot is corrupt, or is not known to be durable.
         bases = [base for base in self._find_bases(headers) if base.index <= newest_index]
-        if newest_index and (not bases or bases[-1].index != newest_index):
-            snapshotter.start_if_available()  # The newest snapshot was quarantined.
+        if newest_index and all(base.index != newest_index for base in bases):
+            # The newest snapshot was quarantined. Until it is replaced, the log after an older one is essential.
+            self._snapshotter.start_if_available()
         if not bases:
             return
-        self.snapshot_bytes = bases[-1].file_bytes
+        newest = bases[-1]
+        self.snapshot_bytes = newest.file_bytes
         self._update_warning()
+
         plan = self._plan(bases)
-        if len(bases) > len(plan.bases) == 1 and self._verified_index != bases[-1].index:
-            # This snapshot is about to become the only copy of the state, and may have been written long ago.
-            await asyncio.to_thread(snapshots.quarantine_corrupt)
-            self._verified_index = bases[-1].index
+        deletes_last_fallback = len(bases) > 1 and len(plan.bases) == 1
+        if deletes_last_fallback and self._verified_index != newest.index:
+            # Invariant 2. The snapshot may have been written long ago. If it is corrupt, the next plan is another one.
+            await asyncio.to_thread(self._data.snapshots.quarantine_corrupt)
+            self._verified_index = newest.index
             await self._apply_budget()
             return
+        await self._carry_out(plan, headers)
+
+    def _read_disk(self) -> tuple[Headers, list[DiskSpace]]:
+        """List the snapshots and measure the volumes. This blocks, so it runs in a thread."""
+        return self._data.snapshots.headers(), self._measure_volumes(self._data.path)
+
+    def _is_held_for_repair(self) -> bool:
+        """Return whether the log must be kept for another member's snapshot, which may be older than the local ones."""
+        if self._driver.installer.is_busy:
+            return True  # invariant 3
+        if not self._snapshotter.why_blocked():
+            return False
+        # Invariant 4. On a full volume, the snapshot that repairs the state could not be received.
+        return not any(self._shortfall(volume) for volume in self._volumes)
+
+    def _find_bases(self, headers: Headers) -> list[Base]:
+        applied_index = self._core.applied_index
+        entries = self._writer.indexes_until(applied_index)
+        if entries.start == 1 and self._bootstrap_ms is None:
+            # The log is complete, so it can also be replayed from the empty state.
+            self._bootstrap_ms = first_timestamp_ms(self._writer.read(1, applied_index))
+        return find_bases(headers, entries, self._bootstrap_ms)
+
+    # Deleting files
+
+    def _plan(self, bases: list[Base]) -> RetentionPlan:
+        shortfalls = [(volume, self._shortfall(volume)) for volume in self._volumes]
+
+        def is_enough(log_bytes: int, snapshot_bytes: int) -> bool:
+            return all(
+                volume.share(log_bytes, snapshot_bytes) >= shortfall
+                for volume, shortfall in shortfalls
+            )
+
+        return disk_budget.plan_retention(
+            bases,
+            self._writer.bytes_until,
+            retain=self._config.snapshot.retain,
+            history=self._config.history,
+            now_ms=self._clock.wall_ms(),
+            followers_index=self._find_followers_index(bases[-1]),
+            is_enough=is_enough,
+        )
+
+    def _find_followers_index(self, newest: Base) -> int:
+        """Return the index after which the log is kept for followers, if there is room."""
+        # Every member keeps a short tail, because it may become the leader of a follower that lags slightly.
+        tail_index = self._writer.before_tail(newest.index)
+        slowest_index = self._core.first_needed_index - 1
+        lag_bytes_max = limits.FOLLOWER_LOG_FACTOR * self._config.snapshot.every_log_bytes
+        if self._writer.wal.bytes_after(slowest_index) >= lag_bytes_max:
+            # A follower so far behind catches up faster from a snapshot.
+            return tail_index
+        return min(tail_index, slowest_index)
+
+    async def _carry_out(self, plan: RetentionPlan, headers: Headers) -> None:
+        """Delete what a plan does not keep, and start a snapshot if that leaves the log too little room."""
         kept = [base.index for base in plan.bases]
-        old = [size for meta, size in headers if meta.index < kept[-1] and meta.index not in kept]
-        is_short = self._shortfall(self._volumes[0], writer.bytes_until(plan.purge_index), sum(old))
-        self._purge(plan)
-        if old:
-            await asyncio.to_thread(snapshots.release, kept)
-        if is_short:
+        released_sizes = [
+            size for meta, size in headers if meta.index < kept[-1] and meta.index not in kept
+        ]
+        # Compute this first, because the writer no longer counts the segments that it is removing.
+        remaining_shortfall = self._shortfall(
+            self._log_volume,
+            freed_log_bytes=self._writer.bytes_until(plan.purge_index),
+            freed_snapshot_bytes=sum(released_sizes),
+        )
+        self._record_history(plan)
+        self._purge_log(plan)
+        if released_sizes:
+            await asyncio.to_thread(self._data.snapshots.release, kept)
+        if remaining_shortfall:
             self._snapshot_for_space()
         else:
             self._measure_at_us = self._clock.now_us() + MEASURE_EVERY_US
 
-    def _snapshot_if_due(self) -> None:
-        every_bytes, volume = self._config.snapshot.every_log_bytes, self._volumes[0]
-        self._snapshotter.start_if_due(
-            disk_budget.decide_interval(every_bytes, self.snapshot_bytes, volume.budget_bytes)
-        )
-
-    def _plan(self, bases: list[Base]) -> RetentionPlan:
-        writer, config = self._writer, self._config
-        index, needed = writer.before_tail(bases[-1].index), self._core.first_needed_index - 1
-        lag_bytes_max = limits.FOLLOWER_LOG_FACTOR * config.snapshot.every_log_bytes
-        if writer.wal.bytes_after(needed) < lag_bytes_max:
-            index = min(index, needed)
-        shortfalls = [(volume, self._shortfall(volume, 0, 0)) for volume in self._volumes]
-        return disk_budget.plan_retention(
-            bases,
-            writer.bytes_until,
-            retain=config.snapshot.retain,
-            history=config.history,
-            now_ms=self._clock.wall_ms(),
-            followers_index=index,
-            is_enough=lambda *freed: all(one.share(*freed) >= short for one, short in shortfalls),
-        )
-
-    def _purge(self, plan: RetentionPlan) -> None:
-        first = plan.bases[0]
-        if plan.limited_by and first.index > self._first_index:
+    def _record_history(self, plan: RetentionPlan) -> None:
+        oldest = plan.bases[0]
+        # The same plan can be made again, for example if the log before `oldest` shares a segment with later entries.
+        if plan.limited_by and oldest.index > self._oldest_index:
             self.early_releases += 1
-            log.warning("history.released_early", limit=plan.limited_by, first_index=first.index)
-        self._first_index, self._oldest_ms = first.index, first.time_ms
+            log.warning("history.released_early", limit=plan.limited_by, first_index=oldest.index)
+        self._oldest_index = oldest.index
+        self._oldest_ms = oldest.time_ms
         self.history_bytes = plan.history_bytes
-        if first_index := self._writer.wal.first_index_after_purge(plan.compact_index):
+
+    def _purge_log(self, plan: RetentionPlan) -> None:
+        # Invariant 5. The core also forgets the entries that stay on disk only as history.
+        first_index = self._writer.wal.first_index_after_purge(plan.compact_index)
+        if first_index:  # otherwise no entry remains on disk, as after an installation
             self._warn_of_followers_before(first_index)
             self._core.compact(min(first_index - 1, self._core.applied_index))
         self._writer.purge(plan.purge_index)
@@ -199,12 +322,13 @@ class Retention:
     def _warn_of_followers_before(self, first_index: int) -> None:
         """Warn if the log will begin after an entry that a follower needs to finish catching up."""
         if first_index <= self._core.first_needed_index:
+            # This includes a follower that is fetching a snapshot, and needs only the log after it.
             return
         for follower in self._core.followers():
             # A member that has just stopped counts as active for an election timeout.
             is_running = follower.active and self._driver.links.is_up(follower.member)
-            is_position_known = is_running and follower.state is not FollowerState.PROBE
-            if is_position_known and follower.match_index + 1 < first_index:
+            is_position_known = follower.state is not FollowerState.PROBE
+            if is_running and is_position_known and follower.match_index + 1 < first_index:
                 log.warning(
                     "storage.follower_log_released",
                     member=follower.member,
@@ -213,62 +337,110 @@ class Retention:
                     hint=f"if this repeats, reduce the writes, or {SPACE_ADVICE}",
                 )
 
+    # Starting snapshots
+
+    def _snapshot_if_due(self) -> None:
+        interval_bytes = disk_budget.decide_interval(
+            self._config.snapshot.every_log_bytes,
+            self.snapshot_bytes,
+            self._log_volume.budget_bytes,
+        )
+        self._snapshotter.start_if_due(interval_bytes)
+
     def _snapshot_for_space(self) -> None:
         """Start a snapshot if that would free a segment, or replace a snapshot of a larger state."""
-        writer, snapshotter, engine = self._writer, self._snapshotter, self._driver.engine
-        has_shrunk = self.snapshot_bytes > engine.state_size()[0] + limits.SNAPSHOT_PIECE_BYTES
-        if snapshotter.running or not (writer.bytes_until(engine.applied_index) or has_shrunk):
+        if self._snapshotter.running:
             return
-        # Something else may have taken the snapshot's room. If the spare segment can make up for it, wait for that.
-        if self._volumes[0].free_bytes < self.reserved_bytes() and writer.release_spare():
+        frees_segment = self._writer.bytes_until(self._driver.engine.applied_index) > 0
+        has_shrunk = self.snapshot_bytes > self._state_bytes() + limits.SNAPSHOT_PIECE_BYTES
+        if not frees_segment and not has_shrunk:
+            # It would gain nothing, and every check would take another one.
             return
-        snapshotter.start_if_available()
+        if self._log_volume.free_bytes < self.reserved_bytes():
+            # Something else has taken the snapshot's room. If the spare segment can make up for it, wait for that.
+            is_room_coming = self._writer.release_spare()
+            if is_room_coming:
+                return
+        self._snapshotter.start_if_available()
 
-    def _shortfall(self, volume: DiskSpace, log_bytes: int, snapshot_bytes: int) -> int:
-        """Return how much free space the volume lacks, once so many bytes of log and of snapshots are freed."""
+    # Estimating space
+
+    @property
+    def _log_volume(self) -> DiskSpace:
+        return self._volumes[0]
+
+    def _shortfall(
+        self, volume: DiskSpace, *, freed_log_bytes: int = 0, freed_snapshot_bytes: int = 0
+    ) -> int:
+        """Return how much free space a volume lacks for the next segment, the next snapshot and its margin."""
+        # An entry that is larger than a segment needs an enlarged one.
         segment_bytes = max(self._writer.needed_segment_bytes, self._config.storage.segment_bytes)
-        needed = volume.share(segment_bytes - log_bytes, self._unwritten_bytes() - snapshot_bytes)
-        margin = volume.budget_bytes * self._config.history.free_percent_min // 100
-        return max(0, needed + margin - volume.free_bytes)
+        needed_bytes = volume.share(segment_bytes, self._unwritten_bytes())
+        margin_bytes = volume.budget_bytes * self._config.history.free_percent_min // 100
+        free_bytes = volume.free_bytes + volume.share(freed_log_bytes, freed_snapshot_bytes)
+        return max(0, needed_bytes + margin_bytes - free_bytes)
+
+    def _state_bytes(self) -> int:
+        """Return the size of the state in an uncompressed snapshot."""
+        return self._driver.engine.state_size()[0]
 
     def _next_snapshot_bytes(self) -> int:
         """Estimate the next snapshot from above. It is compressed, and only the log can have added to the state."""
-        grown = self.snapshot_bytes + self._writer.wal.bytes_after(self._snapshotter.last_index)
-        return min(grown, self._driver.engine.state_size()[0]) + limits.SNAPSHOT_PIECE_BYTES
+        logged_bytes = self._writer.wal.bytes_after(self._snapshotter.last_index)
+        content_bytes = min(self.snapshot_bytes + logged_bytes, self._state_bytes())
+        return content_bytes + limits.SNAPSHOT_PIECE_BYTES
 
     def _unwritten_bytes(self) -> int:
         """Return the space that the next snapshot still needs, whether it is taken or received."""
-        received = self._data.snapshots.awaited_bytes(self._core.applied_index)
-        return max(received, self._next_snapshot_bytes() - self._snapshotter.written_bytes)
+        to_receive = self._data.snapshots.awaited_bytes(self._core.applied_index)
+        to_write = self._next_snapshot_bytes() - self._snapshotter.written_bytes
+        return max(to_receive, to_write)
 
     def _update_warning(self) -> None:
-        log_bytes, warning = SEGMENTS_MIN * self._config.storage.segment_bytes, ""
+        """Set `warning` if a volume can barely hold the essential files, and log it when it begins."""
+        log_bytes = SEGMENTS_MIN * self._config.storage.segment_bytes
+        # The newest snapshot is deleted only once its successor is complete.
+        snapshots_bytes = self.snapshot_bytes + self._next_snapshot_bytes()
+        was_warned = bool(self.warning)
+        self.warning = ""
         for volume in self._volumes:
-            needed = volume.share(log_bytes, self.snapshot_bytes + self._next_snapshot_bytes())
-            if needed * 100 > volume.budget_bytes * WARNING_PERCENT:
-                warning = f"is outgrowing its {'data' if volume.has_snapshots else 'log'} volume"
-                if not self.warning:
-                    sizes = f"it needs {format_size(needed)} of {format_size(volume.budget_bytes)}"
-                    reason = f"this member {warning}: {sizes}; delete znodes, {SPACE_ADVICE}"
-                    log.warning("storage.nearly_full", reason=reason)
-        self.warning = warning
+            needed_bytes = volume.share(log_bytes, snapshots_bytes)
+            if needed_bytes * 100 <= volume.budget_bytes * WARNING_PERCENT:
+                continue
+            name = "data" if volume.has_snapshots else "log"
+            self.warning = f"is outgrowing its {name} volume"
+            if not was_warned:
+                sizes = f"{format_size(needed_bytes)} of {format_size(volume.budget_bytes)}"
+                reason = f"this member {self.warning}: it needs {sizes}"
+                log.warning(
+                    "storage.nearly_full", reason=f"{reason}; delete znodes, {SPACE_ADVICE}"
+                )
 
-    def _find_bases(self, headers: list[tuple[SnapshotMeta, int]]) -> list[Base]:
-        applied = self._core.applied_index
-        entries = self._writer.indexes_until(applied)
-        if entries.start == 1 and self._bootstrap_ms is None:
-            self._bootstrap_ms = first_timestamp_ms(self._writer.read(1, applied))
-        return find_bases(headers, entries, self._bootstrap_ms)
+    # The commit marker
+
+    def _read_marker(self) -> LogPosition:
+        """Return the entry that the commit marker names, or EMPTY_LOG unless the log has that entry."""
+        marked = read_commit_marker(self._data.path, self._data.snapshots.cluster_id)
+        if marked is None or self._core.term_at(marked.index) != marked.term:
+            # The log was truncated or replaced. A marker beyond its end must not hold back the next ones.
+            return EMPTY_LOG
+        return marked
 
     async def _mark_committed(self) -> None:
-        data, index = self._data, self._core.applied_index
-        if index <= self._marked.index or (term := self._core.term_at(index)) is None:
+        """Record the applied index, which is committed."""
+        index = self._core.applied_index
+        if index <= self._marked.index:
+            # After a restart, the log is applied again from the snapshot. The marker must not go back meanwhile.
             return
+        term = self._core.term_at(index)
+        if term is None:
+            # The core has discarded its log for a snapshot that is still being loaded.
+            return
+        marked = LogPosition(term, index)
+        cluster_id = self._data.snapshots.cluster_id
         try:
-            marked = LogPosition(term, index)
-            await asyncio.to_thread(
-                write_commit_marker, data.path, data.snapshots.cluster_id, marked
-            )
-            self._marked = marked
+            await asyncio.to_thread(write_commit_marker, self._data.path, cluster_id, marked)
         except OSError as error:
             log.warning("history.commit_marker_failed", reason=str(error))
+            return
+        self._marked = marked

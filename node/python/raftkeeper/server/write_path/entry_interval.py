@@ -90,7 +90,8 @@ class EntryInterval:
 
     def _update_queueing(self, commit_us: int, now_us: int) -> None:
         if now_us >= self._window_end_us:
-            is_recent = self._window_end_us and now_us < self._window_end_us + FASTEST_WINDOW_US
+            # After an idle period, the last window is too old to say anything about the present.
+            is_recent = self._window_end_us > 0 and now_us < self._window_end_us + FASTEST_WINDOW_US
             self._fastest_us = self._fastest_in_window_us if is_recent else commit_us
             self._fastest_in_window_us = commit_us
             self._window_end_us = now_us + FASTEST_WINDOW_US

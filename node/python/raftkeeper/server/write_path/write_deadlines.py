@@ -65,6 +65,7 @@ class WriteDeadlines:
 
         `granted_us` is the grant that the write echoes. After an outage, the write may precede the first report.
         """
+        # An older echo does not undo a contact, and a time in the future is not from this leader's clock.
         if self._contact_us.get(member, 0) < granted_us <= now_us:
             self._contact_us[member] = granted_us
         if self._is_in_contact(member, now_us):
@@ -76,13 +77,16 @@ class WriteDeadlines:
         """Discard the writes that are overdue. Call it on every tick, and before resending batches."""
         self.due_us = now_us + self._tick_us
         if self.is_suspended or self._engine.have_all_leases_ended(now_us):
+            # The clients have been disconnected, and may already be reading the outcome from another member.
             self._discard_own()
         if self._core.leader is None:
-            return
+            return  # Only the leader queues the batches of other members.
         for member in self._core.members:
             if self._is_in_contact(member, now_us):
                 continue
-            if self._engine.discard_queued_batches(member):
+            had_batches = self._engine.discard_queued_batches(member)
+            if had_batches:
+                # Its later batches must not be proposed without these. A member that is only silent keeps its link.
                 self._reject(member)
 
     def _is_in_contact(self, member: MemberId, now_us: int) -> bool:
@@ -106,6 +110,7 @@ class WriteDeadlines:
         reason = "this member has stopped serving its clients"
         log.warning("batch.abandoned", reason=reason, effect="their pending writes are discarded")
         if self._core.leader is not None:
+            # The leader's own batches wait in the same queue as its followers'.
             engine.discard_queued_batches(self._core.config.member_id)
         elif engine.pending_batch_count:
             # The link may still hold the batches, and would deliver them when the network recovers.

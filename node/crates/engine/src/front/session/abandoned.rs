@@ -27,11 +27,14 @@ impl Resumption {
     /// Returns the judgment after one more request.
     pub fn after(self, op: i32, body: &[u8], xid_width: XidWidth) -> Self {
         match self {
+            // ClickHouse authenticates before it asks for the features.
             Self::Unknown if op == ops::AUTH => self,
             Self::Unknown if !is_feature_request(op, body) => Self::Expected,
+            // Only ClickHouse negotiates 64-bit xids.
             Self::Unknown if xid_width == XidWidth::Wide => Self::Never,
             Self::Unknown => Self::Undecided,
             Self::Undecided if is_extension(op) || is_session_registration(op, body) => Self::Never,
+            // `Expected` is final, so that no later request can cost a client its session.
             _ => self,
         }
     }
