@@ -316,7 +316,7 @@ class Retention:
         first_index = self._writer.wal.first_index_after_purge(plan.compact_index)
         if first_index:  # otherwise no entry remains on disk, as after an installation
             self._warn_of_followers_before(first_index)
-            self._core.compact(min(first_index - 1, self._core.applied_index))
+            self._core.compact(first_index - 1)
         self._writer.purge(plan.purge_index)
 
     def _warn_of_followers_before(self, first_index: int) -> None:
@@ -433,9 +433,7 @@ class Retention:
             # After a restart, the log is applied again from the snapshot. The marker must not go back meanwhile.
             return
         term = self._core.term_at(index)
-        if term is None:
-            # The core has discarded its log for a snapshot that is still being loaded.
-            return
+        assert term is not None  # The core keeps the term of the last entry that it compacts.
         marked = LogPosition(term, index)
         cluster_id = self._data.snapshots.cluster_id
         try:
