@@ -1,11 +1,20 @@
 """Tests of which history a member keeps, and of the snapshots from which its log can be replayed."""
 
+from pathlib import Path
+
 import pytest
 
 from raftkeeper.server.settings.config import History
-from raftkeeper.server.state.disk_budget import DiskSpace, decide_interval, plan_retention
+from raftkeeper.server.state.disk_budget import (
+    DiskSpace,
+    decide_interval,
+    largest_request_bytes,
+    measure_volumes,
+    plan_retention,
+)
 from raftkeeper.server.state.history_bases import Base, find_bases
 from raftkeeper.storage import SnapshotMeta
+from raftkeeper.storage.layout import LOG, SNAPSHOTS, quarantine_path
 
 HOUR_MS = 3_600_000
 
@@ -111,6 +120,20 @@ def test_log_is_kept_for_the_retained_snapshots_and_history_does_not_hold_back_r
 def test_interval_grows_with_the_snapshot_within_the_replay_limit_and_the_volume() -> None:
     assert [decide_interval(256, size, 10**6) for size in (1, 300, 5_000)] == [256, 600, 1_024]
     assert decide_interval(256, 300, 400) == 100
+
+
+def test_largest_request_leaves_room_for_two_enlarged_segments_and_their_spares() -> None:
+    assert [largest_request_bytes(budget, 10) for budget in (0, 1000)] == [10, 480]
+
+
+def test_budget_includes_the_members_own_files_unless_they_are_quarantined(tmp_path: Path) -> None:
+    for directory, size in ((LOG, 100), (SNAPSHOTS, 20)):
+        (tmp_path / directory).mkdir()
+        (tmp_path / directory / "file").write_bytes(bytes(size))
+        quarantine_path(tmp_path / directory / "file").write_bytes(bytes(3))
+    (volume,) = measure_volumes(tmp_path)
+    assert volume.budget_bytes - volume.free_bytes == 120
+    assert volume.share(log_bytes=1, snapshot_bytes=2) == 3
 
 
 def base_indexes(snapshots: list[int], log: range) -> list[int]:

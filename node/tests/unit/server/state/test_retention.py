@@ -1,0 +1,482 @@
+"""Tests of which files `Retention` deletes, with a real log, Raft core, engine and snapshotter on a simulated disk."""
+
+import asyncio
+import errno
+import random
+from collections.abc import AsyncIterator, Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from structlog.testing import capture_logs
+from tests.unit.server.ensemble.fakes import RecordingLinks
+from tests.unit.storage.restartable_directory import CLUSTER
+
+from harness.engines import engine_with
+from harness.faulty_files import CountingWakeup, FaultyDisk, FaultyFiles, InlineExecutor, Survival
+from harness.memory_nodes import FakeClock
+from harness.polling import TIMEOUT_S
+from raftkeeper.raft import AppendReply, EntryKind, FollowerState, Membership, RaftConfig
+from raftkeeper.server import limits
+from raftkeeper.server.settings.config import Config, Snapshot
+from raftkeeper.server.state.disk_budget import DiskSpace
+from raftkeeper.server.state.recovered_state import build_core
+from raftkeeper.server.state.retention import MEASURE_EVERY_US, Retention
+from raftkeeper.server.state.snapshotter import Snapshotter
+from raftkeeper.storage import DataDirectory, Identity, SnapshotMeta, StorageOptions
+from raftkeeper.storage.commit_marker import read_commit_marker, write_commit_marker
+from raftkeeper.storage.hard_state import LogPosition
+from raftkeeper.storage.layout import SNAPSHOTS, snapshot_name
+
+OPTIONS = StorageOptions(segment_bytes=8192, record_bytes_max=1500, tail_entries=0, tail_bytes=0)
+"""A segment holds 15 entries."""
+SNAPSHOT_INDEXES = [40, 80, 120]
+LAST_INDEX = 122
+
+BUDGETED_SEGMENT_BYTES = 1 << 20
+"""The smallest `storage.segment_bytes`, which is what the budget keeps free for the next segment."""
+SHORT_BYTES = 600_000
+"""Free space that holds a snapshot, but stays below the budget whatever is deleted."""
+FULL_BYTES = 100_000
+"""Free space that holds segments, but is less than the room that is reserved for a snapshot."""
+
+
+class InlineThreads(InlineExecutor, ThreadPoolExecutor):
+    """Replaces the worker threads, because the simulated disk is not thread-safe."""
+
+
+class Member:
+    """A sole voter. It stands in for the driver, and the test starts each of `Retention`'s checks."""
+
+    def __init__(self, path: Path, files: FaultyFiles) -> None:
+        self.files = files
+        self.data = DataDirectory.open(path, OPTIONS, files=files)
+        if self.data.identity is None:
+            self.data.create(Identity(CLUSTER, 1, b"i" * 16))
+        recovered = self.data.recover()
+        self.core = build_core(RaftConfig(member_id=1, nonce=1), recovered, path)
+        self.file_thread = InlineExecutor()
+        self.writer = self.data.start_writer(
+            wakeup=CountingWakeup(), disk=FaultyDisk(files), executor=self.file_thread
+        )
+        self.engine = engine_with(member=1)
+        self.clock = FakeClock()
+        self.links = RecordingLinks()
+        self.serving = asyncio.Event()
+        self.installer = SimpleNamespace(is_busy=False)
+        self.runner = SimpleNamespace(fail=lambda error: pytest.fail(str(error)))
+        self.why_blocked = ""
+        self.while_measuring: Callable[[], None] = lambda: None
+        self.snapshotter = Snapshotter(
+            engine=self.engine,
+            core=self.core,
+            writer=self.writer,
+            data=self.data,
+            cluster_id=CLUSTER,
+            settings=Snapshot(every_entries=100),
+            clock=self.clock,
+            restored=recovered.snapshot,
+            why_blocked=lambda: self.why_blocked,
+            on_fatal=self.runner.fail,
+        )
+        self.snapshotter._thread = InlineThreads()
+
+    def bootstrap(self) -> None:
+        """Become the leader of a new ensemble, in which members 2 to 6 are learners that have not responded."""
+        self.core.bootstrap(Membership.of([1], learners=range(2, 7)))
+        self.core.campaign()
+        self.settle()
+        first_entry = self.engine.bootstrap_entry(
+            cluster_id=CLUSTER, secret=b"s" * 32, first_session=1 << 56, now_ms=self.clock.wall_ms()
+        )
+        self.core.propose(first_entry)
+        self.pass_election_timeout()
+
+    async def start_retention(self, retain: int = 1, retention_ms: int = 0) -> Retention:
+        config = Config.model_validate(
+            {
+                "storage": {"segment_bytes": BUDGETED_SEGMENT_BYTES},
+                "snapshot": {"retain": retain},
+                "history": {"retention_ms": retention_ms, "free_percent_min": 0},
+            }
+        )
+        driver: Any = self
+        retention = Retention(driver, self.data, self.snapshotter, config, self._measure)
+        await retention.close()  # ends the periodic checks
+        return retention
+
+    def _measure(self, _path: Path) -> list[DiskSpace]:
+        self.while_measuring()
+        free_bytes = self.files.free_bytes(self.data.path)
+        return [DiskSpace(free_bytes, self.files.capacity_bytes, has_log=True, has_snapshots=True)]
+
+    def settle(self) -> None:
+        """Persist and apply what the core has ready. Its messages are lost."""
+        while self.core.may_have_ready:
+            ready = self.core.ready()
+            if ready.entries or ready.hard_state:
+                self.writer.write(ready.number, ready.hard_state, ready.entries)
+            for index, _, kind, payload in ready.committed:
+                assert self.engine.apply(index, payload if kind == EntryKind.BATCH else b"", 0)
+                self.core.applied(index)
+            while not self.writer.idle:
+                if number := self.writer.poll():
+                    self.core.persisted(number)
+        self.writer.tick()
+
+    def append_until(self, index: int) -> None:
+        while self.core.last_index < index:
+            self.core.propose(b"")
+            self.settle()
+
+    def pass_election_timeout(self) -> None:
+        for _ in range(self.core.config.election_ticks + 1):
+            self.core.tick()
+        self.settle()
+
+    def acknowledge(self, follower: int, index: int) -> None:
+        self.core.step(AppendReply(follower, 1, self.core.term, index, True, index, 0, 0))
+
+    def leave_free(self, free_bytes: int) -> None:
+        """Let another process take the rest of the volume."""
+        self.files.capacity_bytes = self.files.used_bytes + free_bytes
+
+    def after_power_failure(self) -> "Member":
+        return Member(self.data.path, self.files.after_crash(Survival.LOST, random.Random(0)))
+
+    @property
+    def snapshot_indexes(self) -> list[int]:
+        return sorted(meta.index for meta, _ in self.data.snapshots.headers())
+
+    def has_log_after(self, index: int) -> bool:
+        return self.writer.first_index <= index + 1
+
+    @property
+    def has_all_files(self) -> bool:
+        return self.snapshot_indexes == SNAPSHOT_INDEXES and self.has_log_after(0)
+
+
+@pytest.fixture
+async def new_member(tmp_path: Path) -> AsyncIterator[Member]:
+    """Return a member without a snapshot. Only its commit marker is a real file."""
+    asyncio.get_running_loop().set_default_executor(InlineThreads())
+    member = Member(tmp_path, FaultyFiles())
+    member.bootstrap()
+    with capture_logs() as lines:
+        yield member
+        await member.snapshotter.close()
+    # A check only logs its errors, and a test that expects no deletion would pass.
+    assert [line for line in lines if line["event"].startswith("retention.")] == []
+
+
+@pytest.fixture
+async def member(new_member: Member) -> Member:
+    """Return a member that has taken three snapshots, and has deleted nothing."""
+    for index in SNAPSHOT_INDEXES:
+        new_member.append_until(index)
+        assert await new_member.snapshotter.take(TIMEOUT_S)
+    new_member.append_until(LAST_INDEX)
+    return new_member
+
+
+async def test_only_the_retained_snapshots_and_the_log_after_them_are_kept(member: Member) -> None:
+    retention = await member.start_retention(retain=2)
+    await retention.check()
+    assert member.snapshot_indexes == [80, 120]
+    assert member.has_log_after(80)
+    assert not member.has_log_after(40)
+    assert member.core.log.first_index == member.writer.first_index
+    assert member.after_power_failure().core.last_index == LAST_INDEX
+
+
+async def test_history_is_kept_on_disk_until_the_volume_is_short(member: Member) -> None:
+    member.clock.us += 600_000
+    retention = await member.start_retention(retention_ms=60_000)
+    await retention.check()
+    assert member.has_log_after(0)
+    assert member.core.log.first_index > 80, "followers get a snapshot instead"
+    assert (retention.window_ms, retention.early_releases, retention.warning) == (600, 0, "")
+    member.leave_free(SHORT_BYTES)
+    retention.check_soon()
+    await retention.check()
+    assert member.snapshot_indexes == [120]
+    assert (retention.early_releases, retention.warning) == (1, "is outgrowing its data volume")
+    assert member.after_power_failure().core.last_index == LAST_INDEX
+
+
+async def test_log_is_not_deleted_up_to_a_snapshot_that_is_not_durable(member: Member) -> None:
+    retention = await member.start_retention()
+    await retention.check()
+
+    def fail_directory_sync(step: str) -> None:
+        if step == f"sync directory {SNAPSHOTS}":
+            raise OSError(errno.EIO, "Input/output error")
+
+    member.append_until(160)
+    member.files.on_step = fail_directory_sync
+    assert not await member.snapshotter.take(TIMEOUT_S)
+    assert member.snapshot_indexes == [120, 160]
+    retention.check_soon()
+    await retention.check()
+    assert member.after_power_failure().core.last_index == 160
+
+
+async def test_corrupt_snapshot_is_replaced_instead_of_becoming_the_only_one(
+    member: Member,
+) -> None:
+    newest = member.data.path / SNAPSHOTS / snapshot_name(120, member.core.term, installed=False)
+    member.files.rot(newest, len(member.files.content(newest)) - 1, 0)
+    retention = await member.start_retention()
+    await retention.check()
+    assert 80 in member.snapshot_indexes
+    assert member.has_log_after(80)
+    assert member.snapshotter.running
+    assert await member.snapshotter.take(TIMEOUT_S)
+    assert member.snapshot_indexes == [LAST_INDEX]
+
+
+async def test_nothing_is_deleted_during_an_installation_even_on_a_short_volume(
+    member: Member,
+) -> None:
+    retention = await member.start_retention()
+    member.leave_free(SHORT_BYTES)
+    member.installer.is_busy = True
+    await retention.check()
+    assert member.has_all_files
+    member.installer.is_busy = False
+    await retention.check()
+    assert member.snapshot_indexes == [120]
+
+
+async def test_state_that_awaits_a_repair_keeps_its_log_unless_the_volume_is_short(
+    member: Member,
+) -> None:
+    retention = await member.start_retention()
+    member.why_blocked = "the state has diverged"
+    await retention.check()
+    assert member.has_all_files
+    member.leave_free(SHORT_BYTES)
+    await retention.check()
+    assert member.snapshot_indexes == [120]
+
+
+async def test_log_is_kept_for_an_older_snapshot_that_is_installed_during_a_check(
+    member: Member,
+) -> None:
+    oldest, _ = member.data.snapshots.headers()[-1]
+
+    def install() -> None:
+        member.data.snapshots.keep_only(oldest)
+        member.snapshotter.on_install(oldest)
+
+    retention = await member.start_retention(retain=2)
+    member.while_measuring = install
+    await retention.check()
+    assert member.after_power_failure().core.last_index == LAST_INDEX
+
+
+async def test_space_that_is_being_freed_costs_no_further_snapshot(member: Member) -> None:
+    retention = await member.start_retention(retain=2)
+    member.file_thread.manual = True
+    await retention.check()
+    assert member.writer.is_removing
+    member.leave_free(BUDGETED_SEGMENT_BYTES + retention.reserved_bytes() - 1)
+    retention.check_soon()
+    await retention.check()
+    member.file_thread.run()
+    member.settle()
+    await retention.check()
+    assert member.snapshot_indexes == [80, 120]
+
+
+@pytest.mark.parametrize("cause", ["time", "segment", "snapshot"])
+async def test_volume_is_measured_again_only_if_it_may_have_changed(
+    member: Member, cause: str
+) -> None:
+    retention = await member.start_retention(retain=3)
+    await retention.check()
+    member.leave_free(SHORT_BYTES)
+    member.append_until(LAST_INDEX + 1)
+    await retention.check()
+    assert member.snapshot_indexes == SNAPSHOT_INDEXES
+    if cause == "time":
+        member.clock.us += MEASURE_EVERY_US
+    elif cause == "segment":
+        member.append_until(LAST_INDEX + 16)
+    else:
+        assert await member.snapshotter.take(TIMEOUT_S)
+    await retention.check()
+    assert 80 not in member.snapshot_indexes
+
+
+# Followers
+
+
+@pytest.mark.parametrize(
+    ("lag_factor", "is_kept"), [(limits.FOLLOWER_LOG_FACTOR, True), (0, False)]
+)
+async def test_log_is_kept_for_a_follower_unless_it_is_too_far_behind(
+    member: Member, monkeypatch: pytest.MonkeyPatch, lag_factor: int, is_kept: bool
+) -> None:
+    monkeypatch.setattr(limits, "FOLLOWER_LOG_FACTOR", lag_factor)
+    member.acknowledge(2, 20)
+    retention = await member.start_retention()
+    await retention.check()
+    assert member.snapshot_indexes == [120]
+    assert member.has_log_after(20) is is_kept
+    assert (member.core.log.first_index <= 21) is is_kept
+
+
+async def test_only_a_running_follower_that_loses_its_log_is_reported(member: Member) -> None:
+    lagging, unlinked, silent, current, probed = range(2, 7)
+    member.links.up = {lagging, silent, current, probed}
+    member.acknowledge(silent, 20)
+    member.pass_election_timeout()
+    member.acknowledge(lagging, 20)
+    member.acknowledge(unlinked, 20)
+    member.acknowledge(current, LAST_INDEX)
+    member.core.step(AppendReply(probed, 1, member.core.term, 1, False, 0, 0, 0))
+    member.leave_free(SHORT_BYTES)
+    retention = await member.start_retention()
+    with capture_logs() as lines:
+        await retention.check()
+    warnings = [line for line in lines if line["event"] == "storage.follower_log_released"]
+    assert [warning["member"] for warning in warnings] == [lagging]
+
+
+async def test_follower_that_is_fetching_a_snapshot_is_not_reported_again(member: Member) -> None:
+    member.acknowledge(2, 20)
+    member.leave_free(SHORT_BYTES)
+    retention = await member.start_retention()
+    await retention.check()
+    member.settle()
+    assert member.core.followers()[0].state is FollowerState.SNAPSHOT
+    with capture_logs() as lines:
+        await retention.check()
+    assert lines == []
+
+
+# A full volume
+
+
+@pytest.mark.parametrize(("last_index", "is_taken"), [(LAST_INDEX, False), (160, True)])
+async def test_short_volume_starts_a_snapshot_only_if_that_frees_a_segment(
+    member: Member, last_index: int, is_taken: bool
+) -> None:
+    member.append_until(last_index)
+    member.leave_free(SHORT_BYTES)
+    retention = await member.start_retention()
+    await retention.check()
+    assert member.snapshotter.running is is_taken
+
+
+@pytest.mark.parametrize("need", ["snapshot", "entry"])
+async def test_room_is_made_for_a_large_incoming_snapshot_or_entry(
+    member: Member, need: str
+) -> None:
+    retention = await member.start_retention(retain=3)
+    member.leave_free(2 * BUDGETED_SEGMENT_BYTES)
+    await retention.check()
+    assert member.snapshot_indexes == SNAPSHOT_INDEXES
+    member.settle()
+    size = 3 * BUDGETED_SEGMENT_BYTES
+    if need == "snapshot":
+        member.data.snapshots.receive(1000, member.core.term, size)
+    else:
+        entry = (LAST_INDEX + 1, member.core.term, EntryKind.BATCH, bytes(size))
+        member.writer.write(1000, None, [entry])
+    retention.check_soon()
+    await retention.check()
+    assert member.snapshot_indexes == [120]
+
+
+async def test_short_volume_replaces_the_snapshot_of_a_state_that_has_shrunk(
+    new_member: Member,
+) -> None:
+    meta = SnapshotMeta(3, new_member.core.term, 0, b"", CLUSTER)
+    job = new_member.data.snapshots.begin(meta)
+    job.add(random.Random(0).randbytes(2 * limits.SNAPSHOT_PIECE_BYTES))
+    job.finish()
+    new_member.snapshotter.on_install(meta)
+    new_member.append_until(5)
+    new_member.leave_free(SHORT_BYTES)
+    retention = await new_member.start_retention()
+    await retention.check()
+    assert new_member.snapshotter.running
+
+
+async def test_periodic_snapshots_wait_until_the_member_serves(new_member: Member) -> None:
+    new_member.append_until(100)
+    retention = await new_member.start_retention()
+    await retention.check()
+    assert not new_member.snapshotter.running
+    new_member.serving.set()
+    await retention.check()
+    assert new_member.snapshotter.running
+
+
+async def test_log_does_not_grow_into_the_room_of_the_next_snapshot(new_member: Member) -> None:
+    retention = await new_member.start_retention()
+    await retention.check()
+    new_member.leave_free(FULL_BYTES)
+    assert not retention.is_reclaiming()
+    new_member.append_until(20)
+    assert "no space left" in new_member.writer.allocation_error
+    assert retention.is_reclaiming()
+    new_member.why_blocked = "the state has diverged"
+    assert not retention.is_reclaiming()
+
+
+async def test_spare_segment_is_given_up_for_a_snapshot_that_has_no_room(
+    new_member: Member,
+) -> None:
+    new_member.append_until(40)
+    new_member.leave_free(0)
+    retention = await new_member.start_retention()
+    new_member.file_thread.manual = True
+    await retention.check()
+    assert not new_member.snapshotter.running
+    new_member.file_thread.run()
+    new_member.settle()
+    await retention.check()
+    assert await new_member.snapshotter.take(TIMEOUT_S)
+    assert not new_member.has_log_after(0)
+
+
+@pytest.mark.parametrize(
+    ("is_full", "is_same_term", "commit_index"),
+    [(True, True, 20), (True, False, 0), (False, True, 0)],
+)
+async def test_full_log_is_committed_up_to_the_marker_without_a_leader(
+    new_member: Member, is_full: bool, is_same_term: bool, commit_index: int
+) -> None:
+    if is_full:
+        new_member.leave_free(0)
+    new_member.append_until(20)
+    await new_member.start_retention()
+    new_member.append_until(22)
+    if not is_same_term:
+        write_commit_marker(
+            new_member.data.path, CLUSTER, LogPosition(new_member.core.term + 1, 20)
+        )
+    restarted = new_member.after_power_failure()
+    restarted.writer.tick()
+    retention = await restarted.start_retention()
+    await retention.check()
+    assert restarted.core.commit_index == commit_index
+
+
+async def test_marker_does_not_go_back_while_the_log_is_applied_again(member: Member) -> None:
+    await member.start_retention()
+    restarted = member.after_power_failure()
+    assert restarted.core.applied_index == 120
+    await restarted.start_retention()
+    assert read_commit_marker(member.data.path, CLUSTER) == (member.core.term, LAST_INDEX)
+
+
+async def test_marker_of_a_lost_log_is_replaced(member: Member) -> None:
+    write_commit_marker(member.data.path, CLUSTER, LogPosition(member.core.term, 1000))
+    await member.start_retention()
+    assert read_commit_marker(member.data.path, CLUSTER) == (member.core.term, LAST_INDEX)
