@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -24,8 +25,8 @@ from harness.command import run_command
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.raw_client import RawClient
-from raftkeeper.backup.operations import create_backup
-from raftkeeper.backup.repository import open_repository
+from raftkeeper.backup.operations import create_backup, reuse_backup
+from raftkeeper.backup.repository import BackupError, open_repository
 from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.protocol import admin_routes as routes
@@ -307,6 +308,23 @@ def test_bootstrap_restore_runs_once_and_only_on_the_first_member(
     )
     assert "No such file" in stderr
     assert list(data.iterdir()) == []
+
+
+def test_only_an_intact_backup_of_the_same_subtree_and_ensemble_is_reused(
+    single: tuple[Node, str], tmp_path: Path
+) -> None:
+    _, endpoint = single
+    client = AdminClient(Access((endpoint,), TOKEN))
+    repository, _ = open_repository(str(tmp_path / "backups"))
+    record = create_backup(client, repository, name="b", path="/kept")
+    assert reuse_backup(client, repository, "b", path="/kept", work_dir=None) == record
+    assert reuse_backup(client, repository, "b", path="/", work_dir=None) is None
+    (tmp_path / "backups" / "b.snap").write_bytes(b"corrupt")
+    with pytest.raises(BackupError, match="corrupt backup"):
+        reuse_backup(client, repository, "b", path="/kept", work_dir=None)
+    foreign = replace(record, cluster_id="ef" * 16)
+    (tmp_path / "backups" / "b.snap.json").write_bytes(foreign.encode())
+    assert reuse_backup(client, repository, "b", path="/kept", work_dir=None) is None
 
 
 @pytest.mark.slow

@@ -17,7 +17,8 @@ from harness.polling import TIMEOUT_S, async_wait_until
 from harness.tcp_proxy import TcpProxy
 from raftkeeper._engine import frame_body
 from raftkeeper.protocol.sasl import AuthenticationFailed
-from raftkeeper.raft import Entry
+from raftkeeper.raft import Entry, Member, Membership, RecordAddresses
+from raftkeeper.raft.membership_change import decide_change
 from raftkeeper.raft.messages import Append, Heartbeat
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.link_table import LinkTable
@@ -128,6 +129,46 @@ async def test_peer_is_redialed_after_an_address_change() -> None:
     one.set_peers(two)
     await async_wait_until(lambda: one.is_up(two))
     await stop(one, two)
+
+
+def membership_of(*nodes: PeerNode) -> Membership:
+    records = [Member(node.member_id, disk(node.member_id), node.address) for node in nodes]
+    return Membership.initial(records)
+
+
+@on_uvloop
+async def test_copy_of_a_running_member_gets_no_link() -> None:
+    one = await PeerNode(1).serve()
+    original = await PeerNode(2).serve()
+    copy = await PeerNode(2).serve()
+    one.transport.follow_addresses(membership_of(one, original), is_committed=True)
+    copy.set_peers(one)
+    await async_wait_until(
+        lambda: copy.events or "two processes" in copy.transport.why_unreachable()
+    )
+    assert one.events == []
+
+
+@on_uvloop
+async def test_member_is_dialed_only_once_its_move_is_committed() -> None:
+    one = await PeerNode(1).serve()
+    old = await PeerNode(2).serve()
+    before = membership_of(one, old)
+    one.transport.follow_addresses(before, is_committed=True)
+    one.set_peers(old)
+    await async_wait_until(lambda: one.is_up(old))
+    table = link_table(one)
+    assert table.locator.check(table.links[2].hello) is None, (
+        "the process that was dialed is trusted"
+    )
+    new = await PeerNode(2).serve()
+    after = decide_change(before, RecordAddresses(peer=((2, new.address),)))
+    one.transport.follow_addresses(after, is_committed=False)
+    one.set_peers(new)
+    await async_wait_until(lambda: not old.is_up(one))
+    assert table._by_id[2].dialer is None
+    one.transport.follow_addresses(after, is_committed=True)
+    await async_wait_until(lambda: new.is_up(one))
 
 
 @on_uvloop

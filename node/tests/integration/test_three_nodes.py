@@ -20,6 +20,8 @@ from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol.wire import GET_DATA
 from raftkeeper.server import limits
+from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.state.recovered_state import restart_term_at
 
 Connect = Callable[[str], KazooClient]
 
@@ -135,10 +137,19 @@ def test_data_survives_killing_all_members(ensemble: Ensemble, connect: Connect)
     client.stop()
     for node in ensemble.nodes.values():
         node.kill()
+    term_min = restart_term_at(SystemClock.wall_ms())
     for node in ensemble.nodes.values():
         node.launch()
     again = connect(ensemble.hosts())
     assert [again.get(f"/n{number:02d}")[0] for number in range(20)] == [b"kept"] * 20
+    # The members cannot tell this from a restore, so they must skip the terms that they may have forgotten (ADR 36).
+    wait_until(
+        lambda: any(
+            line["event"] == "ensemble.leader" and line["term"] >= term_min
+            for line in ensemble.nodes[1].log_records()
+        ),
+        "the term is derived from the clock",
+    )
 
 
 def test_heavy_read_load_does_not_cause_an_election(ensemble: Ensemble, connect: Connect) -> None:

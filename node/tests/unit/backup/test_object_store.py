@@ -199,3 +199,11 @@ def test_create_is_conditional_if_the_store_supports_it(
     with http_stub(respond) as (url, _):
         set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": url})
         assert Bucket("s3", BUCKET).create("key", b"data") == is_created
+
+
+def test_existing_object_is_kept_by_a_store_that_ignores_conditions(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    with http_stub(lambda _: (200, b"")) as (url, _):
+        set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": url})
+        assert not Bucket("s3", BUCKET).create("key", b"data")

@@ -169,6 +169,29 @@ def test_attempt_that_loses_a_race_leaves_the_record_of_the_winner(
     assert read_records(repository) == {RECORD.name: RECORD}
 
 
+def test_backup_gets_its_record_back_from_an_attempt_that_took_it_for_interrupted(
+    repository: Repository, file: Path
+) -> None:
+    def overlap(*_: object) -> None:
+        with pytest.raises(BackupError, match="No such file"):
+            repository.store(replace(RECORD, index=43), file.with_name("absent"))
+
+    repository.store(RECORD, file, overlap)
+    assert read_records(repository) == {RECORD.name: RECORD}
+
+
+def test_backup_that_finishes_after_the_first_check_is_not_taken_for_interrupted(
+    repository: Repository, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The upload of a large snapshot is not conditional, and would overwrite it."""
+    repository.store(RECORD, file)
+    has_snapshot = iter([False, True])
+    monkeypatch.setattr(type(repository), "has_snapshot", lambda *_: next(has_snapshot))
+    with pytest.raises(BackupError, match="already exists"):
+        repository.store(replace(RECORD, index=43), file)
+    assert repository.record(RECORD.name) == RECORD
+
+
 def test_other_users_cannot_read_a_backup(tmp_path: Path, file: Path) -> None:
     open_repository(str(tmp_path))[0].store(RECORD, file)
     assert [path.stat().st_mode & 0o027 for path in tmp_path.glob("*.snap*")] == [0, 0]

@@ -13,6 +13,7 @@ from raftkeeper.raft import (
     CommitOffer,
     ConflictingHistory,
     Entry,
+    FollowerState,
     HardState,
     Heartbeat,
     HeartbeatReply,
@@ -104,6 +105,12 @@ def test_leader_probes_a_follower_that_is_ahead_and_then_drops_it() -> None:
     assert core.role is Role.LEADER
 
 
+def test_stale_request_for_a_probe_does_not_interrupt_replication() -> None:
+    core = core_of(ensemble(), 1)
+    core.step(AppendReply(3, 1, 2, 0, False, 1, 1, 1))
+    assert core.followers()[1].state is FollowerState.REPLICATE
+
+
 @pytest.mark.parametrize("to", [1, 2])
 def test_second_leader_of_a_term_is_dropped(to: int) -> None:
     core = core_of(ensemble(), to)
@@ -176,6 +183,24 @@ def test_terms_are_skipped_only_if_the_whole_quorum_has_restarted(
     core.campaign()
     core.step(PreVoteReply(2, 3, 4, True, voter_has_restarted))
     assert (core.role, core.term) == (Role.CANDIDATE, term)
+
+
+def test_clock_that_is_behind_does_not_lower_the_term() -> None:
+    found = InitialState(HardState(2 * RESTART_TERM, 0), 50, 3, VOTERS, last_index=50)
+    core = RaftCore(RaftConfig(3, restart_term=RESTART_TERM, nonce=0), found)
+    core.campaign()
+    core.step(PreVoteReply(2, 3, 2 * RESTART_TERM + 1, True, True))
+    assert core.term == 2 * RESTART_TERM + 1
+
+
+@pytest.mark.parametrize(("term", "commit_index"), [(3, 60), (4, 50)])
+def test_entry_from_before_a_restart_is_committed_only_if_the_log_has_its_term(
+    term: int, commit_index: int
+) -> None:
+    found = InitialState(HardState(4, 0), 50, 3, VOTERS, term_starts=((51, 3),), last_index=70)
+    core = RaftCore(RaftConfig(3, nonce=0), found)
+    core.note_committed(60, term)
+    assert core.commit_index == commit_index
 
 
 def test_observer_finds_that_its_only_voter_was_restored() -> None:

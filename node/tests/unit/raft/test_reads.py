@@ -5,10 +5,17 @@ from tests.unit.raft.ensemble import core_of, ensemble
 
 from raftkeeper.raft import (
     AppendReply,
+    HardState,
     Heartbeat,
     HeartbeatReply,
+    InitialState,
+    Membership,
+    PreVoteReply,
+    RaftConfig,
+    RaftCore,
     ReadReply,
     ReadRequest,
+    VoteReply,
 )
 from raftkeeper.raft.reads import WAITING_READS_MAX
 
@@ -32,6 +39,23 @@ def test_only_voters_are_asked_to_confirm_a_read() -> None:
     for _ in range(core.config.heartbeat_ticks):
         core.tick()
     assert [message.to for message in core.ready().messages] == [2, 3, 4]
+
+
+def test_heartbeats_confirm_no_read_until_the_leader_has_committed_in_its_term() -> None:
+    """Entries 51 to 60 may have been committed by an earlier leader."""
+    voters = Membership.of([1, 2, 3])
+    found = InitialState(HardState(3, 0), 50, 3, voters, term_starts=((51, 3),), last_index=60)
+    core = RaftCore(RaftConfig(1, nonce=0), found)
+    core.campaign()
+    core.step(PreVoteReply(2, 1, 4, True))
+    core.persisted(core.ready().number)
+    core.step(VoteReply(2, 1, 4, True))
+    core.read_index(7)
+    for _ in range(core.config.heartbeat_ticks):
+        core.tick()
+    heartbeats = [one for one in core.ready().messages if isinstance(one, Heartbeat)]
+    core.step(HeartbeatReply(2, 1, 4, heartbeats[-1].sequence))
+    assert core.ready().reads == ()
 
 
 def test_follower_reads_share_one_read_index_request() -> None:

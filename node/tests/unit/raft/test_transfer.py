@@ -69,6 +69,16 @@ def test_preferred_leader_is_chosen_by_zone_then_priority() -> None:
     assert (core.preferred_leader, core.followers(), core.first_needed_index) == (NO_MEMBER, (), 6)
 
 
+def test_only_the_given_reason_for_ineligibility_is_overlooked() -> None:
+    scenario = ensemble()
+    let_catch_up(scenario)
+    core = core_of(scenario, 1)
+    core.mark_ineligible(2, "its disk is full")
+    core.mark_ineligible(3, "it lacks a link")
+    assert core.find_transferee() == NO_MEMBER
+    assert core.find_transferee(despite="it lacks a link") == 3
+
+
 def test_transfer_picks_the_longest_log_if_no_follower_is_caught_up() -> None:
     scenario = ensemble()
     core = core_of(scenario, 1)

@@ -44,18 +44,19 @@ class FakeClients:
 
 
 class Fixture:
-    """A driver with a real single-voter Raft core and otherwise fake dependencies."""
+    """A driver with a real Raft core and otherwise fake dependencies. By default, it is a new sole voter."""
 
-    def __init__(self) -> None:
+    def __init__(self, initial: InitialState | None = None) -> None:
         self.engine = FakeEngine()
         self.writer = FakeWriter()
         self.clock = FakeClock()
         self.fatal: list[BaseException] = []
         self.notify_fd = os.eventfd(0, os.EFD_NONBLOCK)
         self.core = RaftCore(
-            RaftConfig(member_id=1, nonce=0), InitialState(hard_state=HardState(0, 0))
+            RaftConfig(member_id=1, nonce=0), initial or InitialState(hard_state=HardState(0, 0))
         )
-        self.core.bootstrap(Membership.of(voters=[1]))
+        if initial is None:
+            self.core.bootstrap(Membership.of(voters=[1]))
         self.clients = FakeClients(self.engine)
         self.driver = build_driver(
             clients=self.clients,
@@ -282,3 +283,21 @@ def test_forwarded_writes_do_not_keep_leader_busy_during_leadership_transfer() -
         assert nodes.leader.engine.pending_work
         assert nodes.leader.driver.is_idle
         assert not nodes.all[2].driver.is_idle
+
+
+@pytest.mark.parametrize("is_leaderless", [False, True])
+@pytest.mark.parametrize("is_truncated", [False, True])
+async def test_client_port_opens_without_a_state_only_if_a_truncated_log_has_no_leader(
+    is_truncated: bool, is_leaderless: bool
+) -> None:
+    lost_tail = (3, 60) if is_truncated else (0, 0)
+    voters = Membership.of([1, 2, 3])
+    fixture = Fixture(
+        InitialState(HardState(3, 0), 50, 3, voters, last_index=50, lost_tail=lost_tail)
+    )
+    os.close(fixture.notify_fd)
+    fixture.driver.peering.leaderless = is_leaderless
+    gate = fixture.driver.serving_gate
+    gate.begin()
+    assert gate.port_may_open.is_set() == (is_truncated and is_leaderless)
+    assert not gate.serving.is_set()

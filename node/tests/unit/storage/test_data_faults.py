@@ -3,13 +3,14 @@
 A marker must survive restarts. It is ignored if it was written by another incarnation of the data directory.
 """
 
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
-from tests.unit.storage.restartable_directory import ROOT, RestartableDirectory
+from tests.unit.storage.restartable_directory import CLUSTER, OPTIONS, ROOT, RestartableDirectory
 
 from harness.faulty_files import FaultyFiles, Survival
-from raftkeeper.storage import StorageError
+from raftkeeper.storage import DataDirectory, Identity, StorageError
 from raftkeeper.storage.data_faults import DataFault, read_fault, remove_fault, write_fault
 
 PATH = Path("/data/diverged")
@@ -57,6 +58,18 @@ def test_corruption_marker_prevents_startup() -> None:
         assert caught.value.is_corruption
     directory.files.remove(ROOT / "corrupt")
     directory.open()
+
+
+@pytest.mark.parametrize(("recovery_epoch", "is_accepted"), [(2, False), (3, True)])
+def test_corruption_marker_gives_way_only_to_a_forced_recovery_that_is_due(
+    files: FaultyFiles, recovery_epoch: int, is_accepted: bool
+) -> None:
+    data = DataDirectory.open(ROOT, OPTIONS, files=files)
+    data.create(Identity(CLUSTER, 2, INCARNATION, recovery_epoch=2))
+    data.mark_corrupt("the log ends at entry 4")
+    data.close()
+    with nullcontext() if is_accepted else pytest.raises(StorageError, match="ends at entry 4"):
+        DataDirectory.open(ROOT, OPTIONS, files=files, recovery_epoch=recovery_epoch)
 
 
 def test_divergence_marker_persists_across_restarts_until_cleared() -> None:

@@ -261,3 +261,18 @@ def test_corrupt_snapshot_with_an_empty_log_fails_startup(member: Member) -> Non
     corrupt_snapshot(member, 7, 1, installed=True)
     with pytest.raises(StorageError, match="is corrupt, there is no older snapshot"):
         member.recover()
+
+
+def test_only_a_forced_recovery_accepts_a_log_that_ends_before_the_snapshot(member: Member) -> None:
+    member.write(1, entries(1, 3))
+    member.snapshot(5, 1)
+    with pytest.raises(StorageError, match="does not contain the snapshot's last entry"):
+        member.recover()
+    assert member.open().recover(is_forced=True).last_index == 5
+
+
+def test_only_a_forced_recovery_accepts_a_log_with_a_later_term(member: Member) -> None:
+    member.write(1, entries(1, 3, term=2))
+    with pytest.raises(StorageError, match="older than the log's last term"):
+        member.recover()
+    assert member.open().recover(is_forced=True).last_index == 3

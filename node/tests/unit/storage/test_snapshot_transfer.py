@@ -314,3 +314,11 @@ def test_interrupted_transfer_is_removed_once_the_member_has_passed_it() -> None
     for newest, remaining in ((40, 1), (60, 0)):
         store.release([newest])
         assert len(follower.files.names(ROOT / "snapshots")) == remaining
+
+
+def test_transfer_in_progress_is_not_removed() -> None:
+    follower = Follower()
+    store = follower.start()[0].snapshots
+    store.receive(50, 4, 1000)
+    store.release([60])
+    assert len(follower.files.names(ROOT / "snapshots")) == 1

@@ -51,6 +51,7 @@ def test_no_sector_is_written_twice_when_the_log_moves_between_volumes(
         files, unit = killed(files), sector or 4096
         files.sector_bytes = sector
         member = Member(files)
+        assert member.writer.available_bytes, "a leader must be able to propose"
         for length in ([10] * 8 + [SEGMENT_BYTES])[:count]:
             member.append(length=length)
             extent = member.writer.wal.locate(member.last, member.last, 1)[0]

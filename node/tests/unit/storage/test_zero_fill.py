@@ -8,6 +8,7 @@ from tests.unit.storage.test_writer import WriterFixture
 
 from harness.faulty_files import FaultyFiles, InlineExecutor
 from raftkeeper.storage import StorageOptions
+from raftkeeper.storage.layout import segment_sequence
 from raftkeeper.storage.storage_options import MIB
 from raftkeeper.storage.zero_fill import LARGE_CHUNK_BYTES, SMALL_CHUNK_BYTES, ZeroFill
 
@@ -84,6 +85,37 @@ def test_spare_that_is_being_filled_is_worth_waiting_for() -> None:
     writer.tick()
     assert writer.release_spare()
     assert writer.is_removing
+
+
+def test_spare_is_not_released_while_the_segment_after_it_is_being_made() -> None:
+    """That would leave a gap in the sequence, which recovery takes for a lost segment."""
+    executor = InlineExecutor(manual=True)
+    options = StorageOptions(segment_bytes=8192, record_bytes_max=1000)
+    fixture = WriterFixture(options, manual=False, executor=executor)
+    executor.run()
+    fixture.writer.tick()
+    fixture.writer.write(1, None, [(1, 1, 2, bytes(10_000))])
+    fixture.writer.tick()
+    fixture.writer.release_spare()
+    executor.run()
+    assert segments_of(fixture) == [1, 2, 3]
+
+
+def test_released_spare_is_removed_before_a_segment_of_the_same_name_is_made() -> None:
+    executor = InlineExecutor(manual=True)
+    fixture = WriterFixture(manual=False, executor=executor)
+    executor.run()
+    fixture.writer.tick()
+    fixture.writer.release_spare()
+    for _ in range(2):
+        fixture.writer.tick()
+        executor._waiting.reverse()  # The threads may run in any order.
+        executor.run()
+    assert segments_of(fixture) == [1, 2]
+
+
+def segments_of(fixture: WriterFixture) -> list[int]:
+    return [sequence for path in fixture.files.paths() if (sequence := segment_sequence(path.name))]
 
 
 def test_retry_after_a_shortage_is_not_awaited_and_runs_at_full_speed() -> None:

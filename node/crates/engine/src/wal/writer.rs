@@ -468,6 +468,28 @@ mod tests {
         Ok(())
     }
 
+    #[test]
+    fn active_segment_is_not_removed_as_a_spare() -> Result<(), Malformed> {
+        let mut log = writer();
+        log.remove_spare();
+        log.add(1, Vec::new(), vec![entry(1, 1, 9)]);
+        assert_eq!(blocks(&log.take_jobs()?, 1), [[1]]);
+        Ok(())
+    }
+
+    #[test]
+    fn blocks_are_whole_sectors_of_a_segment_that_is_open() -> Result<(), Malformed> {
+        let limits = Limits { segment: 8 * SECTOR, block: 2 * SECTOR };
+        let unopened = Segment { fds: Vec::new(), ..segment(1) };
+        let mut log = LogWriter::new(limits, 0, Mark::default(), (7, 8192), unopened);
+        log.add_segment(Segment { sector_bytes: 2 * SECTOR, end: 2 * SECTOR, ..segment(2) });
+        log.add(1, Vec::new(), vec![entry(1, 1, 9)]);
+        let jobs = log.take_jobs()?;
+        assert_eq!(blocks(&jobs, 2), [[1]]);
+        assert_eq!(jobs[0].write.data.len() as u64, 2 * SECTOR);
+        Ok(())
+    }
+
     /// Returns a writer at depth 4 whose last job, which is in flight, is a block that holds entry 2.
     fn overlapping_writer() -> Result<LogWriter<Vec<u8>>, Malformed> {
         let mut log = writer();

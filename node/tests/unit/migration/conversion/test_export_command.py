@@ -13,7 +13,8 @@ from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.storage import Identity
 from raftkeeper.storage.data_faults import DataFault, write_fault
 from raftkeeper.storage.files import RealFiles
-from raftkeeper.storage.layout import DIVERGED
+from raftkeeper.storage.hard_state import HardStateFile, LogPosition
+from raftkeeper.storage.layout import DIVERGED, HARD_STATE
 from raftkeeper.transfer.import_format import CONTROL, HOLD
 from raftkeeper.transfer.importer import Importer
 
@@ -81,6 +82,19 @@ def test_quorum_cannot_be_made_up(tmp_path: Path, capsys: pytest.CaptureFixture[
     ):
         assert not export(tmp_path, first, second)
         assert error in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("other_index", "is_enough"), [(8, False), (9, True)])
+def test_member_that_lost_entries_counts_only_if_the_export_has_them(
+    tmp_path: Path, other_index: int, is_enough: bool
+) -> None:
+    truncated = member(tmp_path, 2, THREE, (1, 8))
+    files = RealFiles()
+    hard_state = HardStateFile.open(files, truncated / HARD_STATE)
+    hard_state.rewrite(files, hard_state.mark._replace(lost_tail=LogPosition(1, 9)))
+    files.close(hard_state.fd)
+    other = member(tmp_path, 3, THREE, (1, other_index))
+    assert export(tmp_path, truncated, other) == is_enough
 
 
 @pytest.mark.parametrize("is_backup", [False, True])

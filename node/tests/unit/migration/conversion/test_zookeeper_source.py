@@ -276,11 +276,15 @@ def test_log_older_than_the_snapshot_is_treated_as_missing(tmp_path: Path) -> No
     assert content(load_snapshot(tmp_path))[0] == server.tree
 
 
-def test_digest_mismatch_is_rejected_unless_verification_is_disabled(tmp_path: Path) -> None:
+@pytest.mark.parametrize("path", ["/a", "/é"])
+def test_digest_mismatch_is_rejected_unless_verification_is_disabled(
+    tmp_path: Path, path: str
+) -> None:
+    """A non-ASCII name that has matched once does not excuse a later mismatch."""
     server = Server()
     server.begin()
-    server.record(*server.create("/a", None))
-    server.tree["/a"] = replace(server.tree["/a"], data=b"lost")
+    server.record(*server.create(path, None))
+    server.tree[path] = replace(server.tree[path], data=b"lost")
     server.begin()
     server.record(*server.create("/b", None))
     (tmp_path / "log.1").write_bytes(log(server.transactions))

@@ -255,6 +255,8 @@ class RecordingLinks:
         self.level = 0
         self.levels: dict[int, int] = {}
         self.client_addresses: dict[int, str] = {}
+        self.moved: dict[int, str] = {}
+        self.is_membership_committed = False
         self.batches: list[tuple[int, int, int, bytes]] = []
         self.touches: list[tuple[int, int, bytes]] = []
         self.grants: list[tuple[int, bytes]] = []
@@ -275,10 +277,10 @@ class RecordingLinks:
         return member in self.up
 
     def follow_addresses(self, membership: Membership, *, is_committed: bool) -> None:
-        pass
+        self.is_membership_committed = is_committed
 
     def moves(self) -> dict[int, str]:
-        return {}
+        return self.moved
 
     def level_of(self, member: int) -> int:
         return self.levels.get(member, 0)

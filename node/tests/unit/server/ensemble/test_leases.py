@@ -11,6 +11,7 @@ from raftkeeper.server.ensemble.leases import Leases
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.voter_links import VoterLinks
 from raftkeeper.server.write_path.barriers import Barriers
+from raftkeeper.server.write_path.interfaces import LeaseGrant
 from raftkeeper.server.write_path.storage_health import StorageHealth
 
 
@@ -63,6 +64,17 @@ def test_session_activity_reports_are_rate_limited() -> None:
     member.engine.has_urgent_touches = True
     member.leases.tick(3)
     assert len(member.links.touches) == 2
+
+
+def test_only_a_grant_of_the_current_leader_is_echoed() -> None:
+    """The time in a former leader's grant is from another clock, and could pass for a recent contact."""
+    member = Member(leader_id=2)
+    member.engine.renew_leases = lambda *_: False
+    for sender, granted_us in ((2, 77), (3, 99)):
+        grant = LeaseGrant(b"", 9, log_stalled=False, granted_us=granted_us, in_contact=b"")
+        member.leases.on_grant(sender, grant)
+    member.leases.tick(0)
+    assert member.links.touches == [(2, 6, b"", 77)]
 
 
 def test_stale_and_malformed_activity_reports_are_rejected() -> None:

@@ -78,3 +78,31 @@ def test_address_that_is_no_longer_configured_is_withdrawn_unless_it_was_assigne
     fixture.links.client_addresses.clear()
     fixture.addresses.tick()
     assert fixture.recorded == ["a:2181", "", "balancer:2181"]
+
+
+def test_client_address_of_a_member_that_is_down_is_kept() -> None:
+    fixture = Fixture()
+    fixture.addresses.tick()
+    fixture.links.up = {3}
+    fixture.links.client_addresses.clear()
+    assert not fixture.addresses.tick()
+
+
+def test_move_is_recorded_once() -> None:
+    fixture = Fixture()
+    fixture.links.moved = {3: "new:1"}
+    assert fixture.addresses.tick()
+    assert not fixture.addresses.tick()
+    moved = fixture.core.membership.members[2]
+    assert (moved.address, moved.moves) == ("new:1", 1)
+
+
+def test_transport_learns_when_the_addresses_are_committed() -> None:
+    fixture = Fixture()
+    fixture.core.follow(2, term=2)
+    fixture.core.config_index = fixture.core.commit_index + 1
+    fixture.addresses.tick()
+    assert not fixture.links.is_membership_committed
+    fixture.core.commit_index += 1
+    fixture.addresses.tick()
+    assert fixture.links.is_membership_committed

@@ -21,7 +21,9 @@ from raftkeeper.raft import (
     InvalidMessage,
     Membership,
     Message,
+    RecordAddresses,
 )
+from raftkeeper.raft.membership_change import decide_change
 from raftkeeper.raft.messages import SnapshotFetch
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.leader_placement import UNLINKED
@@ -31,7 +33,7 @@ from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.voter_links import encode_members
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.server.write_path.entry_interval import ENTRIES_UNPACED
-from raftkeeper.server.write_path.interfaces import WANTS_WHOLE_BATCH, ForwardedBatch
+from raftkeeper.server.write_path.interfaces import WANTS_WHOLE_BATCH, Eligibility, ForwardedBatch
 
 
 class Fixture:
@@ -376,6 +378,13 @@ def test_follower_reports_its_leadership_eligibility_to_the_leader(fixture: Fixt
     ]
 
 
+def test_eligibility_report_of_another_term_is_ignored(fixture: Fixture) -> None:
+    fixture.core.lead(term=4)
+    fixture.peering.on_eligibility(2, Eligibility(4, "no space"))
+    fixture.peering.on_eligibility(2, Eligibility(3, ""))
+    assert fixture.core.ineligible == {2: "no space"}
+
+
 def test_member_with_a_full_disk_drops_appends(fixture: Fixture) -> None:
     """Appends must be dropped because the log writer's queue would otherwise grow without bound."""
     fixture.writer.full = "no space"
@@ -386,6 +395,23 @@ def test_member_with_a_full_disk_drops_appends(fixture: Fixture) -> None:
     fixture.writer.full = ""
     fixture.receive(append)
     assert fixture.core.stepped == [heartbeat, append]
+
+
+def test_member_that_waits_for_space_drops_appends_once_its_log_has_no_room(
+    fixture: Fixture,
+) -> None:
+    fixture.writer.expects_space = True
+    append: Any = Append(2, 1, 3, 10, 1, (Entry(11, 3, 2, b""),), 10, 0)
+    fixture.receive(append)
+    fixture.writer.available_bytes = 0
+    fixture.receive(append)
+    assert fixture.core.stepped == [append]
+
+
+def test_transport_learns_of_a_move_as_soon_as_it_is_appended(fixture: Fixture) -> None:
+    assert fixture.links.is_membership_committed
+    fixture.change(decide_change(fixture.core.membership, RecordAddresses(peer=((3, "new:1"),))))
+    assert not fixture.links.is_membership_committed
 
 
 def test_only_a_connection_reset_marks_the_leader_unreachable(fixture: Fixture) -> None:

@@ -105,3 +105,16 @@ def test_follower_echoes_a_grant_only_in_its_term(follower: Fixture) -> None:
     follower.core.follow(3, term=6)
     follower.peering.sync_role()
     assert [batch.granted_us for _, batch in follower.links.batches] == [77, 0, 0]
+
+
+def test_old_echo_does_not_undo_a_later_contact(leader: Fixture) -> None:
+    leader.clock.us += 10 * PATIENCE_US
+    leader.peering.link_up(2)
+    leader.peering.on_echo(2, 5, 1)
+    assert leader.peering.on_batch(2, ForwardedBatch(5, 1, b"a", 1))
+
+
+def test_silent_member_without_batches_keeps_its_link(leader: Fixture) -> None:
+    leader.clock.us += PATIENCE_US
+    leader.peering.deadlines.check(leader.clock.us)
+    assert leader.links.dropped == []

@@ -21,7 +21,7 @@ from raftkeeper.server.peers.handshake import (
 )
 from raftkeeper.server.peers.link import Link, LinkContext
 from raftkeeper.server.peers.locator import Locator
-from raftkeeper.server.peers.moves import Refusal, Sighting, Survey, checksum
+from raftkeeper.server.peers.moves import Admission, Refusal, Sighting, Survey, checksum
 from raftkeeper.server.peers.peer_metrics import PeerError, PeerMetrics
 
 RECORDS = [Member(n, bytes([n]), f"old{n}") for n in range(1, 6)]
@@ -105,11 +105,37 @@ def test_majority_of_either_voter_set_prevents_a_move_in_a_joint_membership(
     assert judge("old1 old2 old4 new3", membership=joint) == "RECORD"
 
 
+def test_outgoing_voters_that_are_silent_may_have_a_quorum() -> None:
+    joint = Membership.of((3, 4, 5), outgoing=(1, 2, 3), details=RECORDS)
+    assert "may still run" in judge("old4 old5 new3", "new3", "old3", membership=joint)
+
+
+def test_move_is_not_confirmed_by_the_lists_of_observers() -> None:
+    found = {
+        "old1": hello_of("old1", listed=(checksum("new3"),)),
+        "new3": hello_of("new3", listed=(checksum("new3"),)),
+        "old4": hello_of("old4"),
+    }
+    survey = Survey(MEMBERSHIP, found, ["old3"], (), {}, {})
+    assert outcome_of(survey, found["new3"]) == "ADMIT"
+
+
+def test_observers_alone_confirm_no_second_name() -> None:
+    renamed = hello_of("new4", listed=(checksum("new4"),))
+    survey = Survey(MEMBERSHIP, {"old4": renamed, "new4": renamed}, (), (), {}, {})
+    assert survey.judge(RECORDS[3], renamed, NEVER_SEEN) is Admission.IN_PLACE
+
+
 @pytest.mark.parametrize(("listed", "expected"), [("new3", "RECORD"), ("old3", "IN_PLACE")])
 def test_second_name_is_recorded_only_if_the_voters_list_it(listed: str, expected: str) -> None:
     renamed = hello_of("new3", listed=(checksum(listed),))
     found = {"old3": renamed, "new3": renamed}
     assert outcome_of(Survey(MEMBERSHIP, found, (), (), {}, {}), renamed) == expected
+
+
+def test_second_name_is_not_recorded_unless_it_leads_to_the_member() -> None:
+    renamed = hello_of("new3", listed=(checksum("new3"),))
+    assert outcome_of(Survey(MEMBERSHIP, {"old3": renamed}, (), (), {}, {}), renamed) == "IN_PLACE"
 
 
 def test_original_that_only_another_member_reaches_is_not_displaced() -> None:
@@ -347,11 +373,52 @@ async def test_late_response_does_not_replace_a_newer_process(site: Site) -> Non
     assert site.accepts(restarted)
 
 
-async def test_process_with_another_data_directory_is_not_trusted(site: Site) -> None:
+@pytest.mark.parametrize("field", ["incarnation", "cluster_id"])
+async def test_process_with_another_data_directory_is_not_trusted(site: Site, field: str) -> None:
     site.run("old3")
     await site.verdict(hello_of("old3"))
-    site.locator.on_reached("old3", hello_of("old3", run=7, incarnation=b"other"), site.now_us)
+    site.locator.on_reached("old3", hello_of("old3", run=7, **{field: b"other"}), site.now_us)
     assert site.accepts(hello_of("old3"))
+
+
+async def test_process_without_a_run_is_not_trusted(site: Site) -> None:
+    assert not site.accepts(hello_of("old3", run=NO_RUN))
+
+
+async def test_losing_the_link_to_a_displaced_process_does_not_restore_its_trust(
+    site: Site,
+) -> None:
+    site.run("old3")
+    await site.verdict(hello_of("old3"))
+    displaced = hello_of("old3", run=7)
+    site.locator.on_link_lost(displaced, site.now_us)
+    assert not site.accepts(displaced)
+
+
+async def test_claim_lapses_if_its_member_gets_another_data_directory(site: Site) -> None:
+    site.locator.notice(pod(site, uptime_ms=0))
+    replaced = replace(THIRD, incarnation=b"other")
+    site.locator.follow(Membership.of((1, 2, 3), details=[*RECORDS, replaced]), is_committed=True)
+    await site.settle()
+    assert site.locator.ips_of(3) == ()
+
+
+@pytest.mark.parametrize(
+    ("at_old_address", "is_admitted"),
+    [
+        (PeerError("timed out"), False),
+        (PeerError("cannot resolve", "dns"), False),
+        (PeerError("refused", is_vacant=True), True),
+        (hello_of("old3", cluster_id=b"other"), True),
+    ],
+    ids=["silent", "unresolved", "refused", "other ensemble"],
+)
+async def test_move_without_a_quorum_needs_proof_that_the_original_has_left(
+    site: Site, at_old_address: Hello | PeerError, is_admitted: bool
+) -> None:
+    site.network = {one: hello_of(one, listed=(checksum("new3"),)) for one in ("old1", "new3")}
+    site.network["old3"] = at_old_address
+    assert (await site.verdict(hello_of("new3")) == "accepted") is is_admitted
 
 
 async def test_appending_a_move_disconnects_the_old_process(site: Site) -> None:
@@ -361,6 +428,64 @@ async def test_appending_a_move_disconnects_the_old_process(site: Site) -> None:
     site.locator.follow(AFTER_MOVE, is_committed=False)
     assert link.ended
     assert not site.accepts(hello_of("old3"))
+
+
+async def test_corrected_address_keeps_the_link_that_may_be_needed_to_commit_it(site: Site) -> None:
+    link = site.link(hello_of("old3"))
+    updated = replace(THIRD, address="new3")
+    site.locator.follow(Membership.of((1, 2, 3), details=[*RECORDS, updated]), is_committed=False)
+    assert not link.ended
+    assert site.locator.address_of(updated) == "new3"
+
+
+async def test_moved_pod_is_not_dialed_at_its_old_ip_address(site: Site) -> None:
+    assert await site.verdict(pod(site)) == "accepted"
+    assert site.locator.ips_of(3) == ("ip3",)
+    site.locator.follow(AFTER_MOVE, is_committed=True)
+    assert site.locator.ips_of(3) == ()
+
+
+async def admit(site: Site, address: str) -> None:
+    """Let members 2 and 3 move while member 1 has no quorum, and admit member 3 at `address`."""
+    addresses = ("old1", "new2", address)
+    listed = tuple(map(checksum, addresses))
+    site.network = {one: hello_of(one, listed=listed) for one in addresses}
+    site.locator.notice(hello_of("new2"))
+    assert await site.verdict(hello_of(address)) == "accepted"
+    assert site.locator.address_of(THIRD) == address
+
+
+async def test_recorded_move_overrules_an_admitted_address(site: Site) -> None:
+    await admit(site, "other3")
+    link = site.link(hello_of("other3"))
+    site.locator.follow(AFTER_MOVE, is_committed=False)
+    assert link.ended
+    assert site.locator.address_of(MOVED) == ""
+    assert site.locator.moves() == {}
+
+
+async def test_admitted_address_is_forgotten_when_the_member_returns(site: Site) -> None:
+    await admit(site, "new3")
+    del site.network["new3"]
+    site.run("old3")
+    assert await site.verdict(hello_of("old3")) == "accepted"
+    assert site.locator.address_of(THIRD) == "old3"
+
+
+async def test_recorded_move_overrules_one_that_awaits_recording() -> None:
+    site = Site(local("old1"))
+    site.run("old1", "old2", "other3")
+    await site.verdict(hello_of("other3"))
+    assert site.locator.moves() == {3: "other3"}
+    site.locator.follow(AFTER_MOVE, is_committed=True)
+    assert site.locator.moves() == {}
+    site.locator.stop()
+
+
+async def test_move_that_was_not_recorded_in_time_lapses(site: Site) -> None:
+    site.run("new3")
+    await site.verdict(hello_of("new3"))
+    assert site.locator.moves() == {}
 
 
 async def test_appending_a_rename_keeps_the_process_that_has_both_names(site: Site) -> None:
@@ -484,4 +609,23 @@ async def test_own_address_is_recorded_only_if_a_peer_can_use_it(
     site.network = {peer: hello_of(peer, **known) for peer in ("old1", "old2")}
     await site.settle()
     assert site.locator.moves() == ({3: address} if is_recorded else {})
+    site.locator.stop()
+
+
+async def test_own_address_is_not_recorded_unless_it_is_listed() -> None:
+    site = Site(local("new3"))
+    site.network = {one: hello_of(one, listed=(checksum("new3"),)) for one in ("old1", "old2")}
+    await site.settle()
+    assert site.locator.moves() == {}
+    site.locator.stop()
+
+
+async def test_own_second_name_is_not_recorded_until_every_voter_lists_it() -> None:
+    renamed = replace(local("new3"), listed=("new3",))
+    site = Site(renamed)
+    site.run("old2")
+    site.network["old1"] = hello_of("old1", listed=(checksum("new3"),))
+    site.network["old3"] = Hello.of(renamed, Purpose.DISCOVERY)
+    await site.settle()
+    assert site.locator.moves() == {}
     site.locator.stop()

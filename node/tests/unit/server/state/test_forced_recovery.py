@@ -102,6 +102,13 @@ def test_forced_recovery_keeps_uncommitted_entries(directory: DataDirectory) -> 
     assert (engine.applied_index, engine.last_zxid) == (4, outcome.zxid_after)
 
 
+def test_forced_recovery_accepts_a_log_that_was_copied_after_the_term() -> None:
+    files = FaultyFiles()
+    write(files, OLD, [*entries(), (5, 9, EntryKind.NOOP, b"")])
+    outcome = recover(DataDirectory.open(ROOT, OPTIONS, files=files))
+    assert (outcome.index, outcome.term) == (5, 9)
+
+
 def test_diverged_survivor_is_rejected_until_marker_is_removed(
     directory: DataDirectory,
 ) -> None:

@@ -1,5 +1,6 @@
 //! Tests for the sessions that a draining member closes.
 
+use super::clickhouse::{wide_handshake, widen};
 use super::*;
 
 fn features() -> Vec<u8> {
@@ -50,6 +51,7 @@ fn drain_closes_only_sessions_that_are_certainly_from_clickhouse() {
         (vec![features()], false),
         (vec![get(1, "/keeper/api_version")], false),
         (vec![get(1, "/"), features(), filtered_list()], false),
+        (vec![set(1, "/keeper/feature_flags", b""), filtered_list()], false),
         (vec![ping(), features()], false),
         (vec![register("")], false),
         (vec![], false),
@@ -58,6 +60,19 @@ fn drain_closes_only_sessions_that_are_certainly_from_clickhouse() {
         drain(&mut node, client.conn);
         assert_eq!(is_closed(&mut node), expected, "{requests:?}");
     }
+}
+
+#[test]
+fn drain_closes_a_session_with_64_bit_xids_after_its_first_request() {
+    let mut node = Node::new();
+    let conn = node.front.connect("127.0.0.1", node.now_us);
+    for frame in [wide_handshake(), widen(&features())] {
+        node.feed_raw(conn, &frame);
+        node.commit_raw();
+    }
+    node.front.require_leases(true, node.now_us);
+    drain(&mut node, conn);
+    assert!(is_closed(&mut node));
 }
 
 #[test]
@@ -78,4 +93,13 @@ fn resumed_session_survives_a_close_in_flight_and_later_drains() {
     assert_eq!(node.feed(conn, &[features(), filtered_list()].concat()).len(), 2);
     drain(&mut node, conn);
     assert!(!is_closed(&mut node));
+}
+
+#[test]
+fn body_of_a_clients_own_close_request_names_no_connection() {
+    let (mut node, client) = connected(&[]);
+    node.renew();
+    node.feed(client.conn, &request(1, ops::CLOSE_SESSION, &[0xff; 8]));
+    node.commit_raw();
+    assert!(node.front.sessions().is_empty());
 }

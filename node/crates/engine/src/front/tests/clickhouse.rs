@@ -135,6 +135,7 @@ fn only_clickhouse_clients_may_exceed_the_frame_limit() {
         (ops::MULTI, repeated(ops::CHECK, BYTES_MAX - 20), OK),
         (ops::SET_DATA, value(BYTES_MAX - 21), OK),
         (ops::SET_WATCHES, vec![0; 6000], too_large),
+        (ops::RECONFIG, vec![0; 6000], too_large),
     ] {
         let output = statuses(&replies(&bench.run(op, &body)));
         assert_eq!(output.last(), Some(&(1, expected)), "opcode {op}");
@@ -220,12 +221,12 @@ fn version_of(version: i32, added: usize) -> Vec<u8> {
 }
 
 /// Returns ClickHouse's handshake for `use_xid_64`.
-fn wide_handshake() -> Vec<u8> {
+pub(super) fn wide_handshake() -> Vec<u8> {
     [version_of(11, 0), vec![0], connect_request(0, [0; 16], 10_000).split_off(8)].concat()
 }
 
 /// Converts request or response frames to 64-bit xids. Positive xids get a nonzero upper half.
-fn widen(frames: &[u8]) -> Vec<u8> {
+pub(super) fn widen(frames: &[u8]) -> Vec<u8> {
     let (mut reader, mut out) = (Reader::new(frames), Vec::new());
     while let Ok(Some(frame)) = reader.buf() {
         let mut frame = Reader::new(frame);

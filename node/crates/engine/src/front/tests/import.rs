@@ -60,3 +60,23 @@ fn only_the_import_token_is_exempt_from_required_auth_schemes() {
         assert_eq!(import(&mut node, client), expected);
     }
 }
+
+#[test]
+fn only_a_superusers_import_may_exceed_the_frame_limit() {
+    let large = vec![0; 6000];
+    for (is_superuser, frame, stays_open) in [
+        (true, request(1, ops::IMPORT, &large), true),
+        (false, request(1, ops::IMPORT, &large), false),
+        (true, set(1, "/", &large), false),
+    ] {
+        let mut node = Node::with(Config { frame_bytes_max: 5000, ..config() });
+        node.front.allow_large_writes(100_000);
+        node.front.set_superuser_token(SuperuserToken { secret: SECRET, file: "/f".into() });
+        let client = node.client();
+        if is_superuser {
+            assert_eq!(node.call(client, &auth("token", &SECRET)).error, OK);
+        }
+        node.feed(client.conn, &frame);
+        assert_eq!(!node.actions().contains(&(client.conn, Action::Close)), stays_open);
+    }
+}

@@ -248,3 +248,9 @@ fn grant_that_waited_for_longer_than_a_lease_renews_nothing() {
     assert!(follower.front.have_all_leases_ended(follower.now_us));
     assert!(!responds(&mut follower, client));
 }
+
+#[test]
+fn leases_never_end_on_a_member_that_needs_none() {
+    let node = Node::new();
+    assert!(!node.front.have_all_leases_ended(node.now_us + 3_600_000_000));
+}

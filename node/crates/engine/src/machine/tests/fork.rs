@@ -46,7 +46,7 @@ fn cluster_fork_does_not_reuse_zxids_or_session_ids() {
 
 #[test]
 fn cluster_forks_of_a_state_that_is_ahead_of_the_clock_get_distinct_ids() {
-    let [(first_zxid, first_session), (zxid, session)] = [1, 2].map(|byte| {
+    let [(first_zxid, first_session), (zxid, session)] = [0, 1].map(|byte| {
         let mut world = populated();
         world.machine.zxid = 1000 << 32;
         world.machine.sessions.next_id = id_at(7 << 56, NOW_MS + 1_000_000);
@@ -55,6 +55,7 @@ fn cluster_forks_of_a_state_that_is_ahead_of_the_clock_get_distinct_ids() {
         (world.machine.last_zxid(), world.open(2))
     });
     assert!(first_zxid.min(zxid) > 1000 << 32);
+    assert!(first_session.min(session) >= id_at(7 << 56, NOW_MS + 1_000_000) + (1 << 32));
     assert!(zxid.abs_diff(first_zxid) >= 1 << 32);
     assert!(session.abs_diff(first_session) >= 1 << 32);
 }
