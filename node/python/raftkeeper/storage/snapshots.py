@@ -186,9 +186,14 @@ class SnapshotStore:
         (index, _, size), incoming = self._part, self._incoming
         return size - (incoming.offset if incoming else 0) if index > after_index else 0
 
-    def quarantine_corrupt(self) -> None:
-        """Rename corrupt snapshots to `*.corrupt`, starting with the newest and stopping at the first valid one."""
+    def quarantine_corrupt(self, index_max: int | None = None) -> None:
+        """Rename corrupt snapshots to `*.corrupt`, starting with the newest and stopping at the first valid one.
+
+        Snapshots after `index_max` are ignored, if it is given.
+        """
         for position in self._positions():
+            if index_max is not None and position.index > index_max:
+                continue
             try:
                 self._check(position)
             except FileNotFoundError:

@@ -221,7 +221,8 @@ class Retention:
         deletes_last_fallback = len(bases) > 1 and len(plan.bases) == 1
         if deletes_last_fallback and self._verified_index != newest.index:
             # Invariant 2. The snapshot may have been written long ago. If it is corrupt, the next plan is another one.
-            await asyncio.to_thread(self._data.snapshots.quarantine_corrupt)
+            # A later file must not end the verification, because it may not be durable.
+            await asyncio.to_thread(self._data.snapshots.quarantine_corrupt, newest.index)
             self._verified_index = newest.index
             await self._apply_budget()
             return

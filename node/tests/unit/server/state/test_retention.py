@@ -237,6 +237,23 @@ async def test_corrupt_snapshot_is_replaced_instead_of_becoming_the_only_one(
     assert member.snapshot_indexes == [LAST_INDEX]
 
 
+async def test_snapshot_that_is_not_durable_does_not_hide_a_corrupt_one(member: Member) -> None:
+    def fail_directory_sync(step: str) -> None:
+        if step == f"sync directory {SNAPSHOTS}":
+            member.files.on_step = lambda _: None
+            raise OSError(errno.EIO, "Input/output error")
+
+    durable = member.data.path / SNAPSHOTS / snapshot_name(120, member.core.term, installed=False)
+    member.files.rot(durable, len(member.files.content(durable)) - 1, 0)
+    member.append_until(160)
+    member.files.on_step = fail_directory_sync
+    assert not await member.snapshotter.take(TIMEOUT_S)
+    retention = await member.start_retention()
+    await retention.check()
+    assert 80 in member.snapshot_indexes
+    assert member.has_log_after(80)
+
+
 async def test_nothing_is_deleted_during_an_installation_even_on_a_short_volume(
     member: Member,
 ) -> None:
