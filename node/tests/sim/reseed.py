@@ -42,6 +42,7 @@ CAN_EXPOSE: dict[str, Callable[[Options], object]] = {
     "stale_block_kept": lambda one: one.disk.overlaps,
     "committed_entries_not_compared": lambda one: one.restores and not (one.moves or one.incidents),
     "terms_reused_after_a_restore": lambda one: one.restores and not (one.moves or one.incidents),
+    "vote_ignores_lost_tail": lambda one: one.intervals.lost_tail,
     "writes_outlive_the_lease": _ends_with_an_outage,
     "late_batches_accepted": _ends_with_an_outage,
     "level_raised_without_unreachable_members": lambda one: one.mixed_releases,
