@@ -23,17 +23,17 @@ def ensemble(tmp_path: Path) -> Iterator[Ensemble]:
         yield running
 
 
-def snapshot_without_last_write(data_path: Path) -> None:
-    """Make a stopped node diverge by giving it a snapshot that omits its last write."""
+def snapshot_without(data_path: Path, znode: bytes) -> None:
+    """Make a stopped node diverge by giving it a snapshot that omits the entry that created a znode."""
     data = DataDirectory.open(data_path, StorageOptions(record_bytes_max=4 << 20))
     recovered = data.recover()
     assert data.identity is not None
     engine = engine_with()
     writer = data.start_writer(wakeup=CountingWakeup(), disk=NoDisk())
     records = list(writer.read(1, recovered.last_index))
-    batches = [index for index, _, kind, _ in records if kind == EntryKind.BATCH]
+    assert any(znode in payload for _, _, _, payload in records)
     for index, _, kind, payload in records:
-        skip = kind != EntryKind.BATCH or index == batches[-1]
+        skip = kind != EntryKind.BATCH or znode in payload
         engine.apply(index, b"" if skip else payload, 0)
     index, zxid = engine.snapshot_begin()
     configs = [payload for _, _, kind, payload in records if kind == EntryKind.CONFIG]
@@ -82,7 +82,7 @@ def test_diverged_member_repairs_itself(ensemble: Ensemble) -> None:
             "the member has applied the write",
         )
         node.kill()
-        snapshot_without_last_write(node.directory / "data")
+        snapshot_without(node.directory / "data", b"/forgotten")
         node.launch()
         wait_until(lambda: bool(node.events("digest.diverged")), "the divergence is detected")
         wait_until(lambda: bool(node.events("digest.repaired")), "the state is repaired")
