@@ -64,8 +64,9 @@ def test_seeds_cover_every_fault_and_message_kind() -> None:
 
 def test_state_divergence_is_injected_and_detected() -> None:
     seeds = [seed for seed in range(1, 150) if draw_options(seed).intervals.divergence]
-    counts: dict[str, int] = {}
-    for seed in seeds:
-        for what, count in run_seed(seed, level="node", keep="none").counts.items():
-            counts[what] = counts.get(what, 0) + count
-    assert counts["diverges"] >= counts["divergence found"] > 5
+    runs = [run_seed(seed, level="node", keep="none").counts for seed in seeds]
+    # Count runs, because one injection can be found many times. No snapshot carries it, so the learners of a sole
+    # voter that has it differ from that voter again after each repair.
+    detected = [counts for counts in runs if counts.get("divergence found")]
+    assert len(detected) > 5
+    assert all(counts.get("diverges") for counts in detected)
