@@ -9,6 +9,8 @@ from tests.integration.test_lost_volume import replace_member, wipe
 from harness.cluster.admin import AdminEnsemble
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
+from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.state.recovered_state import restart_term_at
 
 pytestmark = pytest.mark.slow
 
@@ -31,7 +33,13 @@ def test_newest_member_stops_and_can_be_replaced(tmp_path: Path, later_writes: i
         create_znodes(ensemble.hosts(3), "between", 30)
         ensemble.client().ask(ensemble.endpoint(3), "POST", "/v1/snapshot")
         wait_until(lambda: any(newest.data_directory.glob("snapshots/*.snap")), "a snapshot exists")
+        forgotten_term = ensemble.status(3)["term"]
         ensemble.kill()
+        # The clock gives one term per second (ADR 36), and this test can restart its nodes twice in less than that.
+        wait_until(
+            lambda: restart_term_at(SystemClock.wall_ms()) > forgotten_term,
+            "the clock is past the forgotten term",
+        )
         for node in older:
             shutil.rmtree(node.data_directory)
             (node.directory / "copy").rename(node.data_directory)
