@@ -7,6 +7,7 @@ import os
 import random
 import shlex
 import shutil
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from tests.unit.migration.conversion.test_zookeeper_source import (
 )
 from tests.unit.migration.conversion.zookeeper_files import Server, log, read_snapshot
 
+from raftkeeper._engine import next_epoch
 from raftkeeper.backup.inspection import Inspector
 from raftkeeper.cli.main import main
 from raftkeeper.migration.conversion.content import CHUNK_BYTES, ConversionError
@@ -67,10 +69,12 @@ def test_converted_data_can_be_exported_back_to_a_zookeeper_snapshot(
     assert int(exported["zxid"], 16) > int(report["zxid"], 16), "new zxids must exceed the old ones"
 
 
-def test_conversion_leaves_epochs_to_a_source_that_is_ahead_of_the_clock(
-    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize("epochs_ahead", [-1, 1_000_000])
+def test_conversion_leaves_epochs_to_a_source_that_is_near_or_ahead_of_the_clock(
+    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str], epochs_ahead: int
 ) -> None:
-    epoch = 0x7000_0000
+    """A source just behind the clock began from a recent export. No random skip adds to the reserve then."""
+    epoch = next_epoch(0, time.time_ns() // 1_000_000) + epochs_ahead
     (old / "version-2/currentEpoch").write_text(str(epoch))
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
     assert "Only one member was read" in capsys.readouterr().out
