@@ -123,6 +123,17 @@ def test_removed_ca_loses_its_open_and_resumed_connections(
     wait_until(is_rejected, "the client port rejects the resumed session")
 
 
+@pytest.mark.parametrize("version", VERSIONS)
+def test_admin_port_issues_no_session_tickets(secured: Secured, version: ssl.TLSVersion) -> None:
+    """A client could renew a ticket forever, and never have its certificate verified again."""
+    context = secured.client_of(secured.kept)
+    context.maximum_version = version
+    with secured.connect(secured.node.admin_port, context) as connection:
+        assert request(connection)[0] == 200  # TLS 1.3 sends tickets after the handshake
+        assert connection.session is not None
+        assert not connection.session.has_ticket
+
+
 def test_connection_that_a_reload_leaves_unverified_is_not_kept_alive(secured: Secured) -> None:
     context, port = secured.client_of(secured.kept), secured.node.admin_port
     context.maximum_version = ssl.TLSVersion.TLSv1_2

@@ -130,6 +130,14 @@ def test_usable_certificate_is_loaded_without_warnings(write: Write, case: str) 
     assert [line["event"] for line in lines] == ["files.reloaded"]
 
 
+@pytest.mark.parametrize("case", USABLE)
+def test_usable_certificate_replaces_one_of_another_kind(write: Write, case: str) -> None:
+    tls = PeerTls(write(([MEMBER], [ROOT])))
+    write(USABLE[case])
+    tls.newest()
+    assert (tls.files.reloads, tls.files.error) == (1, "")
+
+
 @pytest.mark.parametrize("case", UNUSABLE)
 def test_unusable_certificate_fails_the_start_and_the_reload(write: Write, case: str) -> None:
     files, reason = UNUSABLE[case]
