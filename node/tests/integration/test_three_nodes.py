@@ -196,7 +196,10 @@ def test_graceful_leader_shutdown_does_not_fail_writes(
     ensemble.nodes[leader].process.terminate()
     pending += [client.set_async("/count", b"%d" % value) for value in range(200, 400)]
     assert [future.get(timeout=20).version for future in pending] == list(range(1, 401))
-    assert ensemble.nodes[leader].wait() == 0
+    stopped = ensemble.nodes[leader]
+    assert stopped.wait() == 0
+    # An election would also preserve the writes. On a slow machine, the leader may give up on the transfer.
+    assert stopped.events("leadership.transfer") or stopped.events("node.leader_transfer_timeout")
 
 
 def test_stopping_all_members_at_once_does_not_wait_for_leader_transfer(
