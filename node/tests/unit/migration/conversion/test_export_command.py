@@ -60,6 +60,13 @@ def test_export_requires_a_quorum(
     assert export(tmp_path, *(member(tmp_path, n, membership) for n in numbers)) == is_enough
 
 
+def test_exported_snapshot_is_private(tmp_path: Path) -> None:
+    """The file contains every znode, whatever its ACL."""
+    assert export(tmp_path, member(tmp_path, 1), member(tmp_path, 2))
+    (snapshot,) = (tmp_path / "exported").glob("*/snapshot.*")
+    assert snapshot.stat().st_mode & 0o777 == 0o600
+
+
 def test_quorum_is_that_of_the_most_recent_membership(tmp_path: Path) -> None:
     newer = member(tmp_path, 3, Membership.of([3, 4, 5]), (1, 9))
     assert not export(tmp_path, member(tmp_path, 1), member(tmp_path, 2), newer)

@@ -19,6 +19,7 @@ from tests.unit.migration.conversion.zookeeper_files import (
 from tests.unit.migration.fake_server import FakeServer, create, read
 
 from raftkeeper._engine import ZookeeperSnapshot
+from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CannotReach, Reply
 from raftkeeper.migration.supervision.ownership import Superseded
@@ -34,6 +35,7 @@ from raftkeeper.migration.takeover.shadow import Shadow, ShadowError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.import_record import ImportRecord
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
+from raftkeeper.transfer.importer import read_status
 
 HEADER_BYTES, CHECKSUM_BYTES = 16, 8 + len(END)
 SESSION = 7 << 56
@@ -360,6 +362,14 @@ async def test_revived_source_stays_behind_the_target(
     async with mirror_to(target) as mirror:
         await mirror.release(source.shadow, "")
     assert target.engine.last_zxid >> 32 > epoch + elections
+
+
+async def test_only_a_superuser_learns_how_many_sessions_are_awaited(target: FakeServer) -> None:
+    async with mirror_to(target) as mirror:
+        await mirror.release(with_a_lock().shadow, "done")
+    for client, expected in ((target.client, 1), (EngineClient(target.engine), 0)):
+        status = await read_status(client, counts_awaited=True)
+        assert sum(status.awaited.values()) == expected
 
 
 async def test_released_target_reports_the_sessions_that_await_their_clients(
