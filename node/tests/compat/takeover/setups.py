@@ -30,6 +30,10 @@ ssl.quorum.keyStore.password={PASSWORD}
 ssl.quorum.trustStore.location=/etc/zookeeper/tls/ca.pem
 """
 """Mutual TLS on the client and quorum ports, with each format of a store."""
+PROMETHEUS_CFG = """admin.serverPort=9090
+metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
+"""
+"""Two HTTP ports, which ZooKeeper still holds when RaftKeeper starts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +45,8 @@ class Setup:
     has_observer: bool = False
     suffix: str = ""
     """The end of the `server.N` lines, which may contain `{host}`."""
+    http: str = ""
+    """The lines of zoo.cfg that configure the AdminServer and the metrics."""
 
     @property
     def slots(self) -> list[int]:
@@ -58,7 +64,7 @@ class Setup:
         return f"{host}:{self.tls_port or self.port}"
 
     def zoo_cfg(self) -> str:
-        text = ZOO_CFG
+        text = ZOO_CFG + self.http
         if self.port:
             text += f"clientPort={self.port}\n"
         if self.tls_port:
@@ -97,9 +103,9 @@ class Setup:
 
 SETUPS = {
     "plain": Setup(),
-    "published": Setup(suffix=";{host}:2181"),
+    "published": Setup(suffix=";{host}:2181", http="admin.enableServer=false\n"),
     "tls-and-observer": Setup(tls_port=2281, has_observer=True),
-    "tls-only": Setup(port=0, tls_port=2281),
+    "tls-only": Setup(port=0, tls_port=2281, http=PROMETHEUS_CFG),
 }
 
 
