@@ -2050,7 +2050,13 @@ spec:
                 properties:
                   restore:
                     type: object
-                    description: Initialize the ensemble from a backup.
+                    description: 'Initialize the ensemble from a backup.
+
+
+                      Remove this field once the cluster is ready. Otherwise, applying the manifest without
+                      the cluster''s volumes restores
+
+                      this backup again.'
                     properties:
                       backupName:
                         type: string
@@ -2480,71 +2486,6 @@ spec:
                 - rule: '!(has(self.restore) && has(self.__import__))'
                   message: only one of restore and import may be set
                 default: {}
-              recovery:
-                type: object
-                description: Manually triggered recovery operations.
-                properties:
-                  forceQuorum:
-                    type: object
-                    description: Forced recovery of a cluster that has permanently lost a majority of
-                      its volumes. Acknowledged writes may be lost. Forced recovery also applies to volumes
-                      that were moved to another namespace or DNS domain. A new ensemble is created from
-                      the data of one member, the survivor. The other members rejoin with empty state;
-                      their old data remains on their volumes but is not used. The operator rejects the
-                      request while there is a leader or while a majority can still recover, unless `restoredEpoch`
-                      is set. See docs/runbook/permanent-quorum-loss.md.
-                    properties:
-                      epoch:
-                        type: integer
-                        minimum: 0
-                        maximum: 1000000
-                        description: 'Counter that requests a forced recovery each time it is incremented.
-                          Increment it only after the majority is lost: an epoch set while there is a
-                          leader is ignored, even if quorum is lost later. 0 means that no recovery has
-                          been requested.'
-                        default: 0
-                      restoredEpoch:
-                        type: integer
-                        minimum: 0
-                        maximum: 1000000
-                        description: Set this to the same value as `epoch` if all volumes are restored
-                          from earlier copies. The recovery then runs even if there is a leader, and cannot
-                          be canceled. Until it is complete, the members accept no clients. See docs/operating/restoring-volumes.md.
-                        default: 0
-                      survivor:
-                        type: string
-                        pattern: ^(Auto|[a-z0-9][-a-z0-9]*)$
-                        maxLength: 63
-                        description: Name of the pod whose data is kept. Auto selects the pod with the
-                          most recent log.
-                        default: Auto
-                      acknowledgeDataLoss:
-                        type: boolean
-                        description: Acknowledge that writes stored only on the lost members will be lost.
-                        default: false
-                    x-kubernetes-validations:
-                    - rule: self.epoch >= oldSelf.epoch
-                      message: 'can only increase: each recovery has its own epoch'
-                      fieldPath: .epoch
-                    - rule: self.epoch == 0 || self.acknowledgeDataLoss
-                      message: 'a forced recovery may lose acknowledged writes: read docs/runbook/permanent-quorum-loss.md,
-                        then set acknowledgeDataLoss to true'
-                      fieldPath: .acknowledgeDataLoss
-                    - rule: self.restoredEpoch <= self.epoch
-                      message: 'must not exceed epoch: set both to the same value to recover restored
-                        volumes'
-                      fieldPath: .restoredEpoch
-                    default:
-                      epoch: 0
-                      restoredEpoch: 0
-                      survivor: Auto
-                      acknowledgeDataLoss: false
-                default:
-                  forceQuorum:
-                    epoch: 0
-                    restoredEpoch: 0
-                    survivor: Auto
-                    acknowledgeDataLoss: false
             x-kubernetes-validations:
             - rule: self.replicas % 2 == 1 || has(self.multiSite)
               message: must be odd (1, 3, 5, 7 or 9); an even number of members adds no fault tolerance
@@ -2671,12 +2612,6 @@ spec:
               hibernate: false
               paused: false
               bootstrap: {}
-              recovery:
-                forceQuorum:
-                  epoch: 0
-                  restoredEpoch: 0
-                  survivor: Auto
-                  acknowledgeDataLoss: false
           status:
             type: object
             description: The observed state of the cluster.
@@ -2693,6 +2628,7 @@ spec:
                 - Scaling
                 - Upgrading
                 - Repairing
+                - Recovering
                 - Hibernated
                 - QuorumLost
                 - Paused
@@ -2942,39 +2878,81 @@ spec:
                       or Completed.
               recovery:
                 type: object
-                description: 'State of forced recovery: the last recovery, and the members whose data
-                  a new recovery could start from.'
+                description: The last forced recovery, and what a new one could start from. See docs/runbook/permanent-quorum-loss.md.
                 properties:
-                  observedEpoch:
+                  phase:
+                    type: string
+                    enum:
+                    - Isolated
+                    - Recovering
+                    - Stalled
+                    - Completed
+                    description: Progress of the last recovery. Isolated members wait for a request that
+                      names a survivor.
+                  epoch:
                     type: integer
-                    description: Last completed epoch of spec.recovery.forceQuorum. An epoch that was
-                      set while there was a leader counts as completed.
-                  order:
+                    description: Number of the last recovery that was started. Members move older data
+                      to `discarded-<epoch>`.
+                  survivor:
                     type: string
-                    description: The last recovery started, as `<epoch>@<survivor address>`. The operator
-                      uses it to avoid reusing data from before that recovery.
-                  proposedSurvivor:
+                    description: The pod whose data that recovery kept.
+                  token:
                     type: string
-                  evidence:
+                    description: The token that the next request must name. It changes with the spec,
+                      with `copies` and with each request.
+                  blockedBy:
+                    type: string
+                    description: Why a request that names a survivor would be refused now.
+                  waitingFor:
+                    type: string
+                    description: What the operator has yet to learn, such as the log of a pod that is
+                      starting.
+                  copies:
                     type: array
                     maxItems: 32
+                    description: Each pod's copy, the most recent first. Set only while a recovery is
+                      possible.
                     x-kubernetes-list-type: atomic
                     items:
                       type: object
-                      description: The log position of a member, reported while quorum is lost.
+                      description: One pod's copy of the data, as a possible survivor of a forced recovery.
                       required:
                       - pod
+                      - state
                       properties:
                         pod:
                           type: string
-                        memberId:
-                          type: integer
+                        state:
+                          type: string
+                          enum:
+                          - Intact
+                          - Corrupt
+                          - Empty
+                          - Lost
+                          - Foreign
+                          - Unknown
+                          description: Unknown means that the pod has not reported its volume, and Foreign
+                            that it holds another ensemble.
                         term:
                           type: integer
+                          description: Term of the last log entry.
                         lastIndex:
                           type: integer
-                        reachable:
+                        canSurvive:
                           type: boolean
+                          description: Whether a request may name this pod.
+                        problem:
+                          type: string
+                        warning:
+                          type: string
+                          description: Why another copy is, or may be, more recent. A request for this
+                            copy then needs `acceptOlderCopy=true`.
+                  proposedSurvivor:
+                    type: string
+                    description: The most recent copy, unless it has a warning.
+                  loss:
+                    type: string
+                    description: What a recovery would lose.
               endpoints:
                 type: object
                 description: Client connection addresses.
@@ -3018,6 +2996,15 @@ spec:
                       description: Name of the annotation, without its prefix.
                     token:
                       type: string
+                      description: The request's token. For `recover`, the whole request.
+                    result:
+                      type: string
+                      enum:
+                      - Accepted
+                      - Refused
+                      - Outdated
+                      description: Outdated means that the request was refused only because its token
+                        was not the current one.
                     outcome:
                       type: string
                     at:
@@ -3087,11 +3074,11 @@ spec:
           message: cannot be added or removed after bootstrap, because the log cannot be moved between
             volumes. To change it, back up the cluster and restore it into a new one
           fieldPath: .spec.storage.log
-        - rule: '!has(self.status) || !has(self.status.clusterId) || (has(self.spec.bootstrap.restore)
-            == has(oldSelf.spec.bootstrap.restore) && (!has(self.spec.bootstrap.restore) || self.spec.bootstrap.restore
-            == oldSelf.spec.bootstrap.restore))'
-          message: cannot be changed after bootstrap, because a backup is restored only when a cluster
-            is created. To restore a backup, create a new RaftKeeperCluster
+        - rule: '!has(self.status) || !has(self.status.clusterId) || (!has(self.spec.bootstrap.restore)
+            || (has(self.spec.bootstrap.restore) == has(oldSelf.spec.bootstrap.restore) && (!has(self.spec.bootstrap.restore)
+            || self.spec.bootstrap.restore == oldSelf.spec.bootstrap.restore)))'
+          message: restore cannot be added or changed after bootstrap, because a backup is restored only
+            when a cluster is created. To restore a backup, create a new RaftKeeperCluster
           fieldPath: .spec.bootstrap
         - rule: '!has(self.status) || !has(self.status.clusterId) || (!has(self.spec.bootstrap.__import__)
             || has(oldSelf.spec.bootstrap.__import__))'

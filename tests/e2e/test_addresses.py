@@ -7,7 +7,10 @@ from e2e.framework.ensemble import CLUSTER_LABEL, Ensemble
 from e2e.framework.images import NODE_IMAGE
 from e2e.framework.namespaces import fresh_namespace
 from e2e.framework.operator_release import Operator
+from e2e.framework.provider import Provider
+from e2e.framework.terminal import recover
 from e2e.load import Load
+from harness.guides import shell_blocks
 
 CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 RECOVERY_TIMEOUT_S = 400
@@ -17,7 +20,7 @@ RECOVERY_TIMEOUT_S = 400
     ("replicas", "observers"), [(1, 0), (1, 1), (3, 0)], ids=["one", "observer", "three"]
 )
 def test_data_survives_moving_volumes_to_another_namespace(
-    ensemble: Ensemble, load: Load, api: Api, replicas: int, observers: int
+    provider: Provider, ensemble: Ensemble, load: Load, api: Api, replicas: int, observers: int
 ) -> None:
     ensemble.apply(replicas=replicas, observers={"replicas": observers})
     ensemble.wait_settled(replicas, observers=observers)
@@ -34,7 +37,8 @@ def test_data_survives_moving_volumes_to_another_namespace(
         if replicas > 1:
             moved.wait_for_message("Ready", f"zoo-0.zoo-members.{ensemble.namespace}.svc")
             assert moved.condition("RecoveryRequired")["reason"] == "AddressChanged"
-            moved.change(recovery={"forceQuorum": {"epoch": 1, "acknowledgeDataLoss": True}})
+            (commands,) = shell_blocks("runbook/address-changed.md", "Resolution")
+            assert "keeps every write" in recover(provider, moved, commands)
         moved.wait_settled(replicas, RECOVERY_TIMEOUT_S, observers=observers)
         assert moved.condition("StorageHealthy")["status"] == "True"
         print(load.finish(moved.addresses()))

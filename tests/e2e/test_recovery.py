@@ -1,29 +1,27 @@
-"""Tests of forced recovery after a permanent loss of quorum."""
+"""Tests of forced recovery after a permanent loss of quorum, with the commands of its runbook page."""
+
+import json
 
 import pytest
 
-from e2e.framework.api import Api, ApiError
-from e2e.framework.ensemble import Ensemble
+from e2e.framework.api import Api, Object
+from e2e.framework.cache import REPOSITORY
+from e2e.framework.ensemble import DEFAULTS, KIND, Ensemble
+from e2e.framework.hardened import HardenedEnsemble
 from e2e.framework.images import NODE_IMAGE
+from e2e.framework.provider import Provider
+from e2e.framework.shell import CommandFailed, run
+from e2e.framework.terminal import follow, recover, recover_without_plugin
 from e2e.load import Load
 
 RECOVERY_TIMEOUT_S = 300
+REQUEST = "raftkeeper.io/recover"
 
 
-def test_forced_recovery_requires_acknowledging_data_loss(
-    ensemble: Ensemble, load: Load, api: Api
-) -> None:
-    ensemble.apply()
-    ensemble.wait_settled(3)
-    load.start(ensemble.host, NODE_IMAGE)
-    load.wait_for_progress(writes=400)
-    print(load.finish(ensemble.addresses()))  # verifies that every member has all writes
-    later = Load(api, ensemble.namespace, "later")
-    later.start(ensemble.host, NODE_IMAGE)
-    old, ids = ensemble.status()["clusterId"], {member.id for member in ensemble.members()}
-    survivor = f"{ensemble.name}-2"
+def lose_majority(ensemble: Ensemble) -> None:
+    """Delete the volumes of all members but zoo-2, and wait until empty ones have replaced them."""
+    api, uids = ensemble.api, ensemble.claims()
     lost = [f"{ensemble.name}-{number}" for number in (0, 1)]
-    uids = ensemble.claims()
     for pod in lost:
         api.delete("persistentvolumeclaims", ensemble.namespace, f"data-{pod}")
     for pod in lost:
@@ -36,28 +34,120 @@ def test_forced_recovery_requires_acknowledging_data_loss(
         assert (condition["status"], condition["reason"]) == ("True", "PermanentQuorumLoss"), (
             condition
         )
-        recovery = ensemble.status().get("recovery", {})
-        assert recovery.get("proposedSurvivor") == survivor, recovery
+        recovery = ensemble.status()["recovery"]
+        assert [copy["state"] for copy in recovery["copies"]] == ["Intact", "Empty", "Empty"], (
+            recovery
+        )
+        assert all(is_running(pod) for pod in ensemble.pods())
         return True
 
     ensemble.wait("the status to report quorum loss", is_explained, RECOVERY_TIMEOUT_S)
-    with pytest.raises(ApiError, match="may lose acknowledged writes"):
-        ensemble.change(recovery={"forceQuorum": {"epoch": 1}})
-    assert ensemble.status()["clusterId"] == old, "recovery started without an acknowledgment"
-    ensemble.change(recovery={"forceQuorum": {"epoch": 1, "acknowledgeDataLoss": True}})
 
-    def is_another() -> bool:
-        assert ensemble.status()["clusterId"] != old, ensemble.status().get("plan")
+
+def is_running(pod: Object) -> bool:
+    return pod["status"].get("phase") == "Running"
+
+
+def wait_for_answer(ensemble: Ensemble, result: str) -> None:
+    """Wait until the operator has recorded this result of a request, and has removed the annotation."""
+
+    def is_answered() -> bool:
+        body = ensemble.api.get(KIND, ensemble.namespace, ensemble.name)
+        assert REQUEST not in body["metadata"].get("annotations", {})
+        assert [row["result"] for row in body["status"]["requests"]] == [result], body["status"][
+            "requests"
+        ]
         return True
 
-    ensemble.wait("a new cluster ID", is_another, RECOVERY_TIMEOUT_S)
+    ensemble.wait(f"the answer {result}", is_answered)
+
+
+def test_forced_recovery_requires_consent(
+    provider: Provider, ensemble: Ensemble, load: Load, api: Api
+) -> None:
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    load.start(ensemble.host, NODE_IMAGE)
+    load.wait_for_progress(writes=400)
+    print(load.finish(ensemble.addresses()))  # verifies that every member has all writes
+    later = Load(api, ensemble.namespace, "later")
+    later.start(ensemble.host, NODE_IMAGE)
+    old, ids = ensemble.status()["clusterId"], {member.id for member in ensemble.members()}
+    with pytest.raises(CommandFailed, match="has a leader"):
+        follow(provider, ensemble, "kubectl raftkeeper recover NAME --yes")
+
+    lose_majority(ensemble)
+    claims = ensemble.claims()
+    with pytest.raises(CommandFailed, match="canceled"):
+        follow(provider, ensemble, "kubectl raftkeeper recover NAME", "no")
+    ensemble.annotate(recover="true")
+    wait_for_answer(ensemble, "Refused")
+    assert ensemble.status()["clusterId"] == old, "recovery started without consent"
+
+    assert "Survivor: zoo-2" in recover(provider, ensemble)
+    wait_for_answer(ensemble, "Accepted")
     later.wait_for_progress(timeout_s=120)
     ensemble.wait_settled(3, RECOVERY_TIMEOUT_S)
     status = ensemble.status()
-    assert status["recovery"]["observedEpoch"] == 1
-    assert status["recovery"]["order"].startswith(f"1@{survivor}.")
+    assert (status["clusterId"] != old, status["recovery"]["phase"]) == (True, "Completed")
     assert min(member.id for member in ensemble.members()) > max(ids)
+    assert ensemble.claims() == claims, "the recovery replaced a volume"
     bootstrap = api.get("configmaps", ensemble.namespace, f"{ensemble.name}-bootstrap")["data"]
-    assert bootstrap["recovery"] == status["recovery"]["order"], "the recovery fence was removed"
+    assert bootstrap["recovery"].startswith(f"{status['recovery']['epoch']}@"), (
+        "the fence was removed"
+    )
     print(load.finish(ensemble.addresses()))
     later.wait_for_progress()
+
+
+def test_forced_recovery_works_with_tls_and_sasl_required(
+    provider: Provider, hardened: HardenedEnsemble
+) -> None:
+    hardened.apply()
+    hardened.wait_settled(3)
+    lose_majority(hardened)
+    recover(provider, hardened)
+    hardened.wait_settled(3, RECOVERY_TIMEOUT_S)
+
+
+def test_helm_repeats_no_recovery_and_loses_no_later_write(
+    provider: Provider, ensemble: Ensemble, load: Load
+) -> None:
+    repository, _, tag = ensemble.image.rpartition(":")
+    values: Object = {"spec": DEFAULTS | {"image": {"repository": repository, "tag": tag}}}
+    chart = REPOSITORY / "charts" / "raftkeeper"
+
+    def helm(command: str, *arguments: object, **more_values: object) -> None:
+        run(
+            *(
+                *provider.helm,
+                f"--kubeconfig={provider.kubeconfig}",
+                f"--namespace={ensemble.namespace}",
+            ),
+            *(command, ensemble.name, *arguments),
+            stdin=json.dumps(values | more_values),
+            timeout_s=RECOVERY_TIMEOUT_S,
+        )
+
+    helm("install", chart, "--values=-")
+    ensemble.wait_settled(3)
+    lose_majority(ensemble)
+    request = recover_without_plugin(provider, ensemble)
+    ensemble.wait_settled(3, RECOVERY_TIMEOUT_S)
+    recovered, claims = ensemble.status()["clusterId"], ensemble.claims()
+    load.start(ensemble.host, NODE_IMAGE)
+    load.wait_for_progress(writes=200)
+    print(load.finish(ensemble.addresses()))
+
+    # The worst that can be in Git is the request itself.
+    in_git = {REQUEST: request}
+    helm("upgrade", chart, "--values=-", annotations=in_git)
+    wait_for_answer(ensemble, "Accepted")  # the answer to its one run
+    helm("rollback", 1)
+    helm("uninstall", "--wait")
+    ensemble.wait("the pods to be deleted", lambda: not ensemble.pods())
+    helm("install", chart, "--values=-", annotations=in_git)
+    wait_for_answer(ensemble, "Refused")
+    ensemble.wait_settled(3, RECOVERY_TIMEOUT_S)
+    assert (ensemble.status()["clusterId"], ensemble.claims()) == (recovered, claims)
+    print(load.finish(ensemble.addresses()))  # verifies every write again

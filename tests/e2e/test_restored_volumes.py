@@ -1,7 +1,6 @@
 """Tests that restore all volumes from copies, with the commands of docs/operating/restoring-volumes.md."""
 
 import json
-import shlex
 from dataclasses import dataclass
 
 import pytest
@@ -11,6 +10,7 @@ from e2e.framework.api import Object
 from e2e.framework.ensemble import CLUSTER_LABEL, Ensemble, is_ready, name_of
 from e2e.framework.provider import Provider
 from e2e.framework.shell import CommandFailed, run
+from e2e.framework.terminal import follow, recover, recover_without_plugin
 from harness.guides import shell_blocks
 
 CLAIMS = "persistentvolumeclaims"
@@ -83,12 +83,13 @@ class Restore:
         script = f"pkill -STOP -P 1; tar -cz {exclude} {source} | base64; pkill -CONT -P 1"
         self._copies[claim] = self.run_in(pod, "sh", "-c", script)
 
-    def follow_step(self, number: int, epoch: int = 1) -> None:
+    def follow_step(self, number: int, *, with_plugin: bool = True) -> None:
         """Run the commands of the page's step 1 or 3."""
-        stop, start = shell_blocks("operating/restoring-volumes.md", "On Kubernetes")
-        commands = {1: stop.replace("EPOCH=1", f"EPOCH={epoch}"), 3: start}[number]
-        alias = f'kubectl() {{ command {shlex.join(self._kubectl)} "$@"; }}'
-        run("bash", "-ec", f"{alias}\n{commands}", timeout_s=RECOVERY_TIMEOUT_S)
+        heading = "On Kubernetes" if with_plugin else "On Kubernetes, without the plugin"
+        stop, start = shell_blocks("operating/restoring-volumes.md", heading)
+        recover(self._provider, self._ensemble, {1: stop, 3: start}[number])
+        if number == 3 and not with_plugin:
+            recover_without_plugin(self._provider, self._ensemble)
 
     def replace_claims(self, *, damaged: str = "") -> None:
         """Replace every copied claim with a new one that has only the cluster's label. This is the page's step 2."""
@@ -167,11 +168,11 @@ def test_voters_restored_from_different_moments_serve_without_reissuing_ids(
     restore = start(provider, ensemble)
     copy_in_turn(restore, "zoo-2", "zoo-0", "zoo-1")
     # The second time, the copies predate a recovery that the cluster has recorded.
-    for epoch in (1, 2):
-        restore.follow_step(1, epoch)
+    for with_plugin in (True, False):
+        restore.follow_step(1, with_plugin=with_plugin)
         restore.replace_claims()
-        restore.follow_step(3)
-        assert ensemble.status()["recovery"]["order"].startswith(f"{epoch}@zoo-1.")
+        restore.follow_step(3, with_plugin=with_plugin)
+        assert ensemble.status()["recovery"]["survivor"] == "zoo-1"
         restore.check_recovered({"zoo-0", "zoo-1", "zoo-2"})
 
 
@@ -182,14 +183,14 @@ def test_restored_members_serve_nobody_until_the_survivor_is_usable(
     copy_in_turn(restore, "zoo-0", "zoo-1", "zoo-2")
     restore.follow_step(1)
     restore.replace_claims(damaged="data-zoo-2")
-    ensemble.change(hibernate=False, recovery={"forceQuorum": {"survivor": "zoo-2"}})
-    ensemble.wait_for_message("Ready", "hard_state")
-    ensemble.wait("both logs", lambda: len(ensemble.status()["recovery"].get("evidence", [])) == 2)
+    ensemble.change(hibernate=False)
+    ensemble.wait_for_message("Ready", "to choose the copy to keep")
+    with pytest.raises(CommandFailed, match=r"(?s)zoo-2 cannot be the survivor.*hard_state"):
+        follow(provider, ensemble, "kubectl raftkeeper recover zoo --yes --survivor zoo-2")
     for address in ensemble.addresses():
         for port in ("2181", "2888"):
             with pytest.raises(CommandFailed, match="refused"):
                 restore.run_in("zoo-2", "nc", "-vz", address.rpartition(":")[0], port)
-    ensemble.change(recovery={"forceQuorum": {"survivor": "Auto"}})
     restore.follow_step(3)
     restore.check_recovered({"zoo-0", "zoo-1"})
 
@@ -209,11 +210,7 @@ def test_restored_members_that_already_have_a_leader_are_recovered(
     ensemble.change(hibernate=False)
     ensemble.wait_settled(replicas)
     restore.write("/served")
-    request = {"epoch": 1, "restoredEpoch": 1, "acknowledgeDataLoss": True}
-    ensemble.change(recovery={"forceQuorum": request})
-    ensemble.wait(
-        "the recovery", lambda: ensemble.status().get("recovery", {}).get("observedEpoch")
-    )
+    recover(provider, ensemble, "kubectl raftkeeper recover zoo --restored")
     restore.check_recovered({"kept", "served"})
 
 
@@ -239,5 +236,5 @@ def test_log_volumes_that_are_older_than_their_data_volumes_are_recovered(
         restore.replace_claims()
         ensemble.change(hibernate=False)
         ensemble.wait_for_message("RecoveryRequired", "zoo-2 (member 3): its log is truncated")
-        ensemble.change(recovery={"forceQuorum": {"epoch": 1, "acknowledgeDataLoss": True}})
+        recover(provider, ensemble)
     restore.check_recovered({"kept"})

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.decide.states import with_request
 from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 from tests.flow.controllers import SPACE, Controllers
@@ -283,16 +284,12 @@ async def test_bootstrap_config_is_never_overwritten(empty: Harness) -> None:
     assert empty.get("configmaps", "zoo-bootstrap")["data"]["members"] == "1=a:1"
 
 
-def recovery(env: Harness, observed: Observation) -> plans.StartRecovery:
-    """Build the StartRecovery action that the operator would plan for this observation."""
-    return plans.StartRecovery(
-        1,
-        "zoo-2.zoo-members:2888",
-        "c" * 32,
-        tuple(pod.uid for pod in observed.state.pods),
-        tuple(volume.uid for volume in observed.state.volumes),
-        env.version("configmaps", "zoo-bootstrap"),
-    )
+def with_recovery(observed: Observation) -> tuple[Action, Observation]:
+    """Return the action that the operator plans for a request to recover from zoo-2, and its observation."""
+    state = with_request(observed.state, "zoo-2")
+    action = decide(state).action
+    assert isinstance(action, plans.StartRecovery)
+    return action, replace(observed, state=state)
 
 
 async def lose_two(env: Harness) -> None:
@@ -318,51 +315,43 @@ async def test_no_pod_is_created_on_a_claim_that_has_just_appeared(
 
 async def test_forced_recovery_is_recorded_in_the_config_map(env: Harness) -> None:
     await lose_two(env)
-    observed = await env.observe()
+    action, observed = with_recovery(await env.observe())
     for kind in ("Pod", "PersistentVolumeClaim"):  # these cannot hold a member's data
         meta = {"namespace": SPACE, "name": "backup", "labels": {labels.CLUSTER: "zoo"}}
         env.api.put({"kind": kind, "metadata": meta, "spec": {}})
-    assert (await env.act(recovery(env, observed), observed)).result is DONE
+    assert (await env.act(action, observed)).result is DONE
     data = env.get("configmaps", "zoo-bootstrap")["data"]
-    assert data["recovery"] == "1@zoo-2.zoo-members:2888"
+    assert (
+        data["recovery"]
+        == f"{observed.state.now_ms // 1000}@{observed.cluster.names.peer_address('zoo-2')}"
+    )
+    assert data["recovery-request"] == observed.state.recovery_request
     assert set(data["recovery-outdated-pods"].split(",")) == {
         pod.uid for pod in observed.state.pods
     }
     assert (data["cluster-id"], data["bootstrap"], data["join"]) == ("c" * 32, "false", "true")
-    assert (await env.act(recovery(env, observed), observed)).result is DONE, "again"
+    await assert_stale(env, action, "has been modified", observed)
 
 
-async def test_forced_recovery_is_rejected_if_the_observation_is_stale(
-    env: Harness,
-) -> None:
-    healthy = await env.observe()
-    report = await env.act(recovery(env, healthy), healthy)
-    assert (report.result, report.message) == (
-        STALE,
-        "forced recovery is not needed: the ensemble has a leader",
-    )
-    env.keepers.leader_id = 0
-    report = await env.act(recovery(env, healthy), healthy)
-    assert (report.result, report.message) == (
-        STALE,
-        (
-            "forced recovery is not needed: the remaining voters can still elect a leader "
-            "once they are available"
-        ),
-    )
+async def test_forced_recovery_is_rejected_if_the_observation_is_stale(env: Harness) -> None:
     await lose_two(env)
-    report = await env.act(recovery(env, healthy), healthy)
-    assert report.result is STALE
-    assert (
-        "appeared after the cluster was last read (data-zoo-0, data-zoo-1, zoo-0, zoo-1)"
-        in report.message
-    )
-    observed = await env.observe()
-    without_access = replace(observed, access=None)
-    await assert_stale(env, recovery(env, observed), "cannot query the members", without_access)
-    old = replace(recovery(env, observed), resource_version="1")
-    await assert_stale(env, old, "has been modified", observed)
+    action, observed = with_recovery(await env.observe())
+    await assert_stale(env, action, "cannot query the members", replace(observed, access=None))
+    env.keepers.nodes["zoo-2"].disk.recovery_epoch = 7
+    env.keepers.nodes["zoo-2"].disk.cluster_id = "d" * 32
+    await assert_stale(env, action, "the cluster has changed", observed)
+    await lose_two(env)
+    appeared = "appeared after the cluster was last read (data-zoo-0, data-zoo-1, zoo-0, zoo-1)"
+    await assert_stale(env, action, appeared, observed)
     assert env.get("configmaps", "zoo-bootstrap")["data"]["recovery"] == ""
+
+
+async def test_newer_recovery_request_is_not_removed_with_the_answered_one(env: Harness) -> None:
+    metadata = env.get("raftkeeperclusters", "zoo")["metadata"]
+    metadata["annotations"] = {labels.RECOVER: "newer"}
+    await assert_stale(env, plans.RemoveRecoveryRequest("answered"), "changed", await env.observe())
+    assert (await env.act(plans.RemoveRecoveryRequest("newer"), await env.observe())).result is DONE
+    assert not env.get("raftkeeperclusters", "zoo")["metadata"].get("annotations")
 
 
 async def test_enabling_bootstrap_is_rejected_with_a_stale_resource_version(
@@ -603,7 +592,7 @@ async def test_volume_at_a_members_pod_is_deleted_only_if_its_labels_name_a_remo
     action = plans.DeleteVolume("data-zoo-0", metadata["uid"])
     for member, ensemble, reason in (
         ("2", ours, "holds the data of member 2"),
-        ("2", "another", "pod of a current member"),
+        ("2", "another", "another ensemble"),
         ("9", "", "pod of a current member"),
         ("", ours, "pod of a current member"),
     ):

@@ -40,7 +40,6 @@ CHANGES: list[tuple[str, dict[str, Any], dict[str, Any]]] = [
     (OTHER_LOG, log(), {}),
     (OTHER_RESTORE, restore("nigthly"), restore("nightly")),
     (OTHER_RESTORE, {}, restore("nightly")),
-    (OTHER_RESTORE, restore("nightly"), {}),
     ("import cannot be added", {}, IMPORT),
     ("import cannot be removed", IMPORT, {}),
     (TOO_FAR, {"version": "10.2.0"}, {"version": "1.2.0"}),
@@ -82,6 +81,10 @@ def test_unchanged_spec_is_accepted(
 def test_changing_to_an_adjacent_minor_or_major_version_is_allowed() -> None:
     for before, after in (("1.2.0", "1.3.7"), ("1.3.0", "1.2.0"), ("1.9.0", "2.0.0")):
         assert errors_for({"version": before}, {"version": after}, clusterId="c") == []
+
+
+def test_restore_can_be_removed_from_the_spec_once_it_is_complete() -> None:
+    assert errors_for(restore("nightly"), {}, clusterId="c") == []
 
 
 def test_storage_class_can_change_after_bootstrap() -> None:

@@ -8,9 +8,19 @@ from typing import Any
 
 from tests.model.leader import judged
 
+from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.decide import rules
-from raftkeeper_operator.decide.facts import stateful_set_sizes
-from raftkeeper_operator.decide.plan import Plan, RequestGrant, SetDisruptionBudget
+from raftkeeper_operator.decide.facts import Facts, stateful_set_sizes
+from raftkeeper_operator.decide.plan import (
+    Plan,
+    RecordRecovery,
+    RequestGrant,
+    SetDisruptionBudget,
+    StartRecovery,
+)
+from raftkeeper_operator.decide.recovery import record_recovery
+from raftkeeper_operator.decide.recovery_requests import request_token
+from raftkeeper_operator.decide.survivors import recovery_options
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import (
     OPERATOR_HOLDER,
@@ -332,6 +342,44 @@ def leaderless(state: ObservedState, since_ms: int = LONG_AGO) -> ObservedState:
     """Return the state without a leader."""
     previous = replace(state.previous, leaderless_since_ms=since_ms)
     return replace(state, ensemble=None, previous=previous)
+
+
+def with_request(
+    state: ObservedState, survivor: str = "", *, accepts_older_copy: bool = False
+) -> ObservedState:
+    """Add a request with the current token: for a recovery from `survivor`, or else for the isolation."""
+    facts = Facts(state)
+    token = request_token(facts, recovery_options(facts))
+    request = RecoveryRequest(state.uid, token, survivor, accepts_older_copy)
+    return replace(state, recovery_request=request.text)
+
+
+def with_recorded_recovery(state: ObservedState) -> ObservedState:
+    """Label the volumes with the last forced recovery, as the operator does before anything else."""
+    while (plan := record_recovery(Facts(state))) is not None:
+        action = plan.action
+        assert isinstance(action, RecordRecovery)
+        state = change_volume(
+            state, action.volume, recovery=action.recovery, cluster_id=action.cluster_id
+        )
+    return state
+
+
+def proposed_survivor(state: ObservedState) -> str:
+    """Return the survivor that the status proposes, after checking that a request for it is carried out."""
+    survivor = recovery_options(Facts(state)).proposed_survivor
+    if survivor:
+        plan = rules.decide(with_request(state, survivor))
+        assert isinstance(plan.action, StartRecovery), plan
+        assert plan.target == survivor
+    return survivor
+
+
+def refusal(state: ObservedState) -> str:
+    """Return the reason for which the state's request is refused."""
+    plan = rules.decide(state)
+    assert (plan.action, plan.reason) == (None, "RecoveryRejected"), plan
+    return plan.message
 
 
 def unreachable(**volume: object) -> ObservedState:

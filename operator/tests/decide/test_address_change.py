@@ -17,12 +17,14 @@ from tests.decide.states import (
     make_node,
     make_pod,
     make_stateful_set,
+    proposed_survivor,
+    refusal,
     want,
+    with_request,
 )
 
 from raftkeeper_operator.decide.plan import RemoveMember, StartRecovery, UpdateMember
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.desired_state import ForceQuorum
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
     ObservedState,
@@ -43,14 +45,10 @@ def moved() -> ObservedState:
     return replace(state, bootstrap=BootstrapConfig(False, "rv"), previous=PreviousStatus())
 
 
-def forced(state: ObservedState, survivor: str = "") -> ObservedState:
-    return want(state, force_quorum=ForceQuorum(1, survivor, acknowledged=True))
-
-
 def test_member_address_mismatch_blocks_reconciliation() -> None:
     plan = decide(moved())
     assert (plan.action, plan.reason) == (None, "AddressChanged")
-    for part in (f"x-0{SUFFIX}", f"x-1{NEW}", "{epoch: 1,", "3 of 3 voters", "keeps every write"):
+    for part in (f"x-0{SUFFIX}", f"x-1{NEW}", "recover x", "3 of 3 voters", "keeps every write"):
         assert part in plan.message
     phase, conditions = evaluate_cluster(moved(), plan)
     assert phase == "Blocked"
@@ -58,7 +56,8 @@ def test_member_address_mismatch_blocks_reconciliation() -> None:
 
 
 def test_recovery_after_address_change_picks_the_newest_log() -> None:
-    action = decide(forced(moved())).action
+    assert proposed_survivor(moved()) == "x-1"
+    action = decide(with_request(moved(), "x-1")).action
     assert isinstance(action, StartRecovery)
     assert (action.survivor, action.cluster_id) == (f"x-1{NEW}", CLUSTER_ID)
 
@@ -66,7 +65,7 @@ def test_recovery_after_address_change_picks_the_newest_log() -> None:
 @pytest.mark.parametrize(
     ("state", "why"),
     [
-        (change_pod(moved(), "x-1", node=None), "x-1, which may have a more recent log"),
+        (change_pod(moved(), "x-1", node=None), "x-1 may have a more recent log"),
         (change_pod(moved(), "x-1", revision="old"), "x-1 to be updated with the new addresses"),
         (change_node(moved(), "x-1", cluster_id="other"), "different ensembles"),
     ],
@@ -74,21 +73,15 @@ def test_recovery_after_address_change_picks_the_newest_log() -> None:
 def test_recovery_after_an_address_change_is_rejected_if_unsafe(
     state: ObservedState, why: str
 ) -> None:
-    plan = decide(forced(state))
-    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
-    assert why in plan.message
+    assert not proposed_survivor(state)
+    assert why in refusal(with_request(state, "x-2"))
 
 
 def test_recovery_with_an_explicit_survivor_does_not_wait_for_unresponsive_pods() -> None:
-    action = decide(forced(change_pod(moved(), "x-1", node=None), "x-2")).action
+    state = change_pod(moved(), "x-1", node=None)
+    action = decide(with_request(state, "x-2", accepts_older_copy=True)).action
     assert isinstance(action, StartRecovery)
     assert action.survivor == f"x-2{NEW}"
-
-
-def test_reused_recovery_epoch_is_ignored_and_the_next_one_is_suggested() -> None:
-    plan = decide(forced(change_node(moved(), "x-1", recovery_epoch=1)))
-    assert plan.action is None
-    assert "{epoch: 2," in plan.message
 
 
 def test_single_member_ensemble_is_updated_to_its_new_address() -> None:

@@ -24,7 +24,6 @@ from tests.decide.states import (
 )
 
 from raftkeeper_operator.decide.bootstrap import (
-    PLACEHOLDER_ADDRESS,
     adopt_volumes,
     bootstrap_ensemble,
     create_stateful_sets,
@@ -40,6 +39,7 @@ from raftkeeper_operator.decide.plan import (
 )
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
+    NO_SURVIVOR,
     BootstrapConfig,
     ObservedState,
     PreviousStatus,
@@ -154,7 +154,7 @@ def test_adopted_ensemble_keeps_its_recovery_epoch() -> None:
     """
     state = change_ensemble(replace(healthy_cluster(), bootstrap=CLOSED), recovery_epoch=2)
     plan = plan_of(bootstrap_ensemble(Facts(state)))
-    assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{PLACEHOLDER_ADDRESS}")
+    assert plan.action == CloseBootstrap(CLUSTER_ID, "rv", f"2@{NO_SURVIVOR}")
 
 
 def test_bootstrap_stays_enabled_until_there_is_a_leader() -> None:

@@ -1,43 +1,70 @@
-"""Tests for forced recovery: choosing a survivor, rejecting unsafe requests, and fencing old members."""
+"""Tests for forced recovery: choosing a survivor, fencing old members, and keeping their volumes."""
 
 from dataclasses import replace
 
 import pytest
 from tests.decide.states import (
     CLUSTER_ID,
+    LONG_AGO,
+    NOW,
     SUFFIX,
     add_member,
+    add_volume,
+    break_pod,
     change_ensemble,
     change_node,
     change_pod,
+    change_stateful_set,
+    change_volume,
     drop_pod,
     drop_volume,
-    empty,
     healthy_cluster,
     leaderless,
     make_member,
     make_node,
+    make_volume,
     make_waiting,
+    proposed_survivor,
+    refusal,
     want,
+    with_recorded_recovery,
+    with_request,
     without_budget,
 )
 
+from raftkeeper_operator.decide import rules
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     AddLearner,
+    AdoptVolume,
     CloseBootstrap,
     CreateBootstrapConfig,
     DeletePod,
+    IsolateMembers,
+    Plan,
+    RecordRecovery,
+    RemoveMember,
+    RetireVolume,
+    ScaleStatefulSet,
     StartRecovery,
 )
-from raftkeeper_operator.decide.recovery import force_recovery, gather_evidence, propose_survivor
-from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.desired_state import ForceQuorum
+from raftkeeper_operator.decide.survivors import recovery_options
 from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
-from raftkeeper_operator.observe.observed_state import BootstrapConfig, ObservedState, RecoveryOrder
+from raftkeeper_operator.observe.observed_state import (
+    BootstrapConfig,
+    ObservedState,
+    PreviousStatus,
+    RecoveryOrder,
+)
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 
 ORDER = RecoveryOrder(1, f"x-3{SUFFIX}")
+FENCE = RecoveryOrder.completed(1)
 NEW = "c2"
+
+
+def decide(state: ObservedState) -> Plan:
+    return rules.decide(with_recorded_recovery(state))
 
 
 def lost() -> ObservedState:
@@ -46,14 +73,9 @@ def lost() -> ObservedState:
     state = drop_volume(drop_pod(state, "x-0"), "data-x-0")
     for name in ("x-1", "x-2"):
         state = change_pod(state, name, node=make_waiting(f"new-{name}"), ready=False)
-    state = change_node(state, "x-3", last_term=7, last_index=50)
-    return change_node(state, "x-4", last_term=6, last_index=90)
-
-
-def with_request(
-    state: ObservedState, survivor: str = "", epoch: int = 1, *, acknowledged: bool = True
-) -> ObservedState:
-    return want(state, force_quorum=ForceQuorum(epoch, survivor, acknowledged))
+    members = state.previous.members
+    state = change_node(state, "x-3", config=members, last_term=7, last_index=50)
+    return change_node(state, "x-4", config=members, last_term=6, last_index=90)
 
 
 def ordered(state: ObservedState, *outdated_pods: str) -> ObservedState:
@@ -91,32 +113,39 @@ def recovered(state: ObservedState) -> ObservedState:
 def accepted(state: ObservedState) -> ObservedState:
     """Record the new ensemble's ID in the bootstrap ConfigMap."""
     assert state.bootstrap is not None
-    return replace(state, bootstrap=replace(state.bootstrap, cluster_id=NEW))
+    return replace(state, bootstrap=replace(state.bootstrap, cluster_id=NEW, order=FENCE))
 
 
 def test_survivor_selection_prefers_higher_term_over_longer_log() -> None:
-    facts = Facts(lost())
-    assert propose_survivor(facts) == "x-3"
-    assert [entry.pod for entry in gather_evidence(facts)][:2] == ["x-3", "x-4"]
-    assert [entry.reachable for entry in gather_evidence(facts)] == [
-        True,
-        True,
-        False,
-        False,
-        False,
+    assert proposed_survivor(lost()) == "x-3"
+    assert [
+        (copy.pod, copy.state, copy.last_index) for copy in recovery_options(Facts(lost())).copies
+    ] == [
+        ("x-3", "Intact", 50),
+        ("x-4", "Intact", 90),
+        ("x-0", "Lost", None),
+        ("x-1", "Empty", None),
+        ("x-2", "Empty", None),
     ]
 
 
-def test_survivor_is_proposed_only_after_quorum_loss() -> None:
-    assert propose_survivor(Facts(healthy_cluster())) == ""
-    assert propose_survivor(Facts(leaderless(healthy_cluster()))) == ""
-    alone = replace(lost(), pods=())
-    assert propose_survivor(Facts(alone)) == ""
-
-
-def test_recovery_is_rejected_while_quorum_is_recoverable() -> None:
-    plan = decide(with_request(leaderless(healthy_cluster())))
-    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
+@pytest.mark.parametrize(
+    ("state", "why"),
+    [
+        (healthy_cluster(), "the ensemble has a leader"),
+        (leaderless(healthy_cluster()), "can still recover"),
+        (want(lost(), hibernate=True), "spec.hibernate"),
+        (want(lost(), paused=True), "spec.paused"),
+        (replace(lost(), deleting=True), "being deleted"),
+        (replace(lost(), bootstrap=None), "not been set up"),
+        (ordered(lost()), "already in progress"),
+    ],
+)
+def test_recovery_is_neither_offered_nor_accepted_without_a_reason(
+    state: ObservedState, why: str
+) -> None:
+    assert not proposed_survivor(state)
+    assert why in refusal(with_request(state, "x-3", accepts_older_copy=True))
 
 
 def test_recovery_is_rejected_if_a_newer_membership_still_has_a_quorum() -> None:
@@ -125,12 +154,10 @@ def test_recovery_is_rejected_if_a_newer_membership_still_has_a_quorum() -> None
     A leader that the operator never saw may have committed that membership, so forced recovery is unsafe.
     """
     members = (make_member(4, "x-3"), make_member(5, "x-4"), make_member(6, "x-5"))
-    state = with_request(change_node(lost(), "x-3", config=members, config_index=60))
-    plan = decide(state)
-    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
+    state = change_node(lost(), "x-3", config=members, config_index=60)
+    assert "can still recover" in refusal(with_request(state, "x-3"))
     known = {"config": lost().previous.members, "config_index": 61, "last_term": 8}
-    longer = change_node(state, "x-4", **known)
-    assert isinstance(decide(longer).action, StartRecovery)
+    assert proposed_survivor(change_node(state, "x-4", **known)) == "x-4"
 
 
 def test_recovery_ignores_superseded_memberships() -> None:
@@ -143,68 +170,72 @@ def test_recovery_ignores_superseded_memberships() -> None:
     state = lost()
     for pod in ("x-2", "x-3", "x-4"):
         state = change_node(state, pod, config=members, config_index=60)
-    assert isinstance(decide(with_request(state)).action, StartRecovery)
+    assert proposed_survivor(state) == "x-3"
 
 
-def test_recovery_is_rejected_unless_data_loss_is_acknowledged() -> None:
-    """The operator checks the acknowledgment too, because the object may predate the CRD's validation rule."""
-    plan = decide(with_request(lost(), acknowledged=False))
-    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
-    assert "acknowledgeDataLoss" in plan.message
+@pytest.mark.parametrize(
+    ("state", "survivor", "why"),
+    [
+        (lost(), "x-0", "its volume is missing"),
+        (lost(), "x-1", "it has no data"),
+        (lost(), "y-0", "no such pod"),
+        (change_node(lost(), "x-4", corruption="rot"), "x-4", "rot"),
+        (change_node(lost(), "x-4", diverged="digest"), "x-4", "digest"),
+        (change_node(lost(), "x-4", cluster_id="other"), "x-4", "belongs to ensemble other"),
+        (change_volume(lost(), "data-x-4", terminating=True), "x-4", "is being deleted"),
+        (break_pod(lost(), "x-4"), "x-4", "is not running"),
+    ],
+)
+def test_recovery_is_rejected_for_an_unusable_survivor(
+    state: ObservedState, survivor: str, why: str
+) -> None:
+    assert why in refusal(with_request(state, survivor, accepts_older_copy=True))
 
 
-def test_recovery_is_rejected_for_an_unusable_survivor() -> None:
-    for survivor in ("x-0", "x-1", "y-0"):
-        plan = decide(with_request(lost(), survivor))
-        assert (plan.action, plan.reason) == (None, "RecoveryRejected")
-        assert survivor in plan.message
+@pytest.mark.parametrize(
+    ("state", "why"),
+    [
+        (lost(), "it is behind x-3"),
+        (change_volume(lost(), "data-x-3", terminating=True), "it is behind x-3"),
+        (break_pod(lost(), "x-3"), "x-3 may have a more recent log"),
+    ],
+)
+def test_older_survivor_takes_its_own_consent(state: ObservedState, why: str) -> None:
+    assert proposed_survivor(state) != "x-4"
+    assert why in refusal(with_request(state, "x-4"))
+    assert decide(with_request(state, "x-4", accepts_older_copy=True)).reason == "StartingRecovery"
 
 
 def test_recovery_is_rejected_when_all_disks_are_lost() -> None:
     state = lost()
     for name in ("x-3", "x-4"):
         state = change_pod(state, name, node=make_waiting(f"new-{name}"), ready=False)
-    plan = decide(with_request(state))
-    assert (plan.action, plan.reason) == (None, "RecoveryRejected")
-    assert "restore a backup" in plan.message
+    assert "restore a backup" in refusal(with_request(state, "x-3"))
 
 
 def test_start_recovery_records_the_survivor_and_observed_objects() -> None:
-    for survivor in ("", "x-4"):
-        state = with_request(lost(), survivor)
-        plan = decide(state)
-        assert plan.action == StartRecovery(
-            1,
-            (survivor or "x-3") + SUFFIX,
-            CLUSTER_ID,
-            tuple(pod.uid for pod in state.pods),
-            tuple(volume.uid for volume in state.volumes),
-            "rv-bootstrap",
-        )
-        assert plan.target == (survivor or "x-3")
-
-
-def test_each_epoch_triggers_at_most_one_recovery() -> None:
-    done = with_request(lost())
-    done = replace(done, previous=replace(done.previous, recovery_epoch=1))
-    assert decide(done).reason == "PermanentQuorumLoss"
-    assert decide(with_request(healthy_cluster())).reason == "Reconciled"
-    assert decide(with_request(empty())).reason == "Bootstrapping"
-    assert (
-        decide(with_request(replace(empty(), bootstrap=lost().bootstrap))).name
-        == "CreateStatefulSet"
+    state = with_request(lost(), "x-3")
+    assert decide(state).action == StartRecovery(
+        NOW // 1000,
+        "x-3" + SUFFIX,
+        CLUSTER_ID,
+        tuple(pod.uid for pod in state.pods),
+        tuple(volume.uid for volume in state.volumes),
+        state.recovery_request,
+        "rv-bootstrap",
     )
 
 
-def test_recovery_request_is_discarded_if_there_is_a_leader() -> None:
-    facts = Facts(with_request(healthy_cluster(), epoch=3))
-    assert facts.recovered_epoch == 3
-    later = with_request(lost(), epoch=3)
-    later = replace(later, previous=replace(later.previous, recovery_epoch=3))
-    assert decide(later).reason == "PermanentQuorumLoss"
-    assert isinstance(decide(with_request(later, epoch=4)).action, StartRecovery)
-    in_progress = ordered(with_request(healthy_cluster(replicas=5), epoch=3))
-    assert Facts(in_progress).recovered_epoch == 0
+def test_epoch_is_the_time_unless_an_earlier_epoch_is_higher() -> None:
+    future = RecoveryOrder.completed(NOW)
+    for state, epoch in (
+        (lost(), NOW // 1000),
+        (change_node(lost(), "x-1", recovery_epoch=NOW), NOW + 1),
+        (replace(lost(), previous=replace(lost().previous, order=future)), NOW + 1),
+    ):
+        action = decide(with_request(state, "x-3")).action
+        assert isinstance(action, StartRecovery)
+        assert action.epoch == epoch
 
 
 def test_recovery_restarts_all_pods_with_the_survivor_last() -> None:
@@ -218,9 +249,13 @@ def test_recovery_restarts_all_pods_with_the_survivor_last() -> None:
     assert restarted == ["x-1", "x-2", "x-4", "x-3"]
 
 
-def test_recovery_continues_after_the_request_is_withdrawn() -> None:
-    state = want(ordered(lost(), "x-1", "x-2", "x-3", "x-4"), force_quorum=None)
-    assert isinstance(decide(state).action, DeletePod)
+def test_recovery_that_goes_well_is_never_reported_as_a_failure() -> None:
+    restarted = fenced(ordered(lost()), "x-1", "x-2", "x-4")
+    for state in (ordered(lost(), "x-3"), restarted, recovered(restarted)):
+        phase, conditions = evaluate_cluster(state, decide(state))
+        reasons = {kind: (status, reason) for kind, status, reason, _ in conditions}
+        assert phase == "Recovering"
+        assert reasons["Ready"] == reasons["RecoveryRequired"] == ("False", "Recovering")
 
 
 @pytest.mark.parametrize(
@@ -273,21 +308,22 @@ def test_survivor_is_not_restarted_while_loading_or_corrupt() -> None:
         assert (decide(stuck).action, decide(stuck).reason) == (None, "RecoveryStalled")
 
 
-def test_recovery_with_a_higher_epoch_can_choose_another_survivor() -> None:
+def test_stalled_recovery_is_reported_and_can_be_replaced_by_a_restore() -> None:
     state = fenced(ordered(lost()), "x-1", "x-2")
     stuck = change_pod(state, "x-3", uid="again", node=make_node(4, corruption="rot"))
-    action = decide(with_request(stuck, "x-4", epoch=2)).action
-    assert isinstance(action, StartRecovery)
-    assert (action.epoch, action.survivor) == (2, f"x-4{SUFFIX}")
+    phase, conditions = evaluate_cluster(stuck, decide(stuck))
+    assert phase == "Blocked"
+    assert {c[0] for c in conditions if c[2] == "RecoveryStalled"} == {"Ready", "RecoveryRequired"}
+    assert isinstance(decide(with_request(stuck)).action, IsolateMembers)
 
 
 def test_recovered_ensemble_id_is_recorded() -> None:
     state = recovered(fenced(ordered(lost()), "x-1", "x-2", "x-4"))
     plan = decide(state)
-    assert plan.action == CloseBootstrap(NEW, "rv-ordered", ORDER.text)
+    assert plan.action == CloseBootstrap(NEW, "rv-ordered", FENCE.text), "the survivor is removed"
     state = accepted(state)
     facts = Facts(state)
-    assert (facts.cluster_id, facts.recovered_epoch) == (NEW, 1)
+    assert (facts.cluster_id, facts.is_recovering) == (NEW, False)
     assert decide(without_budget(state)).reason == "AddingLearner"
 
 
@@ -328,9 +364,9 @@ def test_empty_pod_that_missed_the_recovery_is_restarted_before_it_joins() -> No
 
 def test_recreated_bootstrap_config_keeps_the_record_of_a_forced_recovery() -> None:
     state = recovered(lost())
-    previous = replace(state.previous, cluster_id=NEW, order=ORDER, recovery_epoch=1)
+    previous = replace(state.previous, cluster_id=NEW, order=FENCE)
     action = decide(replace(state, bootstrap=None, previous=previous)).action
-    assert action == CreateBootstrapConfig((), ORDER.text)
+    assert action == CreateBootstrapConfig((), FENCE.text)
 
 
 @pytest.mark.parametrize("text", ["", "1", "x@y:1", "1@"])
@@ -340,7 +376,130 @@ def test_malformed_recovery_setting_is_ignored(text: str) -> None:
     assert ORDER.pod == "x-3"
 
 
-def test_request_for_restored_volumes_starts_no_recovery_without_isolation() -> None:
-    request = ForceQuorum(1, "", acknowledged=True, restored=True)
-    assert force_recovery(Facts(with_request(lost()))) is not None
-    assert force_recovery(Facts(want(lost(), force_quorum=request))) is None
+# Volumes from before the recovery
+
+
+def rejoining() -> ObservedState:
+    """Return a recovered ensemble of x-3, whose other pods do not respond. Their claims have the old ensemble's ID."""
+    state = without_budget(accepted(recovered(ordered(leaderless(healthy_cluster(replicas=5))))))
+    for pod in ("x-0", "x-1", "x-2", "x-4"):
+        state = change_pod(state, pod, node=None, ready=False, running=False)
+    return change_volume(state, "data-x-3", member_id=6, cluster_id=NEW)
+
+
+def test_claims_of_pods_that_start_late_are_kept() -> None:
+    plan = decide(rejoining())
+    assert (plan.action, plan.reason) == (None, "PodNotReady")
+    plan = decide(fenced(rejoining(), "x-4"))
+    assert (plan.name, plan.target) == ("AddLearner", "x-4"), "the others do not hold it up"
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        change_volume(rejoining(), "data-x-0", lost=True, lost_since_ms=LONG_AGO),
+        change_pod(rejoining(), "x-0", node=NodeStatus("starting", 0, "", "", corruption="rot")),
+    ],
+    ids=["lost", "corrupt"],
+)
+def test_unusable_claim_is_left_to_the_administrator(state: ObservedState) -> None:
+    plan = decide(state)
+    assert (plan.action, plan.reason) == (None, "VolumeRetained")
+    assert "kubectl delete pvc data-x-0" in plan.message
+    assert decide(change_volume(state, "data-x-0", terminating=True)).action == DeletePod(
+        "x-0", "uid-x-0"
+    )
+
+
+@pytest.mark.parametrize("policy", ["Delete", "Quarantine"])
+def test_surplus_claim_is_retired_and_never_deleted(policy: str) -> None:
+    state = add_volume(healthy_cluster(when_scaled=policy), make_volume("x-3", 2, cluster_id="old"))
+    assert decide(state).action == RetireVolume("data-x-3", "uid-data-x-3")
+    assert decide(change_volume(state, "data-x-3", retired_ms=1)).reason == "Reconciled"
+
+
+def test_new_pod_reuses_an_old_claim_only_if_its_node_sets_the_data_aside() -> None:
+    state = without_budget(want(healthy_cluster(), replicas=5))
+    state = add_volume(state, make_volume("x-3", 2, cluster_id="old", retired_ms=1))
+    assert (decide(state).action, decide(state).reason) == (None, "VolumeRetained")
+    state = replace(state, previous=replace(state.previous, order=FENCE))
+    assert decide(state).action == AdoptVolume("data-x-3", "uid-data-x-3", reuse=True)
+    state = change_volume(state, "data-x-3", retired_ms=0)
+    assert decide(state).action == ScaleStatefulSet("x", 4, "rv-x")
+
+
+def test_replaced_ensemble_that_finds_a_leader_again_frees_no_claim() -> None:
+    state = ordered(add_volume(healthy_cluster(when_scaled="Delete"), make_volume("x-4", 9)))
+    assert Facts(state).settled is None
+    assert Facts(accepted(state)).settled is not None
+
+
+def test_no_member_is_added_or_promoted_on_a_terminating_claim() -> None:
+    state = change_volume(fenced(rejoining(), "x-0"), "data-x-0", terminating=True)
+    assert decide(state).action == DeletePod("x-0", "again-x-0")
+    state = change_pod(
+        state, "x-0", node=make_node(7, cluster_id=NEW, recovery_epoch=1), ready=True
+    )
+    state = add_member(state, make_member(7, "x-0", "learner"))
+    assert decide(state).action == RemoveMember(7, 50)
+    assert decide(change_volume(state, "data-x-0", terminating=False)).name == "PromoteLearner"
+
+
+# A recreated cluster
+
+
+def recreated(*records: str) -> ObservedState:
+    """Return a new object whose three claims have these records of a recovery."""
+    state = replace(healthy_cluster(), pods=(), stateful_sets=(), ensemble=None)
+    for ordinal, record in enumerate(records):
+        state = change_volume(state, f"data-x-{ordinal}", recovery=record)
+    return replace(state, bootstrap=None, previous=PreviousStatus())
+
+
+def test_claims_get_their_record_before_the_cluster_is_deleted() -> None:
+    state = replace(ordered(lost()), deleting=True)
+    assert rules.decide(state).action == RecordRecovery(
+        "data-x-1", "uid-data-x-1", "unfinished", CLUSTER_ID
+    )
+    assert {v.recovery for v in with_recorded_recovery(accepted(state)).volumes} == {"1"}
+
+
+def test_unlabeled_claim_that_may_hold_a_copy_counts_as_one_from_before_the_recovery() -> None:
+    state = change_volume(rejoining(), "data-x-4", member_id=0, cluster_id="")
+    labeled = with_recorded_recovery(ordered(state)).volumes
+    state = want(drop_pod(replace(state, volumes=labeled), "x-4"), replicas=3, when_scaled="Delete")
+    assert decide(change_stateful_set(state, "x", replicas=4)).name == "RetireVolume"
+
+
+@pytest.mark.parametrize(("record", "fence"), [("", ""), ("1", FENCE.text)])
+def test_recreated_cluster_fences_old_data_from_its_first_start(record: str, fence: str) -> None:
+    state = add_volume(
+        recreated(record, record, record), make_volume("x-3", 4, retired_ms=1, recovery="9")
+    )
+    state = add_volume(state, make_volume("x-4", 0))
+    assert decide(state).action == CreateBootstrapConfig((), fence)
+
+
+@pytest.mark.parametrize("records", [("unfinished",) * 3, ("1", "1", "9"), ("1", "", "")])
+def test_recreated_cluster_is_isolated_unless_its_claims_agree(records: tuple[str, ...]) -> None:
+    assert decide(recreated(*records)).action == IsolateMembers("", 0, (), "", "")
+
+
+def test_isolation_survives_the_loss_of_the_config_map() -> None:
+    state = replace(recreated(), previous=PreviousStatus(CLUSTER_ID, is_isolated=True, order=FENCE))
+    assert decide(state).action == IsolateMembers(CLUSTER_ID, 1, (), "", "")
+
+
+def test_recreated_cluster_without_its_majority_asks_for_a_recovery() -> None:
+    state = replace(lost(), bootstrap=BootstrapConfig(False, "rv"), previous=PreviousStatus())
+    phase, conditions = evaluate_cluster(state, decide(state))
+    assert (phase, decide(state).reason) == ("QuorumLost", "PermanentQuorumLoss")
+    assert ("RecoveryRequired", "True", "PermanentQuorumLoss") in [c[:3] for c in conditions]
+    assert proposed_survivor(state) == "x-3"
+    assert not proposed_survivor(change_node(state, "x-4", cluster_id="other"))
+
+
+def test_volumes_with_only_discarded_data_do_not_become_a_new_ensemble() -> None:
+    state = fenced(leaderless(healthy_cluster(storage_bytes=1)), "x-0", "x-1", "x-2")
+    state = replace(state, bootstrap=BootstrapConfig(False, "rv"), previous=PreviousStatus())
+    assert (decide(state).action, decide(state).reason) == (None, "VolumeRetained")

@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 from tests.decide.states import (
     CLUSTER_ID,
-    OPEN,
     SUFFIX,
     add_pod,
     break_pod,
     change_node,
     change_pod,
+    change_stateful_set,
     change_volume,
     drop_pod,
     healthy_cluster,
@@ -19,13 +19,14 @@ from tests.decide.states import (
     make_node,
     make_pod,
     make_waiting,
+    proposed_survivor,
+    refusal,
     want,
+    with_request,
 )
+from tests.decide.test_recovery import decide
 
-from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, IsolateMembers, StartRecovery
-from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.desired_state import ForceQuorum
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
     ObservedState,
@@ -34,19 +35,15 @@ from raftkeeper_operator.observe.observed_state import (
 )
 
 
-def requested(state: ObservedState, survivor: str = "", epoch: int = 1) -> ObservedState:
-    return want(state, force_quorum=ForceQuorum(epoch, survivor, acknowledged=True, restored=True))
-
-
 def isolated(**changes: object) -> ObservedState:
     """Return a cluster whose restored members have reported in isolation. x-1 has the most recent log, then x-2."""
-    state = requested(leaderless(healthy_cluster()))
+    state = leaderless(healthy_cluster())
     for pod, (term, index) in {"x-0": (2, 90), "x-1": (3, 60), "x-2": (3, 50)}.items():
         state = change_pod(state, pod, ready=False)
         state = change_node(
             state, pod, config=state.previous.members, last_term=term, last_index=index
         )
-    bootstrap = BootstrapConfig(False, "rv", cluster_id=CLUSTER_ID, isolated_epoch=1)
+    bootstrap = BootstrapConfig(False, "rv", cluster_id=CLUSTER_ID, is_isolated=True)
     return replace(state, bootstrap=replace(bootstrap, **changes))  # type: ignore[arg-type]
 
 
@@ -56,16 +53,15 @@ def change_nodes(state: ObservedState, *pods: str, **changes: object) -> Observe
     return state
 
 
+def with_observer(state: ObservedState, last_term: int) -> ObservedState:
+    node = make_node(4, config=state.previous.members, last_term=last_term)
+    return add_pod(state, make_pod("x-observer-0", node))
+
+
 def emptied(state: ObservedState, *pods: str) -> ObservedState:
     for pod in pods:
         state = change_pod(state, pod, node=make_waiting(pod))
     return state
-
-
-def survivor_of(state: ObservedState) -> str:
-    plan = decide(state)
-    assert isinstance(plan.action, StartRecovery), plan
-    return plan.target
 
 
 @pytest.mark.parametrize(
@@ -79,21 +75,18 @@ def survivor_of(state: ObservedState) -> str:
     ids=["leader", "no status", "hibernated", "earlier ensemble"],
 )
 def test_request_isolates_the_members_first(state: ObservedState) -> None:
-    assert isinstance(decide(requested(state)).action, IsolateMembers)
-    assert not Facts(requested(state)).recovered_epoch
-
-
-def test_request_is_ignored_if_it_is_complete_or_the_ensemble_is_new() -> None:
-    state = requested(healthy_cluster())
-    done = replace(state, previous=replace(state.previous, recovery_epoch=1))
-    assert decide(done).reason == "Reconciled"
-    new = replace(state, bootstrap=OPEN, previous=PreviousStatus())
-    assert (decide(new).reason, Facts(new).recovered_epoch) == ("Bootstrapped", 1)
+    assert isinstance(decide(with_request(state)).action, IsolateMembers)
 
 
 def test_request_is_rejected_while_other_sites_are_listed() -> None:
-    state = want(requested(leaderless(healthy_cluster())), sites=(("a", "a.test"), ("b", "b.test")))
-    assert decide(state).reason == "RecoveryRejected"
+    state = want(leaderless(healthy_cluster()), sites=(("a", "a.test"), ("b", "b.test")))
+    assert "other sites" in refusal(with_request(state))
+
+
+def test_isolated_members_wait_for_a_request_that_names_the_survivor() -> None:
+    plan = decide(isolated())
+    assert (plan.action, "kubectl raftkeeper recover x" in plan.message) == (None, True)
+    assert "already isolated" in refusal(with_request(isolated()))
 
 
 def test_pod_that_predates_the_isolation_is_restarted_and_its_log_is_not_trusted() -> None:
@@ -103,7 +96,9 @@ def test_pod_that_predates_the_isolation_is_restarted_and_its_log_is_not_trusted
 
 
 def test_nothing_is_recovered_while_the_members_are_stopping_for_the_restore() -> None:
-    assert decide(want(isolated(), hibernate=True)).reason == "Hibernating"
+    state = want(isolated(), hibernate=True)
+    assert decide(state).reason == "Hibernating"
+    assert "spec.hibernate" in refusal(with_request(state, "x-1"))
 
 
 def test_claim_that_awaits_its_copy_is_not_deleted() -> None:
@@ -111,65 +106,73 @@ def test_claim_that_awaits_its_copy_is_not_deleted() -> None:
     assert decide(change_volume(state, "data-x-0", unbound=True)).reason == "Hibernated"
 
 
-def test_most_recent_usable_log_survives_even_if_the_request_is_withdrawn() -> None:
-    assert survivor_of(isolated()) == "x-1"
-    assert survivor_of(want(isolated(), force_quorum=None)) == "x-1"
-    assert survivor_of(change_node(isolated(), "x-1", corruption="marked")) == "x-2"
-    assert survivor_of(change_node(isolated(), "x-1", diverged="digest")) == "x-2"
-    assert survivor_of(emptied(isolated(), "x-1")) == "x-2"
-    observer = make_node(4, config=isolated().previous.members, last_term=9)
-    assert survivor_of(add_pod(isolated(), make_pod("x-observer-0", observer))) == "x-1"
+def test_most_recent_usable_log_is_proposed() -> None:
+    assert proposed_survivor(isolated()) == "x-1"
+    assert proposed_survivor(change_node(isolated(), "x-1", corruption="marked")) == "x-2"
+    assert proposed_survivor(change_node(isolated(), "x-1", diverged="digest")) == "x-2"
+    assert proposed_survivor(emptied(isolated(), "x-1")) == "x-2"
+    assert proposed_survivor(with_observer(isolated(), last_term=1)) == "x-1"
+    assert proposed_survivor(add_pod(isolated(), make_pod("x-observer-0", None))) == "x-1"
 
 
 def test_copies_from_before_and_after_an_earlier_recovery_can_be_recovered() -> None:
-    order = RecoveryOrder(1, f"x-0{SUFFIX}")
-    state = change_nodes(isolated(order=order, isolated_epoch=2), cluster_id="earlier")
-    assert survivor_of(state) == "x-1"
-    assert survivor_of(change_node(state, "x-0", cluster_id=CLUSTER_ID, recovery_epoch=1)) == "x-0"
+    state = change_nodes(isolated(order=RecoveryOrder.completed(1)), cluster_id="earlier")
+    assert proposed_survivor(state) == "x-1"
+    assert (
+        proposed_survivor(change_node(state, "x-0", cluster_id=CLUSTER_ID, recovery_epoch=1))
+        == "x-0"
+    )
 
 
-def test_epoch_exceeds_those_on_the_volumes() -> None:
-    action = decide(change_nodes(isolated(), recovery_epoch=4)).action
-    assert isinstance(action, StartRecovery)
-    assert action.epoch == 5
+def without_status(state: ObservedState) -> ObservedState:
+    """Return the state with a fourth pod that only its StatefulSet knows of."""
+    return change_stateful_set(replace(state, previous=PreviousStatus()), "x", replicas=4)
 
 
 @pytest.mark.parametrize(
     ("state", "text"),
     [
-        (break_pod(isolated(), "x-0"), "waiting for x-0"),
-        (drop_pod(isolated(), "x-0"), "waiting for x-0"),
-        (change_node(isolated(), "x-0", config=()), "waiting for x-0"),
+        (break_pod(isolated(), "x-0"), "x-0 may have a more recent log"),
+        (drop_pod(isolated(), "x-0"), "x-0 may have a more recent log"),
+        (change_node(isolated(), "x-0", config=()), "x-0 may have a more recent log"),
+        (without_status(isolated()), "x-3 may have a more recent log"),
         (change_node(isolated(), "x-0", cluster_id="other"), "different ensembles"),
         (change_nodes(isolated(), cluster_id="other"), "different ensembles"),
         (emptied(isolated(), "x-0", "x-1"), "only 1 of 3"),
-        (change_nodes(isolated(), corruption="marked"), "empty or corrupt"),
+        (with_observer(emptied(isolated(), "x-0", "x-1"), last_term=1), "only 1 of 3"),
+        (with_observer(isolated(), last_term=9), "it is behind x-observer-0"),
+        (change_nodes(isolated(), corruption="marked"), "it is corrupt"),
     ],
 )
-def test_doubtful_choice_is_left_to_the_administrator(state: ObservedState, text: str) -> None:
-    plan = decide(state)
-    assert (plan.action, plan.reason, text in plan.message) == (None, "VolumesRestored", True)
-    assert survivor_of(requested(state, "x-2")) == "x-2"
+def test_doubtful_choice_takes_its_own_consent(state: ObservedState, text: str) -> None:
+    assert not proposed_survivor(state)
+    assert text in refusal(with_request(state, "x-2"))
+    action = decide(with_request(state, "x-2", accepts_older_copy=True)).action
+    assert isinstance(action, StartRecovery)
+    assert action.survivor == f"x-2{SUFFIX}"
 
 
 @pytest.mark.parametrize(
-    "state",
+    ("state", "survivor"),
     [
-        change_node(isolated(), "x-1", corruption="marked"),
-        break_pod(change_nodes(isolated(), corruption="marked"), "x-0"),
-        emptied(isolated(), "x-1"),
-        break_pod(isolated(), "x-1"),
+        (change_node(isolated(), "x-1", corruption="marked"), "x-1"),
+        (break_pod(change_nodes(isolated(), corruption="marked"), "x-0"), "x-1"),
+        (change_nodes(isolated(), diverged="digest"), "x-1"),
+        (emptied(isolated(), "x-1"), "x-1"),
+        (break_pod(isolated(), "x-1"), "x-1"),
+        (isolated(outdated_pods=frozenset({"uid-x-1"})), "x-1"),
+        (with_observer(isolated(), last_term=9), "x-observer-0"),
     ],
 )
-def test_unusable_survivor_is_rejected(state: ObservedState) -> None:
-    plan = decide(requested(state, "x-1"))
-    assert (plan.action, "and x-1 is not" in plan.message) == (None, True)
+def test_unusable_survivor_is_rejected(state: ObservedState, survivor: str) -> None:
+    why = refusal(with_request(state, survivor, accepts_older_copy=True))
+    assert f"{survivor} cannot be the survivor" in why or "no pod has reported a usable copy" in why
 
 
 def test_moved_survivor_gets_its_new_address_first() -> None:
     state = change_nodes(isolated(), config=(make_member(1, "x-0", address="x-0.old:2888"),))
-    assert survivor_of(state) == "x-1"
-    assert not isinstance(decide(want(state, revision="v2")).action, StartRecovery)
+    assert proposed_survivor(state) == "x-1"
+    assert "new addresses" in refusal(with_request(want(state, revision="v2"), "x-1"))
 
 
 def test_empty_volumes_do_not_become_a_new_ensemble() -> None:

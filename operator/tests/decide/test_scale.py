@@ -126,10 +126,11 @@ def test_volume_of_a_current_member_blocks_scale_up() -> None:
     assert (plan.action, plan.reason) == (None, "VolumeInUse")
 
 
-def test_scale_up_deletes_a_leftover_volume_of_another_ensemble() -> None:
+def test_scale_up_keeps_a_leftover_volume_of_another_ensemble() -> None:
     """The volume's member ID matches a current member, but IDs are unique only within one ensemble."""
-    state = add_volume(GROWING, make_volume("x-3", 2, cluster_id="other"))
-    assert decide(state).action == DeleteVolume("data-x-3", "uid-data-x-3")
+    state = add_volume(GROWING, make_volume("x-3", 2, cluster_id="other", retired_ms=1))
+    plan = decide(state)
+    assert (plan.action, plan.reason) == (None, "VolumeRetained")
 
 
 def test_empty_pod_is_added_as_a_learner() -> None:

@@ -10,8 +10,9 @@ from tests.decide.states import (
     healthy_cluster,
     leaderless,
     make_node,
+    proposed_survivor,
+    with_request,
 )
-from tests.decide.test_recovery import with_request
 
 from raftkeeper_operator.decide.plan import StartRecovery
 from raftkeeper_operator.decide.rules import decide
@@ -61,7 +62,8 @@ def test_blocked_election_is_reported_and_can_be_recovered(
     phase, conditions = evaluate_cluster(state, plan)
     assert phase == "QuorumLost"
     assert ("RecoveryRequired", "True", "LogTruncated", plan.message) in conditions
-    started = decide(with_request(state))
+    assert proposed_survivor(state) == ("" if is_down else survivor)
+    started = decide(with_request(state, survivor, accepts_older_copy=is_down))
     assert isinstance(started.action, StartRecovery)
     assert started.target == survivor
 
@@ -96,5 +98,5 @@ def test_recovery_is_rejected_if_truncation_is_not_what_prevents_a_leader(
     state: ObservedState,
 ) -> None:
     assert decide(state).reason != "LogTruncated"
-    plan = decide(with_request(state))
+    plan = decide(with_request(state, "x-1", accepts_older_copy=True))
     assert (plan.action, plan.reason) == (None, "RecoveryRejected")

@@ -2,7 +2,7 @@
 
 import pytest
 from tests.fake_api.objects import ApiError, Object
-from tests.flow.test_flow import KEY, World, world
+from tests.flow.test_flow import KEY, STEPS_MAX, World, world
 
 __all__ = ["world"]
 
@@ -22,6 +22,8 @@ async def test_only_the_first_pod_mounts_the_backup_during_a_restore(
     await world.controllers.tick()
     await world.settle()
     assert world.cluster()["status"]["ready"] == "3/3"
+    conditions = {one["type"]: one for one in world.cluster()["status"]["conditions"]}
+    assert "Remove bootstrap.restore" in conditions["SpecAccepted"]["message"]
     created = world.controllers.created_pods
     assert [mounts_backup(pod) for pod in created] == [True, False, False, False]
     assert created[0]["metadata"]["name"] == created[-1]["metadata"]["name"]
@@ -57,9 +59,15 @@ async def test_forced_recovery_updates_addresses_after_a_domain_change(
     await world.controllers.tick()
     await world.run_until("the membership has the addresses zoo-0.zoo-members.ns.svc.cluster.local")
     world.failed_voters = 3
-    world.want(recovery={"forceQuorum": {"epoch": 1, "acknowledgeDataLoss": True}})
+    step = world.start("")
+    for _ in range(STEPS_MAX):
+        if "proposedSurvivor" in world.cluster()["status"]["recovery"]:
+            break
+        await world.controllers.tick()
+        await step(KEY)
+    world.request_recovery("zoo-0")
     await world.settle()
-    assert world.keepers.recovery_epoch == 1
+    assert world.keepers.recovery_epoch
     assert [row.address.partition(".svc.")[2] for row in world.keepers.rows] == [
         "new.test:2888"
     ] * 3
@@ -126,19 +134,22 @@ async def test_restored_namespace_is_recovered_once_for_each_declared_restore(
     world.want(replicas=replicas)
     await world.settle("")
     await world.controllers.restore_namespace()
-    request = {"epoch": 1, "restoredEpoch": 1, "acknowledgeDataLoss": True}
-    world.want(recovery={"forceQuorum": request | {"survivor": "zoo-7"}})
-    await world.run_until("zoo-7 is not")
-    await world.controllers.tick()
-    await world.run_until("zoo-7 is not")
+    await world.settle("")
+    requests = [world.request_recovery()]
+    await world.run_until("to choose the copy to keep")
     assert "leader" not in world.cluster()["status"]
-    world.want(recovery={"forceQuorum": request})
+    world.request_recovery("zoo-7")
+    await world.run_until("to choose the copy to keep")
+    assert world.recovery_answer() == "Refused"
+    requests.append(world.request_recovery("zoo-0"))
     await world.settle()
-    assert (world.keepers.recovery_epoch, len(world.keepers.voters())) == (1, replicas)
+    epoch = world.keepers.recovery_epoch
+    assert (bool(epoch), len(world.keepers.voters())) == (True, replicas)
     assert not any("listen" in node.bootstrap for node in world.keepers.nodes.values())
 
-    await world.controllers.restore_namespace()
-    await world.settle("")
-    world.want(recovery={"forceQuorum": request | {"epoch": 2}})
-    await world.settle("")
-    assert world.keepers.recovery_epoch == 1, "the earlier declaration was applied again"
+    for request in requests:
+        world.annotate(request)
+        await world.controllers.restore_namespace()
+        await world.settle("")
+        assert world.recovery_answer() == "Refused"
+    assert world.keepers.recovery_epoch == epoch, "the earlier request was applied again"

@@ -82,15 +82,21 @@ async def test_restoring_the_labels_resolves_a_name_conflict(world: World) -> No
     assert world.controllers.of("services")["zoo"]["metadata"]["ownerReferences"]
 
 
-async def test_recreated_cluster_does_not_repeat_a_restore_that_was_finished_as_advised(
+async def test_recreated_cluster_keeps_the_fence_and_does_not_repeat_the_recovery(
     world: World,
 ) -> None:
     world.controllers.now_ms -= 24 * 3_600_000  # new certificates must not be in the future
     world.failed_voters = 3
     await world.settle("")
-    request = {"epoch": 1, "restoredEpoch": 1, "acknowledgeDataLoss": True}
-    world.want(recovery={"forceQuorum": request})
+    world.request_recovery()
+    await world.run_until("to choose the copy to keep")
+    request = world.request_recovery("zoo-2")
     await world.settle("")
-    await delete_and_apply(world, recovery={"forceQuorum": request | {"restoredEpoch": 0}})
+    epoch = world.keepers.recovery_epoch
+    await delete_and_apply(world)
+    world.annotate(request)
     await world.settle("")
-    assert world.keepers.recovery_epoch == 1
+    assert (world.keepers.recovery_epoch, world.recovery_answer()) == (epoch, "Refused")
+    assert {node.bootstrap["recovery"] for node in world.keepers.nodes.values()} == {
+        f"{epoch}@nobody:1"
+    }

@@ -20,6 +20,7 @@ from raftkeeper_operator.act.action_context import Clients
 from raftkeeper_operator.act.executor import Executor
 from raftkeeper_operator.act.failpoints import ANNOTATION, Failpoints
 from raftkeeper_operator.api import labels
+from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.app.reconciler import ClusterReconciler
 from raftkeeper_operator.clients.keeper import KeeperClient, open_session
 from raftkeeper_operator.clients.kube import Kube
@@ -145,6 +146,23 @@ class World:
         body["spec"] = {**body["spec"], **spec}
         body["metadata"]["generation"] += 1
         self.api.objects.touch(("raftkeeperclusters", *KEY))
+
+    def request_recovery(self, survivor: str = "") -> str:
+        """Request a recovery from `survivor`, or else the isolation, with the status's token. Return the request."""
+        body = self.cluster()
+        token = body["status"]["recovery"]["token"]
+        return self.annotate(RecoveryRequest(body["metadata"]["uid"], token, survivor).text)
+
+    def annotate(self, request: str) -> str:
+        self.cluster()["metadata"].setdefault("annotations", {})[labels.RECOVER] = request
+        self.api.objects.touch(("raftkeeperclusters", *KEY))
+        return request
+
+    def recovery_answer(self) -> str:
+        """Return the result of the last request for a recovery, after checking that its annotation is gone."""
+        body = self.cluster()
+        assert labels.RECOVER not in body["metadata"].get("annotations", {})
+        return str(next(r["result"] for r in body["status"]["requests"] if r["name"] == "recover"))
 
 
 def client_ports(ports: list[Object]) -> set[int]:
@@ -457,7 +475,6 @@ async def test_switching_to_retain_while_hibernated_preserves_volumes(world: Wor
 async def test_forced_recovery_completes_despite_operator_crashes(world: World) -> None:
     await world.settle("")
     world.failed_voters = 3
-    survivor = f"zoo-2.zoo-members.{SPACE}.svc.cluster.local:2888"
     await world.controllers.lose_disk("zoo-0")
     await world.controllers.lose_disk("zoo-1")
     step = world.start("")
@@ -470,19 +487,21 @@ async def test_forced_recovery_completes_despite_operator_crashes(world: World) 
     assert status["recovery"]["proposedSurvivor"] == "zoo-2"
     assert status["clusterId"] == "c" * 32
 
-    force = {"epoch": 1, "acknowledgeDataLoss": True}
-    world.want(recovery={"forceQuorum": force})
+    world.request_recovery("zoo-2")
     await world.settle()
     assert sorted(row.id for row in world.keepers.rows) == [4, 5, 6]
     assert {row.role for row in world.keepers.rows} == {"voter"}
     status = world.cluster()["status"]
-    assert status["clusterId"] == f"{1:032x}"
-    assert status["recovery"] == {"observedEpoch": 1, "order": f"1@{survivor}"}
+    epoch = world.keepers.recovery_epoch
+    assert status["clusterId"] == f"{epoch:032x}"
+    recorded = {"phase": "Completed", "epoch": epoch, "survivor": "zoo-2"}
+    assert recorded.items() <= status["recovery"].items()
+    assert world.recovery_answer() == "Accepted"
     conditions = {c["type"]: c for c in status["conditions"]}
     assert conditions["RecoveryRequired"]["status"] == "False"
     bootstrap = world.api.objects.get(("configmaps", SPACE, "zoo-bootstrap"))["data"]
-    assert bootstrap["recovery"] == f"1@{survivor}"
-    assert (bootstrap["cluster-id"], bootstrap["join"]) == (f"{1:032x}", "true")
+    assert bootstrap["recovery"] == f"{epoch}@nobody:1"
+    assert (bootstrap["cluster-id"], bootstrap["join"]) == (f"{epoch:032x}", "true")
 
 
 @pytest.mark.slow

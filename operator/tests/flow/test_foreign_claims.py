@@ -165,9 +165,9 @@ async def test_copy_does_not_block_a_forced_recovery(world: World) -> None:
         await world.controllers.lose_disk(pod)
     await world.controllers.tick()
     await world.run_until("permanently lost")
-    world.want(recovery={"forceQuorum": {"epoch": 1, "acknowledgeDataLoss": True}})
+    world.request_recovery("zoo-2")
     await world.settle("")
-    assert world.keepers.recovery_epoch == 1
+    assert world.keepers.recovery_epoch
     assert_unchanged(world, claim)
 
 

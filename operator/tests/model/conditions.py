@@ -30,6 +30,9 @@ def check_conditions(world: "World", state: ObservedState, plan: Plan) -> None:
         # clients. The predicate would disagree with that, so skip cluster ID mismatches.
         if known is None or status == "Unknown" or reason == Reason.CLUSTER_ID_MISMATCH:
             continue
+        if world.is_isolated or reason == Reason.RECOVERING:
+            # Members that have not been restarted yet may still serve.
+            continue
         if reason in {Reason.IMPORTING, Reason.IMPORT_FAILED}:  # checked in tests/model/imports.py
             continue
         predicate, true_only = known
@@ -87,10 +90,8 @@ def _disks_intact(world: "World") -> bool:
 
 
 def _needs_recovery(world: "World") -> bool:
-    """Return whether no leader is serving and a forced recovery is either needed or still in progress."""
-    facts = Facts(world.observe())
-    is_ordered = facts.order is not None and facts.recovered_epoch < facts.order.epoch
-    return not _serves(world) and (is_ordered or world.majority_is_gone())
+    """Return whether no leader is serving, and a forced recovery is needed or has stalled."""
+    return not _serves(world) and (world.is_recovering or world.majority_is_gone())
 
 
 PREDICATES = {

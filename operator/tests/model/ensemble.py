@@ -34,6 +34,8 @@ class Disk:
     term: int = 0
     last_index: int = 0
     """The index of the last entry on this disk. The ensemble appends one entry per tick."""
+    has_old_data: bool = False
+    """Whether the node has moved a member's data aside for a forced recovery, and has not joined since."""
 
 
 class ModelEnsemble:

@@ -6,6 +6,7 @@ from tests.model.ensemble import InvariantViolation, Rejected
 from tests.model.kubernetes import OBSERVER_SET, ModelClaim, ModelPod, corruption_reason
 
 from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.recovery_requests import Answer
 from raftkeeper_operator.observe.ensemble import Member
 
 if TYPE_CHECKING:
@@ -26,6 +27,20 @@ def check_removal(world: "World", member: Member) -> None:
         raise InvariantViolation(
             f"member {member.id} of {member.pod} is removed although its disk is intact"
         )
+
+
+def check_claims_remain(world: "World", member: Member) -> None:
+    """Check that no claim of a member that is being added or promoted is terminating."""
+    for kind in ("data", "log"):
+        claim = world.kube.claims.get(f"{kind}-{member.pod}")
+        if claim is not None and claim.terminating:
+            raise InvariantViolation(f"{member.pod} joins on terminating claim {claim.name}")
+
+
+def check_answer(world: "World", request: str, answer: Answer) -> None:
+    """Check that a request is reported as accepted only if it was carried out."""
+    if answer.result == "Accepted" and request not in world.carried_out:
+        raise InvariantViolation(f"{request} is reported as accepted, but was not carried out")
 
 
 def check_roles(world: "World") -> None:
@@ -83,7 +98,8 @@ def is_intact(world: "World", member: Member) -> bool:
 def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
     """Check that deleting a volume is safe.
 
-    The volume must not belong to a member, and the retention policy must allow the deletion.
+    The volume must hold neither a member nor data that a forced recovery has replaced. The retention policy must
+    allow the deletion.
     """
     ensemble = world.ensemble
     named = {member.id for member in ensemble.members}
@@ -93,6 +109,11 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
         disks = [other.disk for other in world.kube.claims.values() if not other.is_log]
         matching = [disk for disk in disks if disk.incarnation == claim.written_by]
         disk = matching[0] if matching else disk
+    is_replaced = bool(disk.member_id) and disk.cluster_id != ensemble.cluster_id
+    if (is_replaced or disk.has_old_data) and not world.deleting:
+        if late:
+            raise Rejected("the volume belongs to another ensemble")
+        raise InvariantViolation(f"volume {claim.name} is deleted with data from before a recovery")
     if disk.member_id in named and disk.cluster_id == ensemble.cluster_id:
         if late:
             raise Rejected("the volume belongs to a member")
@@ -115,7 +136,7 @@ def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> N
     if not claim.bound:
         return
     bootstrap = world.kube.bootstrap or {"open": "true", "cluster_id": ""}
-    if claim.disk.member_id:
+    if claim.disk.member_id or claim.disk.has_old_data:
         problem = (
             f"volume {claim.name} is discarded although it holds member {claim.disk.member_id}"
         )

@@ -53,6 +53,7 @@ class ModelClaim:
     """Whether the claim is bound, which happens when its pod is scheduled."""
     label_member: int = 0
     label_cluster: str = ""
+    label_recovery: str = ""
     retired_ms: int = 0
     terminating: bool = False
     lost_since_ms: int = 0
@@ -106,6 +107,8 @@ class ModelPod:
     """The initial member list that the container started with, or '' if it may not bootstrap."""
     order: str = ""
     """The forced recovery request (`ensemble.recovery`) that the container read when it started."""
+    is_isolated: bool = False
+    """Whether the container started with its client and peer ports on loopback."""
     allowed_zones: tuple[str, ...] = ()
 
 
@@ -130,6 +133,8 @@ class ModelKubernetes:
     """Revisions that request more resources than any node has."""
     full_zones: set[str] = field(default_factory=set)
     """Zones whose nodes accept no more pods. Running pods stay."""
+    slow_pods: set[str] = field(default_factory=set)
+    """Names of the pods that do not start, as when a volume is not attached. Running pods stay."""
     log_volumes: bool = False
     classes: frozenset[str] = frozenset({"", "fast"})
     """The storage classes that exist. The default class is ''."""
@@ -252,9 +257,12 @@ class ModelKubernetes:
         for claim in self.claims_of(pod):
             if claim is not None:
                 claim.bound, claim.zone = True, pod.zone
+        pod.scheduled_ms = pod.scheduled_ms or now_ms
+        if pod.name in self.slow_pods:
+            pod.runnable_since_ms = 0
+            return
         if not pod.runnable_since_ms:
             pod.runnable_since_ms = now_ms
-        pod.scheduled_ms = pod.scheduled_ms or now_ms
         if pod.revision in self.bad_revisions:
             return
         pod.running = True
@@ -264,6 +272,7 @@ class ModelKubernetes:
         if self.bootstrap is not None and self.bootstrap["open"] == "true":
             pod.may_bootstrap = self.bootstrap["members"]
         pod.order = self.bootstrap["recovery"] if self.bootstrap is not None else ""
+        pod.is_isolated = self.bootstrap is not None and bool(self.bootstrap["isolated"])
 
     # Effects of the operator's actions
 

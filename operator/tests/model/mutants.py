@@ -155,12 +155,70 @@ def _shrink_while_a_member_is_down(run: Run) -> None:
     run.step()
 
 
+def _recover_from_lost_majority(run: Run) -> None:
+    run.move("lose many", 0)
+    run.work(8)
+
+
+def _recover_isolated_members(run: Run, slow_pods: set[str]) -> None:
+    """Recover from x-0, after which the given pods take a long time to start."""
+    run.isolate()
+    run.work(16)
+    run.force("x-0")
+    run.step()
+    run.world.kube.slow_pods = slow_pods
+    run.work(40)
+
+
+def _recover_while_a_copy_is_behind(run: Run) -> None:
+    run.isolate()
+    run.work(16)
+    run.world.kube.claims["data-x-0"].disk.last_index -= 5
+    run.work(1)
+    run.force("x-0")
+
+
+def _request_while_a_majority_is_down(run: Run) -> None:
+    run.world.kube.slow_pods = {"x-0", "x-1"}
+    run.move("crash", 0)
+    run.move("crash", 1)
+    run.work(3)
+    run.force("x-2", accepts_older_copy=True)
+    run.work(3)
+
+
+def _repeat_a_refused_request(run: Run) -> None:
+    for request in (lambda: run.force("x-2"), run.force):
+        request()
+        run.work(4)
+    _recover_from_lost_majority(run)
+    run.move("old request", 0)
+    run.work(3)
+
+
+def _recreate_before_the_others_have_started(run: Run) -> None:
+    _recover_isolated_members(run, {"x-1", "x-2"})
+    run.delete_and_apply_again()
+
+
+def _delete_the_claim_of_a_new_pod(run: Run) -> None:
+    _grow_until(run, lambda: getattr(run.world.kube.pods.get("x-3"), "running", False))
+    run.world.kube.claims["data-x-3"].terminating = True
+
+
 SCRIPTS: dict[str, Callable[[Run], None]] = {
     "upgrade": lambda run: want(run.world, revision="v2"),
     "full nodes": _keep_a_member_unschedulable,
     "shrink": _shrink_while_a_member_is_down,
     "lost learner": _lose_the_node_of_a_learner,
     "regrow": _grow_onto_an_unused_retired_volume,
+    "lost majority": _recover_from_lost_majority,
+    "late pods": lambda run: _recover_isolated_members(run, {"x-1", "x-2"}),
+    "older copy": _recover_while_a_copy_is_behind,
+    "majority down": _request_while_a_majority_is_down,
+    "old request": _repeat_a_refused_request,
+    "recreated": _recreate_before_the_others_have_started,
+    "terminating claim": _delete_the_claim_of_a_new_pod,
 }
 """Scenarios that start with three healthy members, and that too few seeds generate."""
 

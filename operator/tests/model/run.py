@@ -13,10 +13,10 @@ from tests.model.losses import intact_voters
 from tests.model.releases import fitting, is_compatible, level_of
 from tests.model.world import World, want
 
+from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.app.failure_tracker import FailureTracker
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import FinishDeletion, Plan
-from raftkeeper_operator.observe.desired_state import ForceQuorum
 from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedState
 from raftkeeper_operator.report.action_report import Report, Result
 
@@ -49,13 +49,12 @@ RECOVERY_KINDS = (
     *("step",) * 8,
     *("tick",) * 8,
     *("die", "stale", "late", "crash", "delete pod", "lose volume", "zone", "spec", "lose change"),
-    *("lose many", "lose many", "force", "force", "restore disk", "restore disk"),
+    *("lose many", "lose many", "force", "force", "force", "restore disk", "restore disk"),
+    *("work",) * 8,
+    *("isolate", "slow pod", "slow pod", "delete claim"),
+    *("apply again", "restore namespace", "old request", "old request"),
 )
-"""The events for scenarios with permanent quorum loss.
-
-These events never recreate the cluster. Recreating it would delete the recovery record, which keeps old disks from
-rejoining.
-"""
+"""The events for scenarios with forced recoveries."""
 
 SPECS: tuple[dict[str, object], ...] = (
     {"replicas": 1},
@@ -133,6 +132,13 @@ class Run:
             self.world.report(state, plan)
         return plan
 
+    def work(self, steps: int) -> None:
+        """Run some reconciles, and let time pass whenever the operator has nothing to do."""
+        for _ in range(steps):
+            self.step()
+            if not self.acted:
+                self.world.tick()
+
     def step_late(self, age: int) -> None:
         """Execute an action based on an old observation, simulating an operator that was paused."""
         if self.seen:
@@ -171,6 +177,8 @@ class Run:
         match kind:
             case "step":
                 self.step()
+            case "work":
+                self.work(number % 12)
             case "die":
                 self.step(dies=True)
             case "late":
@@ -192,7 +200,15 @@ class Run:
             case "restore disk" if world.lost_disks:
                 self._restore_disk(sorted(world.lost_disks)[number % len(world.lost_disks)])
             case "force":
-                self.force(min(number % 3, 1), self._choose_survivor(number))
+                self.force(self._choose_survivor(number), accepts_older_copy=number % 8 == 0)
+            case "isolate":
+                self.isolate()
+            case "old request" if world.requests:
+                self._apply_old_request(world.requests[number % len(world.requests)])
+            case "slow pod" if pods:
+                world.kube.slow_pods ^= {pods[number % len(pods)].name}
+            case "delete claim":
+                self._delete_claim_of_new_pod(number)
             case "zone":
                 world.kube.zones_down ^= {"abcd"[number % 4]}
             case "apply again":
@@ -265,6 +281,16 @@ class Run:
         claim.terminating = True
         world.kube.stop(world.kube.pods[name])
 
+    def _delete_claim_of_new_pod(self, number: int) -> None:
+        """Delete the claim of a running pod that has no vote. Kubernetes keeps it until the pod is gone."""
+        world = self.world
+        members = (*world.ensemble.members, *(world.ensemble.before or [()])[0])
+        voting = {member.incarnation for member in members if member.votes}
+        claims = [world.claim_of(pod) for pod in world.kube.pods.values() if pod.running]
+        claims = [claim for claim in claims if claim.disk.incarnation not in voting]
+        if claims and world.ensemble.serves() and not world.is_recovering:
+            claims[number % len(claims)].terminating = True
+
     def _count_intact(self) -> int:
         """Return the number of voters with intact disks."""
         world = self.world
@@ -329,22 +355,47 @@ class Run:
             world.taken_down.discard(pod.name)
 
     def _is_recovering(self) -> bool:
-        order = Facts(self.world.observe()).order
-        return order is not None and self.world.ensemble.recovery_epoch < order.epoch
+        facts = Facts(self.world.observe())
+        return facts.is_isolated or facts.is_recovering or self.world.kube.bootstrap is None
 
     def _choose_survivor(self, number: int) -> str:
         """Return the survivor to name in a forced recovery request: a pod name, or '' for automatic selection."""
         pods = sorted(self.world.kube.pods)
         return pods[number % len(pods)] if pods and number % 4 == 0 else ""
 
-    def force(self, by: int = 1, survivor: str = "") -> None:
-        """Request a forced recovery with data loss acknowledged.
+    def force(self, survivor: str = "", *, accepts_older_copy: bool = False) -> None:
+        """Request a forced recovery with the token in the status, by default from the proposed survivor."""
+        world = self.world
+        survivor = survivor or world.offer.proposed_survivor or "x-0"
+        self._request(
+            RecoveryRequest(world.uid, world.offer.token or "", survivor, accepts_older_copy)
+        )
 
-        `by` is the amount by which the recovery epoch increases.
-        """
-        facts = Facts(self.world.observe())
-        epoch = max(facts.order.epoch if facts.order else 0, facts.recovered_epoch) + by
-        want(self.world, force_quorum=ForceQuorum(epoch, survivor, acknowledged=True))
+    def isolate(self) -> None:
+        """Request the isolation that precedes a restore of all volumes, if there is an ensemble to restore."""
+        world = self.world
+        if world.previous.cluster_id:
+            self._request(RecoveryRequest(world.uid, world.offer.token or ""))
+
+    def _request(self, request: RecoveryRequest) -> None:
+        world = self.world
+        world.request = world.consent = request.text
+        world.requests.append(request.text)
+
+    def _apply_old_request(self, request: str) -> None:
+        """Apply a manifest that has an earlier request. One that the operator has never read still has its consent."""
+        world = self.world
+        if not world.request:
+            world.request = request
+            is_unread = request not in world.answered | world.carried_out and world.uid in request
+            world.consent = request if is_unread else ""
+
+    def _follow_recovery_advice(self) -> None:
+        """Request the recovery that the status offers, from the most recent copy."""
+        world = self.world
+        best = next((copy for copy in world.offer.copies if copy.can_survive), None)
+        if best is not None and not world.request and not world.offer.waiting_for:
+            self.force(best.pod, accepts_older_copy=bool(best.warning))
 
     # Checking that the cluster converges
 
@@ -354,6 +405,7 @@ class Run:
         world.kube.zones_down.clear()
         world.kube.full_zones.clear()
         world.kube.cordoned.clear()
+        world.kube.slow_pods.clear()
         world.lose_change = False
         world.unreachable_ticks = 0
         can_roll_back = world.revisions.good and self.can_start(world.revisions.good)
@@ -375,11 +427,7 @@ class Run:
                 # The upgrade is stuck even though the requested revision can start. Request a new revision that
                 # supports the leader's feature level.
                 want(world, revision=fitting(self.leaders_level(), steps + 10))
-            if (
-                plan.reason in {"PermanentQuorumLoss", "RecoveryRejected"}
-                and world.majority_is_gone()
-            ):
-                self.force()
+            self._follow_recovery_advice()
             # After a rollback, the cluster no longer runs the revision in the spec. Request a new revision, so that
             # the cluster can converge.
             if plan.reason == "RolledBack":
@@ -442,8 +490,13 @@ class Run:
         if world.kube.budget not in {None, world.desired.replicas - (not world.desired.site)}:
             raise InvariantViolation(f"the budget keeps {world.kube.budget} pods")
         retained = world.desired.when_scaled == "Retain"
-        kept = world.kube.claims.values()
-        claims = sorted(c.name for c in kept if not (retained and c.retired_ms))
+        # A claim from before a forced recovery is retained under every policy.
+        claims = sorted(
+            claim.name
+            for claim in world.kube.claims.values()
+            if not claim.retired_ms
+            or not (retained or claim.label_cluster not in {"", world.ensemble.cluster_id})
+        )
         kinds = ("data", "log") if world.kube.log_volumes else ("data",)
         if claims != sorted(f"{kind}-{pod}" for pod in wanted for kind in kinds):
             raise InvariantViolation(f"volumes {claims} for {wanted}")

@@ -72,9 +72,9 @@ def test_healthy_cluster_drains_one_voter_at_a_time_without_the_operator() -> No
     assert not old & {pod.uid for pod in world.kube.pods.values()}
 
 
-def test_ignored_recovery_request_is_not_revived_by_a_restore() -> None:
+def test_refused_recovery_request_is_not_revived_by_a_restore() -> None:
     run = play(decide, World(first_desired(3, ())), [*reconcile(14), ("force", 1)])
-    for move in [("lose many", 0), ("restore namespace", 0), *reconcile(12)]:
+    for move in [("lose many", 0), ("restore namespace", 0), ("old request", 0), *reconcile(14)]:
         run.move(*move)
     assert run.step().reason == "PermanentQuorumLoss"
     run.converge()

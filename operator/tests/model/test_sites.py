@@ -111,11 +111,13 @@ def test_site_that_is_cut_off_changes_nothing_and_suggests_no_recovery() -> None
     west = sites.worlds[WEST]
     pods = [pod.uid for pod in west.running()]
     want(west, revision="v2", replicas=0)
-    sites.runs[WEST].force()
-    west.deleting = True
-    assert reasons(sites, 100)[WEST] == "RecoveryRejected"
-    want(west, force_quorum=None)
     assert reasons(sites)[WEST] == "SiteIsolated"
+    for request in (sites.runs[WEST].force, sites.runs[WEST].isolate):
+        request()
+        assert "the other sites may have a quorum" in sites.runs[WEST].step().message
+        assert reasons(sites)[WEST] == "SiteIsolated"
+    west.deleting = True
+    assert reasons(sites, 100)[WEST] == "SiteIsolated"
     assert [pod.uid for pod in west.running()] == pods
 
 

@@ -32,10 +32,10 @@ ZONES = ("a", "b", "c", "d")
 def observe(world: "World") -> ObservedState:
     """Return the current observed state."""
     kube = world.kube
-    responds = world.ensemble.serves() and not world.unreachable_ticks
+    responds = world.ensemble.serves() and not world.unreachable_ticks and not world.is_isolated
     return ObservedState(
         world.now_ms,
-        "uid-x",
+        world.uid,
         "x",
         "ns",
         world.generation,
@@ -58,6 +58,7 @@ def observe(world: "World") -> ObservedState:
         drifted=world.drifted,
         ensemble=_ensemble_with_levels(world) if responds else None,
         live_zones=frozenset({"", *ZONES} - kube.zones_down),
+        recovery_request=world.request,
         previous=world.previous,
     )
 
@@ -78,8 +79,10 @@ def _observe_bootstrap(world: "World") -> BootstrapConfig | None:
         data["members"],
         int(data["opened_ms"]),
         data["cluster_id"],
-        RecoveryOrder.parse(data["recovery"]),
+        RecoveryOrder.parse(data["recovery"] or data["suspended"]),
         frozenset(data["uninformed"].split(",")) - {""},
+        bool(data["isolated"]),
+        data["request"],
     )
 
 
@@ -177,6 +180,7 @@ def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
         storage_class=claim.storage_class,
         unbound=not claim.bound,
         class_error="there is no such class" if world.kube.has_no_class(claim) else "",
+        recovery=claim.label_recovery,
     )
 
 

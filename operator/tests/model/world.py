@@ -9,6 +9,8 @@ from typing import Any
 
 from tests.model.ensemble import Disk, InvariantViolation, ModelEnsemble, Rejected
 from tests.model.invariants import (
+    check_answer,
+    check_claims_remain,
     check_commitment,
     check_deletion,
     check_drain,
@@ -30,10 +32,13 @@ from tests.model.losses import check_survivor, majority_is_gone
 from tests.model.releases import can_interoperate, is_compatible, level_of
 from tests.model.view import observe
 
+from raftkeeper_operator.api.recovery_request import RecoveryRequest
+from raftkeeper_operator.api.status import RecoveryStatus
 from raftkeeper_operator.decide import plan as acts
 from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.finalization import soaking_since_ms
+from raftkeeper_operator.decide.recovery_requests import answer_to_request
 from raftkeeper_operator.decide.version_skew import level_in_use
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Member
@@ -44,6 +49,7 @@ from raftkeeper_operator.observe.observed_state import (
     RecoveryOrder,
     Revisions,
 )
+from raftkeeper_operator.report.cluster_status import recovery_status
 
 TICK_MS = 2_000
 SUFFIX = ".x-members.ns.svc.cluster.local:2888"
@@ -81,6 +87,18 @@ class World:
         self.ensemble = ModelEnsemble()
         self.replaced: list[ModelEnsemble] = []
         """Old ensembles replaced by a forced recovery. None of them may elect a leader again."""
+        self.uid = "uid-x"
+        self.request = ""
+        """The value of the recover annotation."""
+        self.requests: list[str] = []
+        """Every request that was ever made. A manifest in Git, or a backup, can bring any of them back."""
+        self.consent = ""
+        """The request that the administrator has just made, until it is carried out, refused or replaced."""
+        self.carried_out: set[str] = set()
+        """The requests that have led to an isolation or a recovery."""
+        self.answered: set[str] = set()
+        self.offer = RecoveryStatus()
+        """The last status.recovery, from which the administrator builds a request."""
         self.lost_disks: dict[str, Disk] = {}
         """Lost disks, by claim name. They may be restored later."""
         self.revisions = Revisions()
@@ -108,6 +126,16 @@ class World:
         """Whether the test may switch the cluster between releases that have different feature levels."""
         self.level_in_use = 0
         """The feature level with which the ensemble started, or to which the operator has raised it."""
+
+    @property
+    def is_isolated(self) -> bool:
+        return self.kube.bootstrap is not None and bool(self.kube.bootstrap["isolated"])
+
+    @property
+    def is_recovering(self) -> bool:
+        """Whether a forced recovery has been ordered, and its survivor has not applied it yet."""
+        order = RecoveryOrder.parse((self.kube.bootstrap or {}).get("recovery", ""))
+        return order is not None and self.ensemble.recovery_epoch < order.epoch
 
     def tick(self) -> None:
         """Advance the modeled Kubernetes controllers and the ensemble by one tick, without running the operator."""
@@ -149,6 +177,7 @@ class World:
             if not disk.member_id and self.ensemble.leader_id and self.ensemble.before is None:
                 disk.member_id = member_ids.get(disk.incarnation, 0)
                 disk.cluster_id = self.ensemble.cluster_id if disk.member_id else ""
+                disk.has_old_data &= not disk.member_id
                 self.ensemble.up |= {disk.member_id} - {0}
             if disk.member_id and log is not None:
                 log.written_by = disk.incarnation
@@ -162,7 +191,9 @@ class World:
         return min(level_of(pod.revision) for pod in pods) if all_up else 0
 
     def is_operational(self, pod: ModelPod) -> bool:
-        """Return whether the pod's disk is intact and its release is compatible with the ensemble."""
+        """Return whether the pod's node can take part in an ensemble."""
+        if pod.is_isolated:
+            return False
         corruption = corruption_reason(self.claim_of(pod), self.log_of(pod))
         return not corruption and is_compatible(pod.revision, self.level_in_use)
 
@@ -180,16 +211,15 @@ class World:
                 raise InvariantViolation(
                     f"{pod.name} discarded data that belongs to the recovered ensemble"
                 )
-            claim.disk = Disk(incarnation, recovery_epoch=order.epoch)
+            has_old_data = claim.disk.has_old_data or bool(claim.disk.member_id)
+            claim.disk = Disk(incarnation, recovery_epoch=order.epoch, has_old_data=has_old_data)
         elif not claim.disk.member_id:
             claim.disk.recovery_epoch = order.epoch
         else:
-            old = self.ensemble
-            if claim.disk.cluster_id != old.cluster_id:
-                raise InvariantViolation(
-                    f"{pod.name} recovered an ensemble that was already replaced"
-                )
-            self.replaced.append(old)
+            if order.epoch <= self.ensemble.recovery_epoch:
+                raise InvariantViolation(f"{pod.name} repeated a forced recovery")
+            self.replaced.append(self.ensemble)
+            old = next(one for one in self.replaced if one.cluster_id == claim.disk.cluster_id)
             self.ensemble = old.recover_from(claim.disk, order.survivor, order.epoch, incarnation)
 
     def _check_replaced(self) -> None:
@@ -285,7 +315,7 @@ class World:
         self.kube.budget = None
         self.kube.budget_version += 1
         self.revisions = Revisions()
-        self.previous = PreviousStatus()
+        self._replace_object()
         self.taken_down.clear()
         self.restarted_at.clear()
 
@@ -298,9 +328,16 @@ class World:
         for stateful_set in kube.stateful_sets.values():
             stateful_set.uid, stateful_set.observed = kube.fresh("stateful_set"), False
             kube.orphans.add(stateful_set.uid)
-        self.previous = PreviousStatus()
+        self._replace_object()
         self.taken_down.clear()
         self.restarted_at.clear()
+
+    def _replace_object(self) -> None:
+        """Give the RaftKeeperCluster a new UID and no status. Its annotations are copied, but no consent is."""
+        self.uid = self.kube.fresh("uid-x")
+        self.previous = PreviousStatus()
+        self.offer = RecoveryStatus()
+        self.consent = ""
 
     # Building the state that the operator observes
 
@@ -324,6 +361,8 @@ class World:
             if not pod.running or corruption_reason(self.claim_of(pod), self.log_of(pod)):
                 continue
             disk = self.claim_of(pod).disk
+            if not disk.member_id:
+                continue
             for claim in self.kube.claims.values():
                 if claim.uid in {pod.claim_uid, pod.log_uid}:
                     claim.label_member, claim.label_cluster = disk.member_id, disk.cluster_id
@@ -331,13 +370,20 @@ class World:
         ensemble = state.ensemble
         since = old.leaderless_since_ms or self.now_ms
         facts = Facts(state)
+        self.offer = recovery_status(facts, {})
+        if answer := answer_to_request(facts):
+            check_answer(self, state.recovery_request, answer)
+            self.answered.add(state.recovery_request)
+        if answer and self.consent == state.recovery_request:
+            self.consent = ""
         same = old.plan_reason == decided.reason
         self.previous = PreviousStatus(
             cluster_id=facts.cluster_id,
             leaderless_since_ms=0 if ensemble else since,
             members=ensemble.members if ensemble else old.members,
-            recovery_epoch=facts.recovered_epoch,
             order=facts.order,
+            is_isolated=self.offer.phase == "Isolated",
+            answered_request=state.recovery_request if answer else old.answered_request,
             plan_reason=decided.reason,
             plan_since_ms=old.plan_since_ms if same else self.now_ms,
             feature_level=level_in_use(facts),
@@ -426,6 +472,10 @@ class World:
             case acts.AdoptVolume(name, uid, reuse):
                 claim = self.kube.claim_with(name, uid)
                 claim.retired_ms = 0 if reuse else claim.retired_ms
+            case acts.RecordRecovery(name, uid, recovery, cluster_id):
+                claim = self.kube.claim_with(name, uid)
+                claim.label_recovery = recovery
+                claim.label_cluster = claim.label_cluster or cluster_id
             case acts.RemoveVolumeOwner(name, uid):
                 self.kube.claim_with(name, uid).owner_uids = frozenset()
             case acts.ExpandVolume(name, uid, size):
@@ -441,14 +491,20 @@ class World:
                 if incarnation in {member.incarnation for member in members}:
                     return
                 new = Member(self.ensemble.next_id, "learner", address, incarnation, zone)
+                if fresh:
+                    check_claims_remain(self, new)
                 self.ensemble.change(index, [*members, new], adds=True)
             case acts.PromoteLearner(member_id, index):
                 self._check_role(found, member_id, "learner")
+                if fresh:
+                    check_claims_remain(self, found[member_id])
                 members = [replace(m, role="voter") if m.id == member_id else m for m in members]
                 self.ensemble.change(index, members)
             case acts.ReplaceMember(old, new, index):
                 self._check_role(found, old, "voter")
                 self._check_role(found, new, "learner")
+                if fresh:
+                    check_claims_remain(self, found[new])
                 members = [replace(m, role="voter") if m.id == new else m for m in members]
                 self.ensemble.change(index, [m for m in members if m.id != old])
             case acts.RemoveMember(member_id, index):
@@ -475,7 +531,8 @@ class World:
             check_commitment(self, pod)
             check_observer_restart(self, pod)
         self.kube.stop(pod)
-        if not serving:
+        # The administrator has consented to the outage of a forced recovery.
+        if not serving or self.is_isolated or self.is_recovering:
             return
         if member == self.ensemble.leader_id and len(voters) > 1:
             raise InvariantViolation(f"{pod.name} was taken down while it led")
@@ -510,6 +567,14 @@ class World:
             case acts.CloseBootstrap(cluster_id, seen, recovery):
                 self._check_bootstrap(seen)
                 self._write_bootstrap((), cluster_id=cluster_id, recovery=recovery)
+            case acts.IsolateMembers():
+                self._isolate(action, fresh=fresh)
+            case acts.RemoveRecoveryRequest(request):
+                if request != self.request:
+                    raise Rejected("Conflict: annotation")
+                if fresh and request != self.previous.answered_request:
+                    raise InvariantViolation("a request was removed without an answer")
+                self.request = ""
             case acts.StartRecovery():
                 self._start_recovery(action, fresh=fresh)
             case acts.CreateStatefulSet(name, zone, replicas, revision, size, log_size):
@@ -611,25 +676,50 @@ class World:
         existing |= {claim.uid for claim in self.kube.claims.values()}
         if existing - {*action.pods, *action.volumes}:
             raise Rejected("something appeared since the observation")
-        if self.ensemble.view() is not None:
+        if not self.is_isolated and self.ensemble.view() is not None:
             raise (InvariantViolation if fresh else Rejected)(
                 "recovery started while there is a leader"
             )
-        if not self.majority_is_gone():
+        if not self.is_isolated and not self.majority_is_gone():
             raise (InvariantViolation if fresh else Rejected)(
                 "recovery started while a majority is intact"
             )
-        if fresh and self.desired.force_quorum and not self.desired.force_quorum.survivor:
+        request = RecoveryRequest.parse(action.request)
+        if fresh and request and not request.accepts_older_copy:
             voters = {member.id for member in self.ensemble.members if member.votes}
             reachable = [pod for pod in self.kube.pods.values() if self.member_of(pod) in voters]
             disks = {pod.name: self.claim_of(pod).disk for pod in reachable}
             check_survivor(action.survivor.partition(".")[0], disks)
+        self._use_consent(action.request, fresh=fresh)
         self._write_bootstrap(
             (),
             cluster_id=action.cluster_id,
             recovery=f"{action.epoch}@{action.survivor}",
             outdated_pods=action.pods,
+            request=action.request,
         )
+
+    def _isolate(self, action: acts.IsolateMembers, *, fresh: bool) -> None:
+        if action.resource_version:
+            self._check_bootstrap(action.resource_version)
+            self._use_consent(action.request, fresh=fresh)
+        elif self.kube.bootstrap is not None:
+            raise Rejected("AlreadyExists: bootstrap")
+        elif not self.carried_out:
+            raise InvariantViolation("the members were isolated, although nobody ever asked for it")
+        self._write_bootstrap(
+            (), cluster_id=action.cluster_id, outdated_pods=action.pods, request=action.request
+        )
+        assert self.kube.bootstrap is not None
+        last = RecoveryOrder.completed(action.last_epoch).text if action.last_epoch else ""
+        self.kube.bootstrap |= {"isolated": "true", "suspended": last}
+
+    def _use_consent(self, request: str, *, fresh: bool) -> None:
+        """Check that the administrator has just made this request, and that it has not been carried out."""
+        if request != self.consent:
+            raise (InvariantViolation if fresh else Rejected)("recovery started without consent")
+        self.consent = ""
+        self.carried_out.add(request)
 
     def majority_is_gone(self) -> bool:
         """Return whether a majority of the voters' disks is permanently lost."""
@@ -642,6 +732,7 @@ class World:
         cluster_id: str = "",
         recovery: str = "",
         outdated_pods: tuple[str, ...] = (),
+        request: str = "",
     ) -> None:
         self.kube.bootstrap_version += 1
         self.kube.bootstrap = {
@@ -651,6 +742,9 @@ class World:
             "cluster_id": cluster_id,
             "recovery": recovery,
             "uninformed": ",".join(outdated_pods),
+            "isolated": "",
+            "suspended": "",
+            "request": request,
         }
 
 

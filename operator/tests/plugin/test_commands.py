@@ -157,22 +157,18 @@ def test_status_shows_the_tls_connection_string_if_there_is_no_plaintext_port() 
 
 
 def test_status_shows_recovery_progress() -> None:
-    evidence = [
-        {"pod": "zoo-2", "memberId": 3, "term": 7, "lastIndex": 90, "reachable": True},
-        {"pod": "zoo-0", "memberId": 1, "term": 0, "lastIndex": 0, "reachable": False},
+    copies = [
+        {"pod": "zoo-2", "state": "Intact", "term": 7, "lastIndex": 90, "canSurvive": True},
+        {"pod": "zoo-0", "state": "Lost", "problem": "gone"},
     ]
-    lost = {"recovery": {"proposedSurvivor": "zoo-2", "evidence": evidence}}
+    lost = {"recovery": {"proposedSurvivor": "zoo-2", "copies": copies}}
     rows = output_of(Resources(STATUS | lost), "status", "zoo").splitlines()
     cells = {row.split()[0]: row.split()[1:] for row in rows if row.startswith(("zoo-2", "zoo-0"))}
-    assert cells == {"zoo-2": ["3", "7", "90", "yes"], "zoo-0": ["1", "-", "-", "no"]}
+    assert cells == {"zoo-2": ["Intact", "7", "90"], "zoo-0": ["Lost", "-", "-", "gone"]}
     assert "proposed survivor: zoo-2" in rows
-    order = {"order": "2@zoo-2.zoo-members.ns.svc:2888", "observedEpoch": 1}
-    assert "recovery 2 of zoo-2: in progress" in output_of(
-        Resources(STATUS | {"recovery": order}), "status", "zoo"
-    )
-    order["observedEpoch"] = 2
-    assert "recovery 2 of zoo-2: done" in output_of(
-        Resources(STATUS | {"recovery": order}), "status", "zoo"
+    last = {"recovery": {"phase": "Completed", "epoch": 2, "survivor": "zoo-2"}}
+    assert "recovery 2 from zoo-2: Completed" in output_of(
+        Resources(STATUS | last), "status", "zoo"
     )
 
 

@@ -283,19 +283,6 @@
         backupName: nightly
         source: {volume: {claimName: backups}, file: nightly}
   message: exactly one of backupName and source must be set
-- case: forced recovery without acknowledgment
-  kind: RaftKeeperCluster
-  spec: {recovery: {forceQuorum: {epoch: 1}}}
-  message: may lose acknowledged writes
-- case: restore declared ahead of its recovery
-  kind: RaftKeeperCluster
-  spec: {recovery: {forceQuorum: {epoch: 1, restoredEpoch: 2, acknowledgeDataLoss: true}}}
-  message: must not exceed epoch
-- case: recovery epoch decreases
-  kind: RaftKeeperCluster
-  from: {recovery: {forceQuorum: {epoch: 2, acknowledgeDataLoss: true}}}
-  spec: {recovery: {forceQuorum: {epoch: 1, acknowledgeDataLoss: true}}}
-  message: can only increase
 - case: host network
   kind: RaftKeeperCluster
   spec: {podTemplate: {spec: {hostNetwork: true}}}

@@ -1,30 +1,34 @@
-"""Handlers for actions on the bootstrap ConfigMap. An update fails if the ConfigMap changed after it was read."""
+"""Handlers for actions on the bootstrap ConfigMap, and on the requests that lead to them.
+
+An update fails if the ConfigMap changed after it was read.
+"""
 
 from dataclasses import replace
 
 from raftkeeper_operator.act.action_context import ActionContext, PreconditionFailed, create_owned
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import MEMBER_COMPONENT
-from raftkeeper_operator.clients.resources import PODS, VOLUME_CLAIMS
-from raftkeeper_operator.decide.address_change import moved_nodes
+from raftkeeper_operator.clients.resources import CLUSTERS, PODS, VOLUME_CLAIMS
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
     CreateBootstrapConfig,
     IsolateMembers,
     OpenBootstrap,
+    RemoveRecoveryRequest,
     StartRecovery,
 )
-from raftkeeper_operator.decide.quorum import may_force_quorum
+from raftkeeper_operator.decide.recovery_requests import answer_to_request
 from raftkeeper_operator.manifests.bootstrap_config import (
     build_bootstrap_config,
     build_closed_bootstrap_config,
     build_isolation_config,
     build_recovery_config,
 )
-from raftkeeper_operator.observe.fields import Object, label, name_of, uid_of
+from raftkeeper_operator.observe.fields import Object, label, name_of, uid_of, version_of
 from raftkeeper_operator.observe.members import query_members
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
+from raftkeeper_operator.observe.spec import read_recovery_request
 from raftkeeper_operator.observe.volume_claims import has_member_claim_name
 
 
@@ -55,10 +59,24 @@ async def close_bootstrap(context: ActionContext, action: CloseBootstrap) -> Non
 
 async def isolate_members(context: ActionContext, action: IsolateMembers) -> None:
     """Update the bootstrap ConfigMap so that starting members accept neither clients nor peers."""
+    last = RecoveryOrder.completed(action.last_epoch).text if action.last_epoch else ""
     config_map = build_isolation_config(
-        context.observation.cluster, action.cluster_id, action.epoch, action.recovery, action.pods
+        context.observation.cluster, action.cluster_id, last, action.pods, action.request
     )
-    await _replace(context, config_map, action.resource_version)
+    if action.resource_version:
+        await _replace(context, config_map, action.resource_version)
+    else:
+        await create_owned(context, config_map)
+
+
+async def remove_recovery_request(context: ActionContext, action: RemoveRecoveryRequest) -> None:
+    """Remove the recover annotation, provided that it still has the request that was answered."""
+    kube, name = context.clients.kube, context.observation.cluster.name
+    body = await kube.get(CLUSTERS, context.namespace, name)
+    if body is None or read_recovery_request(body) != action.request:
+        raise PreconditionFailed(f"the annotation {labels.RECOVER} changed since it was observed")
+    metadata = {"resourceVersion": version_of(body), "annotations": {labels.RECOVER: None}}
+    await kube.patch(CLUSTERS, context.namespace, name, {"metadata": metadata})
 
 
 async def start_recovery(context: ActionContext, action: StartRecovery) -> None:
@@ -67,11 +85,10 @@ async def start_recovery(context: ActionContext, action: StartRecovery) -> None:
     A forced recovery is irreversible, so its preconditions are checked again first.
     """
     await _check_no_new_objects(context, action)
-    if not Facts(context.observation.state).is_isolated:
-        await _check_majority_is_lost(context)
+    await _check_request_is_valid(context)
     order = RecoveryOrder(action.epoch, action.survivor)
     config_map = build_recovery_config(
-        context.observation.cluster, action.cluster_id, order.text, action.pods
+        context.observation.cluster, action.cluster_id, order.text, action.pods, action.request
     )
     await _replace(context, config_map, action.resource_version)
 
@@ -95,20 +112,17 @@ async def _check_no_new_objects(context: ActionContext, action: StartRecovery) -
         )
 
 
-async def _check_majority_is_lost(context: ActionContext) -> None:
+async def _check_request_is_valid(context: ActionContext) -> None:
+    """Abort the forced recovery if a leader has appeared, or a copy has changed, since the nodes were queried."""
     access, state = context.observation.access, context.observation.state
     if access is None:
         raise PreconditionFailed("cannot query the members to check for a leader")
     responses = await query_members(context.clients.keeper, access, context.observation.endpoints)
     pods = tuple(replace(pod, node=responses.nodes.get(pod.name)) for pod in state.pods)
-    facts = Facts(replace(state, pods=pods, ensemble=responses.ensemble))
-    if facts.state.ensemble is not None:
-        raise PreconditionFailed("forced recovery is not needed: the ensemble has a leader")
-    if not may_force_quorum(facts) and not moved_nodes(facts):
-        raise PreconditionFailed(
-            "forced recovery is not needed: the remaining voters can still elect a leader "
-            "once they are available"
-        )
+    # As in the observation, an isolated sole voter does not count as a leader.
+    ensemble = None if Facts(state).is_isolated else responses.ensemble
+    if answer := answer_to_request(Facts(replace(state, pods=pods, ensemble=ensemble))):
+        raise PreconditionFailed(answer.message)
 
 
 async def _replace(context: ActionContext, config_map: Object, resource_version: str) -> None:

@@ -4,6 +4,7 @@ from raftkeeper_operator.act.action_context import ActionContext, PreconditionFa
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import claim_seal
 from raftkeeper_operator.clients.resources import CONFIG_MAPS, PODS, VOLUME_CLAIMS
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     AdoptVolume,
     DeleteEmptyVolume,
@@ -11,6 +12,7 @@ from raftkeeper_operator.decide.plan import (
     DeleteVolume,
     EvictPod,
     ExpandVolume,
+    RecordRecovery,
     RemoveVolumeOwner,
     RetireVolume,
 )
@@ -36,7 +38,10 @@ async def retire_volume(context: ActionContext, action: RetireVolume) -> None:
     retention = context.observation.cluster.spec.storage.retention
     now_s = context.clients.clock_ms() // 1000
     annotations = {labels.RETIRED_AT: str(now_s)}
-    if retention.when_scaled == "Quarantine":
+    state = context.observation.state
+    volume = next(volume for volume in state.volumes if volume.name == action.volume)
+    is_kept = volume.is_of_other_ensemble(Facts(state).cluster_id)
+    if retention.when_scaled == "Quarantine" and not is_kept:
         annotations[labels.DELETE_AFTER] = str(now_s + retention.quarantine_for_ms // 1000)
     await _patch(
         context,
@@ -55,6 +60,16 @@ async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
     if action.reuse:
         metadata["labels"][labels.RETIRED] = None
         metadata["annotations"] = {labels.RETIRED_AT: None, labels.DELETE_AFTER: None}
+    await _patch(context, action.volume, action.uid, metadata)
+
+
+async def record_recovery(context: ActionContext, action: RecordRecovery) -> None:
+    """Label a volume claim with the cluster's last forced recovery."""
+    wanted = {labels.RECOVERY: action.recovery or None, labels.ENSEMBLE: action.cluster_id or None}
+    metadata: Object = {"labels": wanted}
+    if action.recovery == labels.UNFINISHED:
+        # The recovery replaces the claim's ensemble, which ends any quarantine without a deletion.
+        metadata["annotations"] = {labels.DELETE_AFTER: None}
     await _patch(context, action.volume, action.uid, metadata)
 
 
@@ -141,15 +156,16 @@ async def _membership(context: ActionContext) -> Ensemble:
 
 
 def _check_not_in_use(claim: Object, ensemble: Ensemble) -> None:
-    """Raise PreconditionFailed if a current member may be using the volume claim.
+    """Raise PreconditionFailed if a current member may be using the volume claim, or it is of another ensemble.
 
     Normally, the claim's labels identify the member that uses it. A member that is still starting may be using a
     claim without such labels. In that case, the claim counts as in use if its pod belongs to a member.
     """
     name = claim["metadata"]["name"]
     member = label(claim, labels.MEMBER)
-    same = label(claim, labels.ENSEMBLE) in {"", ensemble.cluster_id}
-    if member.isdecimal() and same and ensemble.member(int(member)) is not None:
+    if (other := label(claim, labels.ENSEMBLE)) not in {"", ensemble.cluster_id}:
+        raise PreconditionFailed(f"volume {name} holds the data of another ensemble, {other}")
+    if member.isdecimal() and ensemble.member(int(member)) is not None:
         raise PreconditionFailed(f"volume {name} still holds the data of member {member}")
     known = member.isdecimal() and label(claim, labels.ENSEMBLE) == ensemble.cluster_id
     if not known and ordinal_of(name) >= 0 and ensemble.at(name.partition("-")[2]):

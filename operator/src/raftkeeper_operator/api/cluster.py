@@ -17,7 +17,6 @@ from raftkeeper_operator.api.observers import ObserversSpec
 from raftkeeper_operator.api.operations import (
     BootstrapSpec,
     DisruptionSpec,
-    RecoverySpec,
     UpgradeSpec,
 )
 from raftkeeper_operator.api.placement import PlacementSpec
@@ -129,7 +128,6 @@ class ClusterSpec(ApiModel):
     other changes. With `multiSite`, it allows no node drain to evict a voter.
     """
     bootstrap: BootstrapSpec = BootstrapSpec()
-    recovery: RecoverySpec = RecoverySpec()
 
 
 class RaftKeeperCluster(ApiModel):

@@ -17,6 +17,11 @@ RECOVER_APPLICATIONS = (
     "docs/applications/clickhouse.md#recovery and docs/applications/hbase.md#recovery"
 )
 """The sentence that ends every message that advises or reports a return to older data."""
+REMOVE_RESTORE = (
+    "Remove bootstrap.restore from the manifest, or applying it without these volumes restores "
+    "that backup again"
+)
+"""The advice for a cluster that has been bootstrapped, and whose spec still names a backup."""
 
 
 class ConditionType(StrEnum):
@@ -69,6 +74,8 @@ class Reason(StrEnum):
     """The pods belong to a different ensemble."""
     ADDRESS_CHANGED = "AddressChanged"
     """The volumes were created under a different namespace, cluster name or DNS domain."""
+    RECOVERING = "Recovering"
+    """A forced recovery is in progress."""
     # Reasons for the Reconciling condition
     RECONCILED = "Reconciled"
     """The cluster matches its spec."""
@@ -180,6 +187,8 @@ class Reason(StrEnum):
     """The spec is valid and no fields are ignored."""
     OPEN_TO_EXTERNAL_CLIENTS = "OpenToExternalClients"
     """The spec is valid, but a NodePort or LoadBalancer Service admits any client without authentication."""
+    RESTORE_COMPLETE = "RestoreComplete"
+    """The spec is valid, but still has bootstrap.restore, which should be removed."""
     FIELDS_IGNORED = "FieldsIgnored"
     """Some spec fields have no effect. The condition message lists them."""
     SPEC_INVALID = "SpecInvalid"
@@ -203,7 +212,9 @@ class Reason(StrEnum):
     LOG_TRUNCATED = "LogTruncated"
     """No leader can be elected, because logs have lost entries that no running voter has."""
     VOLUMES_RESTORED = "VolumesRestored"
-    """The members accept no clients until the requested recovery of their restored volumes is complete."""
+    """The members are isolated, and accept no clients until a forced recovery from one of their volumes."""
+    RECOVERY_STALLED = "RecoveryStalled"
+    """A forced recovery cannot use the data of its survivor."""
     # Reasons for a backup's Complete condition
     BACKUP_RUNNING = "BackupRunning"
     """The backup Job is running."""
@@ -241,6 +252,8 @@ NORMAL_REASONS: Final = frozenset(
         Reason.CERTIFICATES_CURRENT,
         Reason.SPEC_VALID,
         Reason.OPEN_TO_EXTERNAL_CLIENTS,
+        Reason.RESTORE_COMPLETE,
+        Reason.RECOVERING,
         Reason.LAST_BACKUP_SUCCEEDED,
         Reason.NO_RECOVERY_NEEDED,
         Reason.BACKUP_RUNNING,

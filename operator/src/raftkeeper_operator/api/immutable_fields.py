@@ -60,9 +60,9 @@ IMMUTABLE_FIELDS: Final = (
     ),
     _once_bootstrapped(
         "bootstrap",
-        _same("bootstrap.restore"),
-        "cannot be changed after bootstrap, because a backup is restored only when a cluster "
-        "is created. To restore a backup, create a new RaftKeeperCluster",
+        f"!has(self.spec.bootstrap.restore) || ({_same('bootstrap.restore')})",
+        "restore cannot be added or changed after bootstrap, because a backup is restored only "
+        "when a cluster is created. To restore a backup, create a new RaftKeeperCluster",
     ),
     _once_bootstrapped(
         "bootstrap",

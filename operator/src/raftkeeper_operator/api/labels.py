@@ -22,7 +22,9 @@ ZONE: Final = f"{GROUP}/zone"
 MEMBER: Final = f"{GROUP}/member"
 """Member ID. Set on pods, and on the volume claims that hold the member's data."""
 ENSEMBLE: Final = f"{GROUP}/ensemble"
-"""Ensemble ID of the data in a volume claim."""
+"""Ensemble ID of the data in a volume claim, or `UNKNOWN_ENSEMBLE`."""
+RECOVERY: Final = f"{GROUP}/recovery"
+"""Epoch of the cluster's last forced recovery, or `UNFINISHED`. Set on volume claims, which outlive the cluster."""
 CLAIM: Final = f"{GROUP}/claim"
 """Digest of the name of a member's volume claim, which tells the claim from its copies."""
 ROLE: Final = f"{GROUP}/role"
@@ -37,6 +39,13 @@ SCHEDULE: Final = f"{GROUP}/schedule"
 """Name of the RaftKeeperBackupSchedule that created a backup."""
 BACKUP: Final = f"{GROUP}/backup"
 """Name of the RaftKeeperBackup that a Job runs."""
+
+# Label values
+
+UNKNOWN_ENSEMBLE: Final = "unknown"
+"""The ensemble of a claim that existed during a forced recovery, and whose node had not reported one."""
+UNFINISHED: Final = "unfinished"
+"""The recovery of a claim while the members are isolated, or a forced recovery is in progress."""
 
 # Annotation keys
 
@@ -71,5 +80,7 @@ TRANSFER_LEADER: Final = f"{GROUP}/transfer-leader"
 
 Each new token triggers one leadership transfer, whose result is reported in status.requests.
 """
+RECOVER: Final = f"{GROUP}/recover"
+"""RaftKeeperCluster annotation that requests a forced recovery (`recovery_request.py`). The operator removes it."""
 
 FINALIZER: Final = f"{GROUP}/finalizer"

@@ -1,4 +1,4 @@
-"""Spec fields for upgrades, disruptions, restore and forced recovery."""
+"""Spec fields for upgrades, disruptions and the bootstrap."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -114,65 +114,14 @@ class BootstrapSpec(ApiModel):
     )
 
     restore: RestoreSpec | None = None
-    """Initialize the ensemble from a backup."""
+    """Initialize the ensemble from a backup.
+
+    Remove this field once the cluster is ready. Otherwise, applying the manifest without the cluster's volumes restores
+    this backup again.
+    """
     import_: Annotated[ImportSpec | None, Field(alias="import")] = None
     """Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another RaftKeeper.
 
     A znode copy from ClickHouse Keeper, and the conversion of RaftKeeper 2.x's snapshot versions 0, 1 and 3, are
     experimental.
     """
-
-
-class ForceQuorumSpec(ApiModel):
-    """Forced recovery of a cluster that has permanently lost a majority of its volumes.
-
-    Acknowledged writes may be lost. Forced recovery also applies to volumes that were moved to another namespace or
-    DNS domain.
-
-    A new ensemble is created from the data of one member, the survivor. The other members rejoin
-    with empty state; their old data remains on their volumes but is not used. The operator rejects
-    the request while there is a leader or while a majority can still recover, unless `restoredEpoch` is set. See
-    docs/runbook/permanent-quorum-loss.md.
-    """
-
-    rules: ClassVar[tuple[Rule, ...]] = (
-        Rule(
-            "self.epoch >= oldSelf.epoch",
-            "can only increase: each recovery has its own epoch",
-            ".epoch",
-        ),
-        Rule(
-            "self.epoch == 0 || self.acknowledgeDataLoss",
-            "a forced recovery may lose acknowledged writes: read docs/runbook/permanent-quorum-loss.md, "
-            "then set acknowledgeDataLoss to true",
-            ".acknowledgeDataLoss",
-        ),
-        Rule(
-            "self.restoredEpoch <= self.epoch",
-            "must not exceed epoch: set both to the same value to recover restored volumes",
-            ".restoredEpoch",
-        ),
-    )
-
-    epoch: Annotated[int, Field(ge=0, le=1_000_000)] = 0
-    """Counter that requests a forced recovery each time it is incremented.
-
-    Increment it only after the majority is lost: an epoch set while there is a leader is ignored, even if quorum is
-    lost later. 0 means that no recovery has been requested.
-    """
-    restored_epoch: Annotated[int, Field(ge=0, le=1_000_000)] = 0
-    """Set this to the same value as `epoch` if all volumes are restored from earlier copies.
-
-    The recovery then runs even if there is a leader, and cannot be canceled. Until it is complete, the members accept
-    no clients. See docs/operating/restoring-volumes.md.
-    """
-    survivor: Annotated[str, Field(max_length=63, pattern=r"^(Auto|[a-z0-9][-a-z0-9]*)$")] = "Auto"
-    """Name of the pod whose data is kept. Auto selects the pod with the most recent log."""
-    acknowledge_data_loss: bool = False
-    """Acknowledge that writes stored only on the lost members will be lost."""
-
-
-class RecoverySpec(ApiModel):
-    """Manually triggered recovery operations."""
-
-    force_quorum: ForceQuorumSpec = ForceQuorumSpec()

@@ -16,12 +16,17 @@ Phase = Literal[
     "Scaling",
     "Upgrading",
     "Repairing",
+    "Recovering",
     "Hibernated",
     "QuorumLost",
     "Paused",
     "Blocked",
     "Deleting",
 ]
+
+CopyState = Literal["Intact", "Corrupt", "Empty", "Lost", "Foreign", "Unknown"]
+RecoveryPhase = Literal["Isolated", "Recovering", "Stalled", "Completed"]
+RequestResult = Literal["Accepted", "Refused", "Outdated"]
 
 MEMBERS_MAX = 32
 """Maximum length of member lists. Allows for all voters and observers, plus learners and outgoing members."""
@@ -102,31 +107,43 @@ class BackupReference(ApiModel):
     index: int | None = None
 
 
-class SurvivorEvidence(ApiModel):
-    """The log position of a member, reported while quorum is lost."""
+class CopyStatus(ApiModel):
+    """One pod's copy of the data, as a possible survivor of a forced recovery."""
 
     pod: str
-    member_id: int = 0
-    term: int = 0
-    last_index: int = 0
-    reachable: bool = False
+    state: CopyState
+    """Unknown means that the pod has not reported its volume, and Foreign that it holds another ensemble."""
+    term: int | None = None
+    """Term of the last log entry."""
+    last_index: int | None = None
+    can_survive: bool = False
+    """Whether a request may name this pod."""
+    problem: str | None = None
+    warning: str | None = None
+    """Why another copy is, or may be, more recent. A request for this copy then needs `acceptOlderCopy=true`."""
 
 
 class RecoveryStatus(ApiModel):
-    """State of forced recovery: the last recovery, and the members whose data a new recovery could start from."""
+    """The last forced recovery, and what a new one could start from. See docs/runbook/permanent-quorum-loss.md."""
 
-    observed_epoch: int = 0
-    """Last completed epoch of spec.recovery.forceQuorum.
-
-    An epoch that was set while there was a leader counts as completed.
-    """
-    order: str | None = None
-    """The last recovery started, as `<epoch>@<survivor address>`.
-
-    The operator uses it to avoid reusing data from before that recovery.
-    """
+    phase: RecoveryPhase | None = None
+    """Progress of the last recovery. Isolated members wait for a request that names a survivor."""
+    epoch: int | None = None
+    """Number of the last recovery that was started. Members move older data to `discarded-<epoch>`."""
+    survivor: str | None = None
+    """The pod whose data that recovery kept."""
+    token: str | None = None
+    """The token that the next request must name. It changes with the spec, with `copies` and with each request."""
+    blocked_by: str | None = None
+    """Why a request that names a survivor would be refused now."""
+    waiting_for: str | None = None
+    """What the operator has yet to learn, such as the log of a pod that is starting."""
+    copies: Annotated[tuple[CopyStatus, ...], atomic_list(max_length=MEMBERS_MAX)] = ()
+    """Each pod's copy, the most recent first. Set only while a recovery is possible."""
     proposed_survivor: str | None = None
-    evidence: Annotated[tuple[SurvivorEvidence, ...], atomic_list(max_length=MEMBERS_MAX)] = ()
+    """The most recent copy, unless it has a warning."""
+    loss: str | None = None
+    """What a recovery would lose."""
 
 
 class Endpoints(ApiModel):
@@ -148,6 +165,9 @@ class RequestStatus(ApiModel):
     name: str
     """Name of the annotation, without its prefix."""
     token: str
+    """The request's token. For `recover`, the whole request."""
+    result: RequestResult = "Accepted"
+    """Outdated means that the request was refused only because its token was not the current one."""
     outcome: str
     at: str | None = None
 

@@ -46,6 +46,19 @@ def explain_moved_volumes(facts: Facts) -> Plan | None:
     if not nodes:
         return None
     pod, newest = next(iter(nodes.items()))
+    return wait(
+        REASON,
+        f"{_describe(facts, newest.config, pod)}. Move the volumes back, or run `kubectl "
+        f"raftkeeper recover {facts.state.name}` to create a new ensemble from the most recent log. "
+        f"{describe_moved_loss(facts)}; all sessions expire. {RECOVER_APPLICATIONS}",
+        "the members must be reachable at the addresses in their membership",
+    )
+
+
+def describe_moved_loss(facts: Facts) -> str:
+    """Return a sentence, without its period, on what a recovery from moved volumes loses. There must be some."""
+    nodes = moved_nodes(facts)
+    newest = next(iter(nodes.values()))
     voters = {member.id for member in newest.config if member.votes}
     present = len(voters & {node.member_id for node in nodes.values()})
     outcome = (
@@ -53,36 +66,7 @@ def explain_moved_volumes(facts: Facts) -> Plan | None:
         if present >= quorum(len(voters))
         else "may lose writes"
     )
-    epoch = max(facts.recovered_epoch, *(node.recovery_epoch for node in nodes.values())) + 1
-    return wait(
-        REASON,
-        f"{_describe(facts, newest.config, pod)}. Move the volumes back, or set "
-        f"spec.recovery.forceQuorum to {{epoch: {epoch}, acknowledgeDataLoss: true}} to create a new "
-        f"ensemble from the most recent log. With {present} of {len(voters)} voters present, this recovery "
-        f"{outcome}; all sessions expire. {RECOVER_APPLICATIONS}",
-        "the members must be reachable at the addresses in their membership",
-    )
-
-
-def why_not_recoverable(facts: Facts, survivor: str) -> str:
-    """Return why a forced recovery from moved volumes cannot start, or '' if it can.
-
-    `survivor` is the name of the pod whose data should be kept, or '' to choose one automatically.
-    """
-    nodes, state = moved_nodes(facts), facts.state
-    if why := why_addresses_are_pending(facts):
-        return why
-    if survivor:
-        return "" if survivor in nodes else f"{survivor} is not a reachable member with intact data"
-    if len({node.cluster_id for node in nodes.values()}) > 1:
-        return "the volumes belong to different ensembles; set survivor to the pod to keep"
-    slots = {Slot(v.stateful_set, v.ordinal) for v in state.volumes if not v.retired_ms}
-    if silent := sorted(slot.pod for slot in slots if not has_reported(facts, slot)):
-        return (
-            f"waiting for {', '.join(silent)}, which may have a more recent log; set survivor to "
-            "proceed without waiting"
-        )
-    return ""
+    return f"With {present} of {len(voters)} voters present, the most recent log {outcome}"
 
 
 def why_addresses_are_pending(facts: Facts) -> str:
@@ -94,7 +78,7 @@ def why_addresses_are_pending(facts: Facts) -> str:
     revisions = [(item.name, item.revision) for item in facts.state.stateful_sets]
     revisions += [(pod.name, pod.revision) for pod in facts.state.pods]
     if old := [name for name, revision in revisions if revision != facts.desired.revision]:
-        return f"waiting for {', '.join(old)} to be updated with the new addresses"
+        return f"{', '.join(old)} to be updated with the new addresses"
     return ""
 
 

@@ -24,7 +24,7 @@ also queries its peers, and does not bootstrap if any of them is already a membe
 from collections.abc import Iterator
 from typing import Final
 
-from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS
+from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS, REMOVE_RESTORE
 from raftkeeper_operator.decide.apply_objects import apply_objects
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.first_apply import replace_differing_volumes
@@ -43,17 +43,14 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.recovery import retained_epoch
+from raftkeeper_operator.decide.restored_volumes import isolate
 from raftkeeper_operator.decide.sites import must_join, wait_for_sites
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 
 MONITORING: Final = frozenset({"ServiceMonitor", "PrometheusRule"})
 """Kinds that are used only for monitoring and are not needed by pods."""
-PLACEHOLDER_ADDRESS: Final = "nobody:1"
-"""A peer address that matches no pod.
-
-It is used when the survivor of a past forced recovery is unknown, so that no member repeats that recovery.
-"""
 
 
 def bootstrap_ensemble(facts: Facts) -> Plan | None:
@@ -69,7 +66,8 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
     if ensemble is None:
         return _explain_retired_volume(facts)
     if bootstrap.open or not bootstrap.cluster_id:
-        advice = f". {RECOVER_APPLICATIONS}" if facts.desired.restore and bootstrap.open else ""
+        is_restored = facts.desired.restore and bootstrap.open
+        advice = f". {REMOVE_RESTORE}. {RECOVER_APPLICATIONS}" if is_restored else ""
         return act(
             CloseBootstrap(
                 ensemble.cluster_id, bootstrap.resource_version, _recovery_fence(facts, ensemble)
@@ -102,17 +100,28 @@ def _explain_retired_volume(facts: Facts) -> Plan | None:
 def _recovery_fence(facts: Facts, ensemble: Ensemble) -> str:
     """Return the ensemble's last forced recovery as `<epoch>@<survivor address>`, for the bootstrap ConfigMap.
 
-    If the cluster was deleted and recreated, the members still know the recovery epoch, but the survivor's address
-    is lost. In that case, use a placeholder address. No member then repeats the recovery, but nodes still archive
-    data from earlier epochs.
+    The members know the epoch even if the cluster was recreated on claims without labels.
     """
-    if facts.order is not None:
+    if facts.order is not None and facts.order.epoch >= ensemble.recovery_epoch:
         return facts.order.text
-    epoch = ensemble.recovery_epoch
-    return RecoveryOrder(epoch, PLACEHOLDER_ADDRESS).text if epoch else ""
+    return _fence(ensemble.recovery_epoch)
+
+
+def _fence(epoch: int) -> str:
+    """Return the order that makes nodes set data from before `epoch` aside, or '' if the epoch is 0."""
+    return RecoveryOrder.completed(epoch).text if epoch else ""
 
 
 def _create_bootstrap_config(facts: Facts) -> Plan:
+    previous = facts.state.previous
+    if previous.is_isolated:
+        return isolate(facts, "the bootstrap ConfigMap was deleted during their isolation")
+    if previous.cluster_id or facts.order is not None:
+        recovery = facts.order.text if facts.order else ""  # only the ConfigMap was lost
+    elif (epoch := retained_epoch(facts)) is not None:
+        recovery = _fence(epoch)
+    else:
+        return isolate(facts, "the volumes' labels show an unfinished forced recovery, or disagree")
     volumes = [volume.name for volume in facts.state.volumes if not volume.unbound]
     members = [pod.name for pod in facts.state.pods if pod.node and pod.node.member_id]
     if facts.cluster_id:
@@ -134,7 +143,6 @@ def _create_bootstrap_config(facts: Facts) -> Plan:
             "Bootstrapping",
             f"bootstrapping the ensemble with {names}",
         )
-    recovery = facts.order.text if facts.order else ""
     return act(
         CreateBootstrapConfig((), recovery),
         "AdoptingVolumes",
@@ -254,6 +262,13 @@ def _open_if_all_disks_empty(facts: Facts, resource_version: str) -> Plan | None
             "found volumes of a previous cluster; waiting to inspect the disks of "
             + ", ".join(unreported),
             *(f"{name} must report its disk state" for name in unreported),
+        )
+    if used := [pod.name for pod in state.pods if pod.node and pod.node.recovery_epoch]:
+        # These disks only look empty. An empty ensemble would hide that, and the next rule might delete them.
+        return wait(
+            "VolumeRetained",
+            f"no volume holds a member, but those of {', '.join(used)} may hold data that a forced "
+            "recovery has set aside; see docs/runbook/recovery-stalled.md",
         )
     if plan := replace_differing_volumes(facts):
         return plan

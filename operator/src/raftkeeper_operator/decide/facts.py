@@ -259,53 +259,53 @@ class Facts:
             return bootstrap.cluster_id
         return self.state.previous.cluster_id or (bootstrap.cluster_id if bootstrap else "")
 
-    @property
+    @cached_property
+    def known_cluster_id(self) -> str:
+        """The ensemble's ID or, if a recreated cluster has not had a leader yet, the ID on which its volumes agree.
+
+        Use it only to diagnose the lack of a leader. Unlike `cluster_id`, it can change when another pod reports.
+        """
+        bootstrap = self.state.bootstrap
+        if self.cluster_id or bootstrap is None or bootstrap.open:
+            return self.cluster_id
+        # A node knows its data better than a label does, and a claim that was restored by hand has no label.
+        found = {pod.node.cluster_id for pod in self.state.pods if pod.node and pod.node.config}
+        kept = [v for v in self.state.volumes if v.member_id and not v.retired_ms]
+        if not found and any(pod.node and pod.node.corruption for pod in self.state.pods):
+            found = {volume.cluster_id for volume in kept}
+        return found.pop() if len(found) == 1 else ""
+
+    @cached_property
     def order(self) -> RecoveryOrder | None:
         """The most recently started forced recovery, whether or not it has completed."""
         bootstrap = self.state.bootstrap
         orders = [self.state.previous.order, bootstrap.order if bootstrap else None]
         return max(
-            (order for order in orders if order), key=lambda order: order.epoch, default=None
+            (order for order in orders if order),
+            key=lambda order: (order.epoch, order.is_complete),
+            default=None,
         )
 
     @property
     def is_isolated(self) -> bool:
         """Whether starting members accept neither clients nor peers. See `restored_volumes.py`."""
-        return self.state.bootstrap is not None and bool(self.state.bootstrap.isolated_epoch)
+        return self.state.bootstrap is not None and self.state.bootstrap.is_isolated
 
     @property
-    def recovered_epoch(self) -> int:
-        """The epoch of the last forced recovery that the current ensemble has completed.
-
-        If a recovery is requested while the ensemble has a leader, it never runs and is counted as completed. Users
-        therefore cannot approve data loss ahead of an outage. A request to recover restored volumes runs despite a
-        leader, and is counted as completed only if the ensemble is new.
-        """
-        ensemble, done = self.state.ensemble, self.state.previous.recovery_epoch
-        order, force = self.order, self.desired.force_quorum
-        if force is not None and force.restored:
-            if self.state.bootstrap is not None and self.state.bootstrap.open:
-                # The spec was copied from another cluster, and nothing was restored.
-                return force.epoch
-            force = None  # a leader does not make this request count as completed
-        was_restored = bool(self.cluster_id) and not self.state.previous.cluster_id
-        if was_restored and force is not None and (order is None or order.epoch < force.epoch):
-            return force.epoch  # only the lost status recorded that this request was ignored
-        if ensemble is None or ensemble.cluster_id != self.cluster_id:
-            return done
-        if order is not None:
-            done = max(done, min(ensemble.recovery_epoch, order.epoch))
-        is_pending = order is not None and done < order.epoch
-        return max(done, force.epoch) if force is not None and not is_pending else done
+    def is_recovering(self) -> bool:
+        """Whether a forced recovery has been ordered, and its ensemble has not been recorded yet."""
+        return self.order is not None and not self.order.is_complete
 
     @property
     def settled(self) -> Ensemble | None:
         """The current membership if it is committed and no change is in progress, otherwise None.
 
         Use this property to decide whether a pod or volume is unused. An uncommitted membership is unsafe for that,
-        because it can still be rolled back.
+        because it can still be rolled back. So is that of an ensemble that a forced recovery is replacing.
         """
         ensemble = self.state.ensemble
+        if self.is_recovering:
+            return None
         return ensemble if ensemble is not None and ensemble.settled else None
 
     @property
@@ -392,11 +392,15 @@ class Facts:
         return self.count_healthy(others) >= quorum(len(ensemble.voters))
 
     def volume_is_free(self, volume: Volume, ensemble: Ensemble) -> bool:
-        """Return whether no current member uses this volume, checking both its member label and its pod ordinal."""
+        """Return whether no current member uses this volume, checking both its member label and its pod ordinal.
+
+        That does not mean that the volume may be deleted. See `volumes.py`.
+        """
         if ensemble.at(Slot(volume.stateful_set, volume.ordinal).pod):
             return False
-        foreign = volume.cluster_id and volume.cluster_id != ensemble.cluster_id
-        return bool(foreign) or ensemble.member(volume.member_id) is None
+        if volume.is_of_other_ensemble(ensemble.cluster_id):
+            return True  # its member ID means nothing in this membership
+        return ensemble.member(volume.member_id) is None
 
     def is_misplaced(self, volume: Volume) -> bool:
         """Return whether this is an observer's volume in a zone where observers may not run."""

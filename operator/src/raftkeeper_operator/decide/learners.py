@@ -31,6 +31,11 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
         return None
     if conflict := refuse_foreign_claims(facts, [slot]):
         return conflict
+    for volume in facts.volumes_at(slot):
+        if volume.terminating:
+            # The member would lose its disk at its next restart. Kubernetes replaces the claim once the pod is gone.
+            why = f"restarting {pod.name} before adding it, because its volume {volume.name} is being deleted"
+            return act(DeletePod(pod.name, pod.uid), "ReplacingVolume", why, pod.name)
     if incompatible := why_incompatible(facts, pod):
         return wait("VersionSkew", f"{slot.pod} cannot be added: {incompatible}", target=slot.pod)
     order = facts.order
@@ -128,6 +133,9 @@ def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
     """Explain why the learner can never be promoted, or return '' if it can."""
     if why := why_disk_unusable(facts, slot, learner):
         return why
+    for volume in facts.volumes_at(slot):
+        if volume.terminating:
+            return f"its volume {volume.name} is being deleted"
     ensemble = facts.state.ensemble
     voters = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []
     if slot not in facts.wanted_slots and not voters:

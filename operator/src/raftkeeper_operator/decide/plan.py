@@ -93,12 +93,13 @@ class CloseBootstrap(Action):
 class StartRecovery(Action):
     """Start a forced recovery by writing its epoch and survivor to the bootstrap ConfigMap.
 
-    Containers read the ConfigMap at startup. Before writing it, the executor checks again that there is no leader
-    and that the majority is lost, unless the members are isolated. The executor also aborts if a new pod or volume
-    has appeared, because that might restore the majority.
+    Containers read the ConfigMap at startup. Before writing it, the executor queries the nodes again, and checks that
+    the request is still valid. It also aborts if a new pod or volume has appeared, because that might restore the
+    majority.
     """
 
-    epoch: int
+    epoch: int = field(compare=False)
+    """The recovery's epoch. It follows the clock, so it does not identify the action."""
     survivor: str
     """Peer address of the member whose data is kept."""
     cluster_id: str
@@ -107,6 +108,8 @@ class StartRecovery(Action):
     """UIDs of the pods observed at decision time, all of which predate the recovery."""
     volumes: tuple[str, ...]
     """UIDs of the volumes observed at decision time."""
+    request: str
+    """The request that consents to the recovery."""
     resource_version: str
 
 
@@ -114,14 +117,22 @@ class StartRecovery(Action):
 class IsolateMembers(Action):
     """Update the bootstrap ConfigMap so that starting members accept neither clients nor peers until a recovery."""
 
-    epoch: int
-    """Epoch of the forced recovery that will end the isolation."""
     cluster_id: str
-    recovery: str
-    """The last forced recovery (`<epoch>@<survivor address>`), which isolated members do not apply."""
+    last_epoch: int
+    """Epoch of the last forced recovery, which isolated members do not apply. 0 if there was none."""
     pods: tuple[str, ...]
     """UIDs of the pods observed at decision time, all of which predate the isolation."""
+    request: str
+    """The request for the isolation, or '' if it continues one that was interrupted."""
     resource_version: str
+    """Resource version of the ConfigMap, or '' to create it."""
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveRecoveryRequest(Action):
+    """Remove the recover annotation from the cluster, unless it has been replaced by another request."""
+
+    request: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,6 +277,18 @@ class AdoptVolume(Action):
     uid: str
     reuse: bool = False
     """Whether a retired volume is put back into use. Otherwise it stays retired."""
+
+
+@dataclass(frozen=True, slots=True)
+class RecordRecovery(Action):
+    """Label a volume claim with the cluster's last forced recovery."""
+
+    volume: str
+    uid: str
+    recovery: str
+    """The value of `labels.RECOVERY`, or '' to remove it."""
+    cluster_id: str
+    """The value of `labels.ENSEMBLE`, or '' if the claim has none."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -47,13 +47,18 @@ def why_lost(facts: Facts, member: Member) -> str:
     if member.is_foreign:
         return "" if facts.site_of(member.pod) else "its site is not in spec.multiSite.sites"
     slot = Slot.of(member.pod)
-    volume = facts.volume_at(slot)
     if (node := facts.node_in(slot.pod)) is not None:
         if node.corruption:
             return f"its disk is corrupt: {node.corruption}"
         if facts.has_other_disk(member):
             return "its disk was replaced with an empty one"
         return ""
+    return why_volume_lost(facts, slot)
+
+
+def why_volume_lost(facts: Facts, slot: Slot) -> str:
+    """Explain why the volume of a pod that does not respond is gone, or return '' if it may still have data."""
+    volume = facts.volume_at(slot)
     if facts.foreign_claims_at(slot):
         return ""  # it may be the member's volume, restored without its labels
     if volume is None or volume.terminating:
@@ -189,7 +194,7 @@ def _may_hold_data(facts: Facts, slot: Slot) -> bool:
 def _logs(facts: Facts) -> list[NodeStatus]:
     """Return the statuses of the nodes whose logs belong to this ensemble and contain a membership."""
     nodes = [pod.node for pod in facts.state.pods if pod.node is not None]
-    return [node for node in nodes if node.cluster_id == facts.cluster_id and node.config]
+    return [node for node in nodes if node.cluster_id == facts.known_cluster_id and node.config]
 
 
 def _remaining(facts: Facts, voters: Iterable[Member]) -> list[Member]:
@@ -238,7 +243,8 @@ def explain_truncation(facts: Facts) -> Plan | None:
     return wait(
         "LogTruncated",
         f"truncated logs prevent an election: {'; '.join(lines)}; {first}accept the loss with "
-        f"spec.recovery.forceQuorum (docs/runbook/log-truncated.md). {RECOVER_APPLICATIONS}",
+        f"`kubectl raftkeeper recover {facts.state.name}` (docs/runbook/log-truncated.md). "
+        + RECOVER_APPLICATIONS,
         *lines,
         recheck_ms=2_000,
     )
@@ -277,7 +283,7 @@ def explain_leaderless(facts: Facts) -> Plan | None:
         return None
     if plan := explain_moved_volumes(facts):
         return plan
-    if not facts.cluster_id:
+    if not facts.known_cluster_id:
         return _explain_bootstrap(facts)
     if facts.members_unreachable:
         return wait("MembersUnreachable", facts.members_unreachable, recheck_ms=2_000)
@@ -288,8 +294,8 @@ def explain_leaderless(facts: Facts) -> Plan | None:
         return wait(
             "PermanentQuorumLoss",
             f"a majority of the voters is permanently lost: {'; '.join(lines)}; reattach one of "
-            "the volumes, request a forced recovery (see status.recovery for the best "
-            f"survivor), or restore a backup. {RECOVER_APPLICATIONS}",
+            f"the volumes, run `kubectl raftkeeper recover {facts.state.name}`, or restore a "
+            f"backup. {RECOVER_APPLICATIONS}",
             *lines,
         )
     if lines:

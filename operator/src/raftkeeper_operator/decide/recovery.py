@@ -12,93 +12,46 @@ Instead, a recovery order, `<epoch>@<survivor address>`, is written to the boots
 which every container reads before it connects to a peer. The survivor starts a new ensemble with a
 new ID, and all other nodes set their data aside.
 
-    1. An administrator increments spec.recovery.forceQuorum.epoch and acknowledges the data loss.
-    2. StartRecovery writes the order, provided that there is no leader and that no majority can return
-       or truncated logs prevent an election.
+    1. An administrator requests the recovery, and names the survivor (`recovery_requests.py`).
+    2. StartRecovery writes the order.
     3. All other pods are restarted. Each sets its data aside and waits to be added.
     4. The survivor is restarted last, when no old member can vote, and leads the new ensemble.
-    5. CloseBootstrap records the new ensemble ID.
+    5. CloseBootstrap records the new ensemble ID, and removes the survivor from the order.
     6. The normal rules add the waiting pods.
 
-Step 2 is irreversible, so the recovery runs to completion even if the spec changes. Progress is
-derived from what the nodes report. The order is kept permanently, because an old disk may reappear
-months later.
+Step 2 is irreversible, so the recovery runs to completion even if the spec changes. Progress is derived from what the
+nodes report.
+
+Invariants:
+
+1.  The epoch is kept permanently, because an old disk may reappear months later. The ConfigMap is deleted with the
+    cluster, so every claim is labeled with the epoch too.
+2.  Only StartRecovery introduces a survivor. A completed order has none, so an old copy of the survivor's volume cannot
+    repeat the recovery. A cluster that was recreated during a recovery is isolated, and needs a new request.
+3.  A recovery deletes no volume (`volumes.py`).
 
 See `restored_volumes.py` for a recovery after a restore of all volumes, ADR 9, and
 `raftkeeper/server/state/forced_recovery.py` for the node side.
 """
 
+from collections.abc import Iterator
+
 from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS
-from raftkeeper_operator.api.status import SurvivorEvidence
-from raftkeeper_operator.decide.address_change import moved_nodes, why_not_recoverable
-from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.api.labels import UNFINISHED, UNKNOWN_ENSEMBLE
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
     DeletePod,
     Plan,
-    StartRecovery,
+    RecordRecovery,
     act,
     wait,
 )
-from raftkeeper_operator.decide.quorum import (
-    known_voters,
-    logged_voters,
-    may_force_quorum,
-    why_lost,
-    why_unavailable,
-)
-from raftkeeper_operator.observe.observed_state import BootstrapConfig, Pod, RecoveryOrder
+from raftkeeper_operator.decide.quorum import why_unavailable
+from raftkeeper_operator.observe.observed_state import Pod, RecoveryOrder
 
 RECHECK_MS = 1_000
 """Polling interval while the survivor loads its data, which produces no Kubernetes event."""
-OTHER_SITES = (
-    "the other sites may have a quorum. If they are lost for good, remove them from "
-    "spec.multiSite.sites first"
-)
-
-
-def gather_evidence(facts: Facts) -> tuple[SurvivorEvidence, ...]:
-    """Return the log position of each known voter, most up-to-date log first.
-
-    Logs are compared as in a Raft election: by last term, then by length. Ties go to voters that
-    are in the newest membership.
-    """
-    named = {member.id for member in logged_voters(facts)}
-    found = []
-    for voter in known_voters(facts):
-        node = facts.node_in(voter.pod)
-        if node and (node.cluster_id != facts.cluster_id or why_lost(facts, voter)):
-            node = None
-        found.append(
-            SurvivorEvidence(
-                pod=voter.pod,
-                member_id=voter.id,
-                term=node.last_term if node else 0,
-                last_index=node.last_index if node else 0,
-                reachable=node is not None,
-            )
-        )
-    return tuple(
-        sorted(
-            found,
-            key=lambda entry: (
-                -entry.term,
-                -entry.last_index,
-                entry.member_id not in named,
-                entry.member_id,
-            ),
-        )
-    )
-
-
-def propose_survivor(facts: Facts) -> str:
-    """Return the name of the best pod to recover from.
-
-    Return '' if a forced recovery would be rejected, or if no voter is reachable.
-    """
-    if facts.state.ensemble is not None or not may_force_quorum(facts):
-        return ""
-    return next((entry.pod for entry in gather_evidence(facts) if entry.reachable), "")
 
 
 def accept_recovered(facts: Facts) -> Plan | None:
@@ -107,13 +60,15 @@ def accept_recovered(facts: Facts) -> Plan | None:
     if bootstrap is None or bootstrap.order is None or ensemble is None:
         return None
     order = bootstrap.order
+    # A completed order matches no member's address.
     is_recovered = ensemble.recovery_epoch == order.epoch and any(
         member.address == order.survivor for member in ensemble.members
     )
-    if not is_recovered or bootstrap.cluster_id == ensemble.cluster_id:
+    if not is_recovered:
         return None
+    completed = RecoveryOrder.completed(order.epoch)
     return act(
-        CloseBootstrap(ensemble.cluster_id, bootstrap.resource_version, order.text),
+        CloseBootstrap(ensemble.cluster_id, bootstrap.resource_version, completed.text),
         "Recovered",
         f"recovery {order.epoch} is complete: {order.pod} leads ensemble {ensemble.cluster_id}, "
         f"and the other pods will rejoin with empty state. {RECOVER_APPLICATIONS}",
@@ -122,81 +77,77 @@ def accept_recovered(facts: Facts) -> Plan | None:
 
 
 def force_recovery(facts: Facts) -> Plan | None:
-    """Start a requested forced recovery, or continue one that is in progress."""
-    if facts.is_isolated:
-        return None  # `restored_volumes.py` starts a recovery that supersedes any earlier one
-    force, order = facts.desired.force_quorum, facts.order
-    moved = [node.recovery_epoch for node in moved_nodes(facts).values()]
-    last = max(facts.recovered_epoch, order.epoch if order else 0, *moved)
-    if force is not None and force.epoch > last and (facts.cluster_id or moved):
-        plan = _handle_request(facts)
-        if plan is not None and plan.action is not None:
-            return plan
-    else:
-        plan = None
-    if order is not None and facts.recovered_epoch < order.epoch:
-        return _continue_recovery(facts, order)
-    return plan or _fence_stale_members(facts)
+    """Continue a forced recovery that is in progress, or apply a completed one to a pod that has missed it."""
+    if facts.order is not None and facts.is_recovering:
+        return _continue_recovery(facts, facts.order)
+    return _fence_stale_members(facts)
 
 
-# Starting a forced recovery
-
-
-def _handle_request(facts: Facts) -> Plan | None:
-    force, bootstrap = facts.desired.force_quorum, facts.state.bootstrap
-    if force is None or force.restored or bootstrap is None or facts.state.ensemble is not None:
+def explain_stalled_recovery(facts: Facts) -> Plan | None:
+    """Report that the survivor of the recovery in progress cannot use its data."""
+    order, bootstrap = facts.order, facts.state.bootstrap
+    if order is None or bootstrap is None or not facts.is_recovering:
         return None
-    if not force.acknowledged:
-        return reject("acknowledgeDataLoss must be true")
-    if moved := moved_nodes(facts):
-        if why := why_not_recoverable(facts, force.survivor):
-            return reject(why)
-        survivor = force.survivor or next(iter(moved))
-        return order_recovery(facts, force.epoch, survivor, moved[survivor].cluster_id, bootstrap)
-    if facts.has_other_sites:
-        return reject(OTHER_SITES)
-    if not may_force_quorum(facts):
-        return reject(
-            "a majority of the voters can still recover without data loss. If all volumes were "
-            "restored from copies, see docs/operating/restoring-volumes.md"
-        )
-    survivor = force.survivor or propose_survivor(facts)
-    if not survivor:
-        return reject(
-            "no voter with intact data is reachable; the operator will keep trying. If all "
-            f"disks are lost, restore a backup into a new cluster. {RECOVER_APPLICATIONS}"
-        )
-    if survivor not in {entry.pod for entry in gather_evidence(facts) if entry.reachable}:
-        return reject(
-            f"the survivor must be a reachable voter with intact data, and {survivor} is not"
-        )
-    return order_recovery(facts, force.epoch, survivor, facts.cluster_id, bootstrap)
-
-
-def order_recovery(
-    facts: Facts, epoch: int, survivor: str, cluster_id: str, bootstrap: BootstrapConfig
-) -> Plan:
-    """Return the plan that irreversibly orders a recovery from the pod `survivor`."""
-    state = facts.state
-    return act(
-        StartRecovery(
-            epoch,
-            facts.address(Slot.of(survivor)),
-            cluster_id,
-            tuple(pod.uid for pod in state.pods),
-            tuple(volume.uid for volume in (*state.volumes, *state.foreign_claims)),
-            bootstrap.resource_version,
-        ),
-        "StartingRecovery",
-        f"recovery {epoch}: keeping the data of {survivor}; any writes that it does not have are lost. "
-        + RECOVER_APPLICATIONS,
-        survivor,
+    pod = facts.state.pod(order.pod)
+    if pod is None or pod.node is None or pod.uid in bootstrap.outdated_pods:
+        return None  # it has not tried yet
+    if not pod.node.corruption and pod.node.state != "waiting":
+        return None
+    return wait(
+        "RecoveryStalled",
+        f"recovery {order.epoch}: the data of {order.pod} cannot be used: "
+        f"{pod.node.corruption or 'its disk is empty'}. No data was deleted; see "
+        "docs/runbook/recovery-stalled.md",
+        target=order.pod,
     )
 
 
-def reject(why: str) -> Plan:
-    """Report why a request for a forced recovery is not carried out."""
-    return wait("RecoveryRejected", f"recovery.forceQuorum rejected: {why}", recheck_ms=2_000)
+# The record on the claims
+
+
+def record_recovery(facts: Facts) -> Plan | None:
+    """Label every claim with the last forced recovery. This precedes all else, including the cluster's deletion."""
+    if facts.state.bootstrap is None:
+        return None  # the labels may be the only record, until `bootstrap.py` has read them
+    plan = facts.first_possible(_outdated_records(facts))
+    return plan if plan is not None and facts.backoff(plan) is None else None
+
+
+def _outdated_records(facts: Facts) -> Iterator[Plan]:
+    is_unfinished = facts.is_isolated or facts.is_recovering
+    completed = str(facts.order.epoch) if facts.order is not None else ""
+    record = UNFINISHED if is_unfinished else completed
+    for volume in facts.state.volumes:
+        cluster_id = volume.cluster_id
+        if is_unfinished and not cluster_id and not volume.unbound:
+            # It may be a restored copy whose pod never starts. The label keeps it from being deleted as unused.
+            cluster_id = UNKNOWN_ENSEMBLE
+        if not volume.terminating and (record, cluster_id) != (volume.recovery, volume.cluster_id):
+            yield act(
+                RecordRecovery(volume.name, volume.uid, record, cluster_id),
+                "RecordingRecovery",
+                f"labeling volume {volume.name} with the last forced recovery: {record or 'none'}",
+                volume.name,
+            )
+
+
+def retained_epoch(facts: Facts) -> int | None:
+    """Return the epoch of the last forced recovery according to the claims of a recreated cluster.
+
+    Returns:
+        0 if there was no recovery. None if one was unfinished or the claims disagree, so that starting the members
+        could revive a replaced ensemble, or set the current data aside.
+    """
+    records = {
+        volume.recovery
+        for volume in facts.state.volumes
+        # A new claim, and one that was restored by hand, has neither label and says nothing.
+        if (volume.recovery or volume.member_id) and not (volume.retired_ms or volume.terminating)
+    }
+    if len(records) > 1:
+        return None
+    record = next(iter(records), "") or "0"
+    return int(record) if record.isdecimal() else None
 
 
 # Completing a forced recovery
@@ -227,7 +178,7 @@ def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
             )
     if facts.state.ensemble is not None:
         return None
-    return _explain_survivor(facts, order)
+    return explain_stalled_recovery(facts) or _explain_survivor(facts, order)
 
 
 def _must_restart(facts: Facts, order: RecoveryOrder, pod: Pod) -> bool:
@@ -264,16 +215,6 @@ def _terminating_old_members(facts: Facts, order: RecoveryOrder) -> tuple[str, .
 
 
 def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
-    node = facts.node_in(order.pod)
-    if node is not None and (node.corruption or node.state == "waiting"):
-        why = node.corruption or "its disk is empty"
-        return wait(
-            "RecoveryStalled",
-            f"recovery {order.epoch}: the data of {order.pod} cannot be used: {why}; increment "
-            "the epoch and choose another survivor, or restore a backup into a new cluster. "
-            + RECOVER_APPLICATIONS,
-            target=order.pod,
-        )
     return wait(
         "Recovering",
         f"recovery {order.epoch}: {order.pod} is starting the new ensemble: "

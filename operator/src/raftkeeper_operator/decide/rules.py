@@ -79,9 +79,10 @@ from raftkeeper_operator.decide.quorum import (
     explain_unhealthy,
 )
 from raftkeeper_operator.decide.rebalance import rebalance_clients
-from raftkeeper_operator.decide.recovery import accept_recovered, force_recovery
+from raftkeeper_operator.decide.recovery import accept_recovered, force_recovery, record_recovery
+from raftkeeper_operator.decide.recovery_requests import handle_recovery_request
 from raftkeeper_operator.decide.repair import remove_members_with_lost_disks, repair_lost_volumes
-from raftkeeper_operator.decide.restored_volumes import explain_restore, recover_restored_volumes
+from raftkeeper_operator.decide.restored_volumes import explain_restore, restart_in_isolation
 from raftkeeper_operator.decide.rollout import roll_out
 from raftkeeper_operator.decide.scale import (
     delete_empty_stateful_sets,
@@ -113,12 +114,14 @@ def pause(facts: Facts) -> Plan | None:
 
 
 EXCLUSIVE: tuple[Rule, ...] = (
+    # A request gets its answer, and the claims their record, even if the cluster is paused or being deleted.
+    handle_recovery_request,
+    record_recovery,
     delete_cluster,
     retain_volumes,
     pause,
     accept_recovered,
-    # Restored volumes may hold an earlier ensemble, and must be isolated before any pod is started.
-    recover_restored_volumes,
+    restart_in_isolation,
     explain_cluster_id_mismatch,
     adopt_objects,
     delete_unbound_volumes,

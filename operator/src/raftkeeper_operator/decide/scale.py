@@ -26,7 +26,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.volumes import explain_retained, retained_at
+from raftkeeper_operator.decide.volumes import explain_kept_volume
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -64,10 +64,12 @@ def grow(
 ) -> Plan | None:
     """Add a member at one of the `missing` pod ordinals. These are in the spec but have no member yet.
 
-    Prefer an ordinal that already has a pod, and then the smallest StatefulSet. An ordinal that is
-    blocked by a retained volume does not block other StatefulSets.
+    Prefer an ordinal whose node responds, then one that has a pod, and then the smallest StatefulSet. An ordinal that
+    is blocked by a retained volume does not block other StatefulSets.
     """
-    blocked = {slot: volume for slot in missing if (volume := retained_at(facts, ensemble, slot))}
+    blocked = {
+        slot: plan for slot in missing if (plan := explain_kept_volume(facts, ensemble, slot))
+    }
     # A StatefulSet's ordinals must be contiguous, so creating a pod also creates all pods with lower ordinals. If a
     # blocked pod does not exist yet, skip the ordinals above it too.
     first = {
@@ -79,13 +81,13 @@ def grow(
         if slot not in blocked and slot.ordinal < first.get(slot.stateful_set, slot.ordinal + 1)
     ]
     if not missing:
-        slot, volume = next(iter(blocked.items()))
-        return explain_retained(slot, volume)
+        return next(iter(blocked.values()))
     member_counts = Counter(slot.stateful_set for slot in occupied)
     missing = sorted(
         missing,
         key=lambda slot: (
             facts.state.stateful_set(slot.stateful_set) is None,
+            facts.node_in(slot.pod) is None,
             facts.pod_at(slot) is None,
             member_counts[slot.stateful_set],
             slot.ordinal,
@@ -127,9 +129,11 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
                 f"volume {volume.name} is needed for {slot.pod} but still holds member {volume.member_id}",
                 target=slot.pod,
             )
-        if facts.desired.when_scaled == "Retain":
-            # Reuse the retained volume. This is safe because `grow` has already skipped volumes that hold a
-            # member's data. If the volume turns out to belong to another ensemble, the pod reports an error.
+        is_replaced = volume.is_of_other_ensemble(ensemble.cluster_id)
+        if is_replaced or facts.desired.when_scaled == "Retain":
+            # Reuse the volume. This is safe because `grow` has already skipped those that hold a removed member,
+            # and those whose data the node would not set aside. If an unlabeled volume turns out to belong to
+            # another ensemble, the pod reports an error.
             if volume.retired_ms:
                 why = f"adopting retained volume {volume.name} for {slot.pod}; it belongs to no member"
                 return act(

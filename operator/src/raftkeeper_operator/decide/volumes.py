@@ -14,10 +14,13 @@ unsafe:
 -   The spec no longer includes x-2. Its member still votes until the removal commits.
 -   No pod is using the volume. The pod may just be down.
 
-Invariant: a volume is deleted only if its member is not in the committed membership. The node reports which member
-a volume belongs to. If the node does not respond, the operator uses the label that it wrote when the node first
-responded. Without either, the volume is kept as long as its pod ordinal has a member. (Empty volumes and cluster
-deletion are handled in other modules.)
+Invariants:
+
+1.  A volume is deleted only if its member is not in the committed membership. The node reports which member a volume
+    belongs to. If the node does not respond, the operator uses the label that it wrote when the node first responded.
+    Without either, the volume is kept as long as its pod ordinal has a member.
+2.  A volume that is labeled with another ensemble is never deleted. After a forced recovery, it may hold the only copy
+    of the writes that were lost. Its node sets that data aside and joins, or else an administrator deletes the claim.
 
     in use ── member removal ──► free ──► retired ── quarantine expires ──► deleted
               commits              └── slot is needed again ─────────────► deleted immediately
@@ -25,6 +28,14 @@ deletion are handled in other modules.)
 `whenScaled: Delete` skips the quarantine, and `Retain` leaves deletion to an administrator. Nothing
 is deleted without a leader. The action rechecks the membership with the leader (see
 `act/pod_actions.py`) and deletes by UID.
+
+These are all the paths on which a claim is deleted:
+
+    `retire_volumes`                            invariants 1 and 2
+    `wipe_removed`                              invariants 1 and 2
+    `scale.py`, before it adds a pod            invariants 1 and 2
+    `first_apply.py`, `volume_expansion.py`     the claim was never bound, or it is empty before the first bootstrap
+    `deletion.py`, and Kubernetes itself        the cluster is deleted with `whenDeleted: Delete`
 """
 
 from collections.abc import Iterator
@@ -53,19 +64,23 @@ def _retirements(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
         in_use = facts.is_awaited(volume)
         if volume.terminating or in_use or not facts.volume_is_free(volume, ensemble):
             continue
-        if plan := _by_policy(facts, volume):
+        if plan := _by_policy(facts, ensemble, volume):
             yield plan
 
 
-def _by_policy(facts: Facts, volume: Volume) -> Plan | None:
+def _by_policy(facts: Facts, ensemble: Ensemble, volume: Volume) -> Plan | None:
     policy = facts.desired.when_scaled
+    why = f"whenScaled: {policy}"
+    if volume.is_of_other_ensemble(ensemble.cluster_id):
+        policy = "Retain"  # invariant 2
+        why = "it holds another ensemble's data, and is kept until you delete it"
     age_ms = facts.state.now_ms - volume.retired_ms
     expired = volume.retired_ms and age_ms >= facts.desired.quarantine_ttl_ms
     if policy == "Delete" or (policy == "Quarantine" and expired):
         return act(
             DeleteVolume(volume.name, volume.uid),
             "DeletingVolume",
-            f"deleting volume {volume.name}, which no longer has a member (whenScaled: {policy})",
+            f"deleting volume {volume.name}, which no longer has a member ({why})",
             volume.name,
         )
     if volume.retired_ms:
@@ -73,7 +88,7 @@ def _by_policy(facts: Facts, volume: Volume) -> Plan | None:
     return act(
         RetireVolume(volume.name, volume.uid),
         "RetiringVolume",
-        f"retiring volume {volume.name}, which no longer has a member (whenScaled: {policy})",
+        f"retiring volume {volume.name}, which no longer has a member ({why})",
         volume.name,
     )
 
@@ -98,9 +113,11 @@ def wipe_removed(facts: Facts) -> Plan | None:
             or not _belongs_to_removed_member(facts, ensemble, volumes, pod)
         ):
             continue
-        if (retained := retained_at(facts, ensemble, slot)) is not None:
-            blocked = blocked or explain_retained(slot, retained)
+        if kept := explain_kept_volume(facts, ensemble, slot):
+            blocked = blocked or kept
             continue
+        if _of_other_ensemble(facts, ensemble, slot):
+            continue  # invariant 2: wait for the node, however long it takes to start
         for volume in volumes:
             if not volume.terminating:
                 if_lost = "is lost, and no member uses it"
@@ -122,7 +139,51 @@ def wipe_removed(facts: Facts) -> Plan | None:
     return blocked
 
 
-def retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
+def explain_kept_volume(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
+    """Report a volume that keeps a new member from using this pod ordinal, and that only a person may delete."""
+    if others := _of_other_ensemble(facts, ensemble, slot):
+        why = _why_not_reusable(facts, slot, others)
+        return _explain_other_ensemble(slot, others, why) if why else None
+    retained = _retained_at(facts, ensemble, slot)
+    return _explain_retained(slot, retained) if retained is not None else None
+
+
+def _of_other_ensemble(facts: Facts, ensemble: Ensemble, slot: Slot) -> list[Volume]:
+    return [
+        volume
+        for volume in facts.volumes_at(slot)
+        if volume.is_of_other_ensemble(ensemble.cluster_id) and not volume.terminating
+    ]
+
+
+def _why_not_reusable(facts: Facts, slot: Slot, volumes: list[Volume]) -> str:
+    """Return why no node will set the data of another ensemble aside and join, or '' if one may."""
+    pod = facts.pod_at(slot)
+    if pod is not None and pod.node is not None:
+        return f"its node cannot start: {pod.node.corruption}" if pod.node.corruption else ""
+    if any(volume.lost for volume in volumes):
+        return "it is lost, or its Kubernetes node has been deleted"
+    if any(map(facts.is_misplaced, volumes)):
+        return "it is outside observers.placement.zones"
+    if pod is None and facts.order is None:
+        # Without a recovery order, a new pod would run as a member of that ensemble.
+        return "it is left from a previous cluster"
+    return ""
+
+
+def _explain_other_ensemble(slot: Slot, volumes: list[Volume], why: str) -> Plan:
+    names = " ".join(volume.name for volume in volumes)
+    return wait(
+        "VolumeRetained",
+        f"new member {slot.pod} cannot use volume {volumes[0].name}: {why}. It may have the last "
+        f"copy of the data of ensemble {volumes[0].cluster_id}, so the operator does not delete "
+        f"it. If that data is no longer needed, run `kubectl delete pvc {names}`",
+        f"{volumes[0].name} must be deleted manually",
+        target=volumes[0].name,
+    )
+
+
+def _retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
     """Return the volume of a removed member if `whenScaled: Retain` keeps it at this pod ordinal.
 
     Such a volume prevents a new member from using the pod name.
@@ -146,8 +207,7 @@ def retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
     return None
 
 
-def explain_retained(slot: Slot, volume: Volume) -> Plan:
-    """Report that a retained volume must be deleted manually."""
+def _explain_retained(slot: Slot, volume: Volume) -> Plan:
     return wait(
         "VolumeRetained",
         f"new member {slot.pod} needs volume {volume.name}, which holds the data of a removed "

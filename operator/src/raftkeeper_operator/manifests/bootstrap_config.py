@@ -17,7 +17,8 @@ CLUSTER_ID: Final = "cluster-id"
 RECOVERY: Final = "recovery"
 OUTDATED_PODS: Final = "recovery-outdated-pods"
 """The ConfigMap key that lists the UIDs of the pods that predate an isolation or a forced recovery."""
-ISOLATED_EPOCH: Final = "isolated-for-recovery"
+REQUEST: Final = "recovery-request"
+"""The key that records which request was carried out, in the same write that carries it out."""
 LISTEN: Final = "listen"
 """The key that overrides the listen address for clients and peers while the members are isolated."""
 SUSPENDED_RECOVERY: Final = "recovery-suspended"
@@ -76,29 +77,33 @@ def build_closed_bootstrap_config(
 
 
 def build_recovery_config(
-    cluster: ClusterContext, cluster_id: str, recovery: str, outdated_pods: tuple[str, ...]
+    cluster: ClusterContext,
+    cluster_id: str,
+    recovery: str,
+    outdated_pods: tuple[str, ...],
+    request: str,
 ) -> Object:
     """Build a bootstrap ConfigMap that forbids bootstrapping and names the epoch and survivor of a forced recovery."""
     config_map = build_closed_bootstrap_config(cluster, cluster_id, recovery)
     config_map["data"][OUTDATED_PODS] = ",".join(outdated_pods)
+    config_map["data"][REQUEST] = request
     return config_map
 
 
 def build_isolation_config(
     cluster: ClusterContext,
     cluster_id: str,
-    epoch: int,
     last_recovery: str,
     outdated_pods: tuple[str, ...],
+    request: str,
 ) -> Object:
     """Build a bootstrap ConfigMap under which members listen for clients and peers only on loopback.
 
     Nodes do not get the last recovery. They would set aside any copies that predate it, and the isolation fences
     old disks just as well.
     """
-    config_map = build_recovery_config(cluster, cluster_id, "", outdated_pods)
+    config_map = build_recovery_config(cluster, cluster_id, "", outdated_pods, request)
     config_map["data"] |= {
-        ISOLATED_EPOCH: str(epoch),
         LISTEN: "127.0.0.1",
         SUSPENDED_RECOVERY: last_recovery,
     }

@@ -8,18 +8,6 @@ from raftkeeper_operator.observe.observed_import import ImportRequest
 
 
 @dataclass(frozen=True, slots=True)
-class ForceQuorum:
-    """A request for a forced recovery."""
-
-    epoch: int
-    survivor: str
-    """Name of the surviving pod, or '' to choose the one with the newest log."""
-    acknowledged: bool
-    restored: bool = False
-    """Whether the request follows a restore of all volumes, and so applies even if there is a leader."""
-
-
-@dataclass(frozen=True, slots=True)
 class DesiredState:
     """The fields of the cluster's spec that the reconciliation rules use, with defaults applied."""
 
@@ -66,4 +54,3 @@ class DesiredState:
     restore: bool = False
     """Whether the cluster is restored from a backup, in which case a single pod bootstraps it."""
     import_request: ImportRequest | None = None
-    force_quorum: ForceQuorum | None = None

@@ -15,6 +15,8 @@ from raftkeeper_operator.observe.observed_import import ImportRecord, ObservedIm
 
 BOOTSTRAP_SUFFIX = "-bootstrap"
 """Revision suffix for a pod that still mounts volume claims needed only during bootstrap."""
+NO_SURVIVOR = "nobody:1"
+"""A peer address that matches no pod. It replaces the survivor of a completed recovery, so that no node repeats it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +148,12 @@ class Volume:
     is_log: bool = False
     owner_uids: frozenset[str] = frozenset()
     """UIDs of the claim's owners. Kubernetes garbage-collects the claim when its owners are deleted."""
+    recovery: str = ""
+    """The claim's record of the cluster's last forced recovery (`labels.RECOVERY`), or '' if it has none."""
+
+    def is_of_other_ensemble(self, cluster_id: str) -> bool:
+        """Return whether the claim is labeled with an ensemble other than `cluster_id`, such as a replaced one."""
+        return self.cluster_id not in {"", cluster_id}
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +165,16 @@ class RecoveryOrder:
 
     epoch: int
     survivor: str
-    """Peer address of the survivor."""
+    """Peer address of the survivor, or `NO_SURVIVOR` once the recovery is complete."""
+
+    @classmethod
+    def completed(cls, epoch: int) -> "RecoveryOrder":
+        """Return the order of a completed recovery. It only makes nodes set older data aside."""
+        return cls(epoch, NO_SURVIVOR)
+
+    @property
+    def is_complete(self) -> bool:
+        return self.survivor == NO_SURVIVOR
 
     @property
     def pod(self) -> str:
@@ -191,8 +208,10 @@ class BootstrapConfig:
     """The last forced recovery. It is kept permanently, so that an old disk that reappears cannot rejoin."""
     outdated_pods: frozenset[str] = frozenset()
     """UIDs of the pods that predate the isolation or the recovery. Cleared when the recovery completes."""
-    isolated_epoch: int = 0
-    """Epoch of the recovery for which starting members are isolated, or 0 if they are not."""
+    is_isolated: bool = False
+    """Whether starting members accept neither clients nor peers."""
+    request: str = ""
+    """The request that led to the isolation or the recovery in progress, or '' if there was none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -283,10 +302,12 @@ class PreviousStatus:
     """Time at which the ensemble was first seen without a leader, or 0 if the last reconcile found a leader."""
     members: tuple[Member, ...] = ()
     """The last membership that a leader confirmed."""
-    recovery_epoch: int = 0
-    """Epoch of the last completed forced recovery."""
     order: RecoveryOrder | None = None
     """The most recently started forced recovery. This is a copy in case the bootstrap ConfigMap is lost."""
+    is_isolated: bool = False
+    """Whether the members were isolated. This is a copy too."""
+    answered_request: str = ""
+    """The last request for a forced recovery that was answered."""
     plan_reason: str = ""
     plan_since_ms: int = 0
     feature_level: int = 0
@@ -371,6 +392,8 @@ class ObservedState:
     live_zones: frozenset[str] = frozenset()
     """Zones that have at least one ready, schedulable node."""
     transfer_request: TransferRequest | None = None
+    recovery_request: str = ""
+    """The value of the recover annotation, which may be malformed or answered. Empty if there is none."""
     upgrade_queue: UpgradeQueue | None = None
     """The clusters that are waiting to roll out an operator upgrade.
 

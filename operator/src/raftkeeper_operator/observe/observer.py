@@ -69,6 +69,7 @@ from raftkeeper_operator.observe.spec import (
     keep_log_as_bootstrapped,
     read_desired,
     read_previous_status,
+    read_recovery_request,
     read_transfer_request,
 )
 from raftkeeper_operator.observe.stored_state import (
@@ -193,7 +194,7 @@ class Observer:
         responses = MemberResponses({}, dict.fromkeys(endpoints, problem))
         if access is not None:
             responses = await query_members(self._keeper, access, endpoints)
-        if bootstrap is not None and bootstrap.isolated_epoch:
+        if bootstrap is not None and bootstrap.is_isolated:
             # A sole voter leads even in isolation, but its membership is as old as its restored volume.
             responses = replace(responses, ensemble=None, leader=None)
         if cluster.spec.bootstrap.import_ is not None:
@@ -304,6 +305,7 @@ class Observer:
             other_sites=observation.responses.other_sites,
             live_zones=kube_nodes.live_zones(topology),
             transfer_request=read_transfer_request(body, ids),
+            recovery_request=read_recovery_request(body),
             upgrade_queue=await self._pending_upgrades.queue_of(
                 body, objects.of(STATEFUL_SETS).values()
             ),

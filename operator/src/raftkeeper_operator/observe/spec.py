@@ -7,10 +7,11 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
 from raftkeeper_operator.api.imports import RELEASED_PHASES, ImportSpec
 from raftkeeper_operator.api.names import LOG_CLAIM, PEER_PORT, Names
+from raftkeeper_operator.api.recovery_request import REQUEST_CHARACTERS_MAX, REQUEST_NAME
 from raftkeeper_operator.api.scalars import parse_quantity, parse_seconds_ms
 from raftkeeper_operator.api.storage import LogVolume
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
-from raftkeeper_operator.observe.desired_state import DesiredState, ForceQuorum
+from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.fields import (
     Object,
@@ -37,7 +38,7 @@ def read_desired(cluster: ClusterContext, revision: str) -> DesiredState:
     """Convert the spec to a `DesiredState`."""
     spec = cluster.spec
     storage, upgrade, disruption = spec.storage, spec.upgrade, spec.disruption
-    force, multi_site = spec.recovery.force_quorum, spec.multi_site
+    multi_site = spec.multi_site
     return DesiredState(
         replicas=spec.replicas,
         revision=revision,
@@ -70,14 +71,6 @@ def read_desired(cluster: ClusterContext, revision: str) -> DesiredState:
         replace_after_ms=disruption.replace_after_ms,
         restore=spec.bootstrap.restore is not None,
         import_request=_read_import_request(spec.bootstrap.import_),
-        force_quorum=ForceQuorum(
-            force.epoch,
-            "" if force.survivor == "Auto" else force.survivor,
-            force.acknowledge_data_loss,
-            restored=force.restored_epoch == force.epoch,
-        )
-        if force.epoch
-        else None,
     )
 
 
@@ -116,8 +109,9 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         cluster_id=str(status.get("clusterId") or ""),
         leaderless_since_ms=milliseconds(ready.get("lastTransitionTime")) if leaderless else 0,
         members=tuple(_read_member(row, names) for row in status.get("members") or []),
-        recovery_epoch=int(get_field(status, "recovery", "observedEpoch") or 0),
-        order=RecoveryOrder.parse(str(get_field(status, "recovery", "order") or "")),
+        order=_read_order(status.get("recovery") or {}, names),
+        is_isolated=get_field(status, "recovery", "phase") == "Isolated",
+        answered_request=_answered_token(body, REQUEST_NAME),
         plan_reason=str(get_field(status, "plan", "reason") or ""),
         plan_since_ms=milliseconds(get_field(status, "plan", "since")),
         feature_level=int(status.get("featureLevel") or 0),
@@ -125,6 +119,30 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         completed_import=_read_completed_import(status.get("import") or {}),
         import_failure=str(get_field(status, "import", "lastFailure") or ""),
     )
+
+
+def _read_order(recovery: Object, names: Names) -> RecoveryOrder | None:
+    epoch, survivor = int(recovery.get("epoch") or 0), str(recovery.get("survivor") or "")
+    if not epoch:
+        return None
+    if survivor and recovery.get("phase") in {"Recovering", "Stalled"}:
+        return RecoveryOrder(epoch, names.peer_address(survivor))
+    return RecoveryOrder.completed(epoch)
+
+
+def _answered_token(body: Mapping[str, Any], name: str) -> str:
+    """Return the token of the last request of this kind that the status has answered, or ''."""
+    rows = get_field(body, "status", "requests") or []
+    return next((str(row.get("token")) for row in rows if row.get("name") == name), "")
+
+
+def read_recovery_request(body: Mapping[str, Any]) -> str:
+    """Return the value of the recover annotation, or '' if there is none."""
+    annotations = get_field(body, "metadata", "annotations") or {}
+    if labels.RECOVER not in annotations:
+        return ""
+    # An empty value is what a failed command substitution leaves, and needs an answer too.
+    return str(annotations[labels.RECOVER])[:REQUEST_CHARACTERS_MAX] or "(empty)"
 
 
 def _read_completed_import(status: Object) -> ImportRecord | None:
@@ -158,9 +176,6 @@ def read_transfer_request(
     `members` maps member IDs to pod names.
     """
     token, _, target = annotation(body, labels.TRANSFER_LEADER).partition("/")
-    if not token:
-        return None
-    handled = get_field(body, "status", "requests") or []
-    if any(row.get("name") == TRANSFER_REQUEST and row.get("token") == token for row in handled):
+    if token in {"", _answered_token(body, TRANSFER_REQUEST)}:
         return None
     return TransferRequest(token, members.get(target, target))

@@ -11,11 +11,12 @@ from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT
 from raftkeeper_operator.manifests.bootstrap_config import (
     BOOTSTRAP,
     CLUSTER_ID,
-    ISOLATED_EPOCH,
+    LISTEN,
     MEMBERS,
     OPENED_MS,
     OUTDATED_PODS,
     RECOVERY,
+    REQUEST,
     SUSPENDED_RECOVERY,
 )
 from raftkeeper_operator.manifests.overlay import node_container
@@ -39,7 +40,6 @@ def read_bootstrap_config(body: Mapping[str, Any] | None) -> BootstrapConfig | N
         return None
     data = get_field(body, "data") or {}
     opened = str(data.get(OPENED_MS) or "")
-    isolated = str(data.get(ISOLATED_EPOCH) or "")
     return BootstrapConfig(
         open=data.get(BOOTSTRAP) == "true",
         resource_version=version_of(body),
@@ -48,7 +48,8 @@ def read_bootstrap_config(body: Mapping[str, Any] | None) -> BootstrapConfig | N
         cluster_id=str(data.get(CLUSTER_ID) or ""),
         order=RecoveryOrder.parse(str(data.get(RECOVERY) or data.get(SUSPENDED_RECOVERY) or "")),
         outdated_pods=frozenset(str(data.get(OUTDATED_PODS) or "").split(",")) - {""},
-        isolated_epoch=int(isolated) if isolated.isdecimal() else 0,
+        is_isolated=bool(data.get(LISTEN)),
+        request=str(data.get(REQUEST) or ""),
     )
 
 

@@ -129,6 +129,7 @@ def read_volume(
         class_error=_class_error(body, storage.classes),
         is_log=kind == LOG_CLAIM,
         owner_uids=frozenset(str(owner.get("uid") or "") for owner in stateful_set_owners(body)),
+        recovery=label(body, labels.RECOVERY),
     )
 
 

@@ -1,6 +1,7 @@
 """Implementation of the plugin's commands."""
 
 import secrets
+import sys
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -30,6 +31,16 @@ class TimedOut(Exception):
     """A command timed out while waiting for the operator."""
 
 
+def _read_answer(prompt: str) -> str:
+    """Ask a question on the terminal. Raise RequestFailed if there is none, so that piped input never consents."""
+    if not sys.stdin.isatty():
+        raise RequestFailed("cannot ask for confirmation without a terminal; see --help")
+    try:
+        return input(prompt)
+    except EOFError:
+        return ""
+
+
 @dataclass(frozen=True, slots=True)
 class CommandContext:
     """Dependencies shared by all commands."""
@@ -41,6 +52,7 @@ class CommandContext:
     now: Callable[[], datetime] = field(default=lambda: datetime.now(UTC))
     token: Callable[[], str] = field(default=lambda: secrets.token_hex(4))
     kubectl: Kubectl = field(default_factory=Kubectl)
+    ask: Callable[[str], str] = _read_answer
 
     def wait(self, poll: Callable[[], Any], timeout_s: float, failure: str) -> Any:
         """Call `poll` until it returns a truthy value, and return that value.

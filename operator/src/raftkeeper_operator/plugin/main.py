@@ -13,6 +13,7 @@ from raftkeeper_operator.api.scalars import parse_seconds_ms
 from raftkeeper_operator.plugin import commands
 from raftkeeper_operator.plugin.commands import CommandContext, TimedOut
 from raftkeeper_operator.plugin.kubectl import Kubectl
+from raftkeeper_operator.plugin.recover import RecoverOptions, recover
 from raftkeeper_operator.plugin.resources_api import KubeconfigApi, Object, RequestFailed
 from raftkeeper_operator.plugin.web_console import ConsoleOptions, run_console
 
@@ -109,6 +110,7 @@ def build_parser() -> argparse.ArgumentParser:
     )
     _add_timeout(cutover, CUTOVER_TIMEOUT_S)
 
+    _add_recover(add("recover", "force a recovery from one member's data; writes may be lost"))
     _add_backup(add("backup", "create an on-demand backup"))
     _add_console(add("console", "open the web console, which runs in a temporary pod"))
     return parser
@@ -141,6 +143,36 @@ def _add_kubeconfig_flags(parser: argparse.ArgumentParser, default: str | None) 
     parser.add_argument(
         "--kubeconfig", default=default, help="path to the kubeconfig file (default: $KUBECONFIG)"
     )
+
+
+def _add_recover(parser: argparse.ArgumentParser) -> None:
+    parser.description = (
+        "Create a new ensemble from one member's data, after a majority is lost or the volumes "
+        "were restored or moved. Shows every copy and what will be lost, and asks first."
+    )
+    parser.add_argument("name", help="cluster name")
+    parser.add_argument(
+        "--restored",
+        action="store_true",
+        help="the volumes are restored from earlier copies: first stop serving clients, even if "
+        "there is a leader; only a recovery ends that",
+    )
+    parser.add_argument(
+        "--survivor",
+        metavar="POD",
+        default="",
+        help="keep this pod's data, without waiting for the other pods (default: the most recent copy)",
+    )
+    parser.add_argument(
+        "-y", "--yes", action="store_true", help="accept the loss of writes without asking"
+    )
+    parser.add_argument(
+        "--accept-older-copy",
+        action="store_true",
+        help="do not ask if another copy is, or may be, more recent than the survivor's; --yes "
+        "does not cover that",
+    )
+    _add_timeout(parser, RecoverOptions().timeout_s)
 
 
 def _add_backup(backup: argparse.ArgumentParser) -> None:
@@ -249,6 +281,15 @@ def run(parsed: argparse.Namespace, context: CommandContext) -> None:
             commands.restart(context, parsed.name)
         case "cutover":
             commands.cut_over(context, parsed.name, cancel=parsed.cancel, timeout_s=parsed.timeout)
+        case "recover":
+            choices = RecoverOptions(
+                restored=parsed.restored,
+                survivor=parsed.survivor,
+                yes=parsed.yes,
+                accept_older_copy=parsed.accept_older_copy,
+                timeout_s=parsed.timeout,
+            )
+            recover(context, parsed.name, choices)
         case "backup":
             destination = _destination(parsed, context)
             commands.backup(

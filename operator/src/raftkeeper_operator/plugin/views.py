@@ -17,6 +17,7 @@ from raftkeeper_operator.api.conditions import (
 from raftkeeper_operator.api.imports import ImportStatus
 from raftkeeper_operator.api.status import (
     ClusterStatus,
+    CopyStatus,
     MemberStatus,
     PlanStatus,
     RecoveryStatus,
@@ -101,7 +102,7 @@ def show_status(body: Object, now: datetime) -> RenderableType:
     parts += ["", show_conditions(status.conditions)]
     if status.retired_volumes:
         parts += ["", _retired(status)]
-    if status.recovery and (status.recovery.evidence or status.recovery.order):
+    if status.recovery and (status.recovery.copies or status.recovery.phase):
         parts += ["", _recovery(status.recovery)]
     parts += ["", show_plan(status.plan, now)]
     return Group(*parts)
@@ -212,34 +213,35 @@ def _retired(status: ClusterStatus) -> RenderableType:
 
 
 def _recovery(recovery: RecoveryStatus) -> RenderableType:
-    """Render `status.recovery`.
-
-    The output shows each remaining voter's log position if quorum is lost, and the most recent forced recovery.
-    """
+    """Render each copy's log position if a forced recovery is possible, and the most recent forced recovery."""
     lines: list[RenderableType] = []
-    if recovery.evidence:
-        table = _table("REMAINING VOTER", "MEMBER", "LAST TERM", "LAST INDEX", "REACHABLE")
-        for entry in recovery.evidence:
-            name = Text(entry.pod, "bold" if entry.pod == recovery.proposed_survivor else "")
-            known = [
-                _number(value) if entry.reachable else NONE
-                for value in (entry.term, entry.last_index)
-            ]
-            reachable = Text("yes", GOOD) if entry.reachable else Text("no", BAD)
-            table.add_row(name, _number(entry.member_id), *known, reachable)
-        lines.append(table)
+    if recovery.copies:
+        lines.append(show_copies(recovery.copies, recovery.proposed_survivor))
+        lines.append(Text(f"proposed survivor: {recovery.proposed_survivor or 'none'}"))
+    if recovery.epoch and recovery.phase != "Isolated":
+        source = f" from {recovery.survivor}" if recovery.survivor else ""
+        style = {"Completed": GOOD, "Stalled": BAD}.get(recovery.phase or "", WARNING)
         lines.append(
-            Text(
-                f"proposed survivor: {recovery.proposed_survivor or 'none, no voter is reachable'}"
-            )
+            Text.assemble(f"recovery {recovery.epoch}{source}: ", (recovery.phase or NONE, style))
         )
-    if recovery.order:
-        epoch, _, survivor = recovery.order.partition("@")
-        done = int(epoch) <= recovery.observed_epoch
-        outcome = Text("done", GOOD) if done else Text("in progress", WARNING)
-        lines.append(Text.assemble(f"recovery {epoch} of {survivor.partition('.')[0]}: ", outcome))
     lines.append(Text(RECOVER_APPLICATIONS, DIM))
     return Group(*lines)
+
+
+def show_copies(copies: Iterable[CopyStatus], survivor: str | None) -> RenderableType:
+    """Render each pod's copy of the data, with the survivor in bold."""
+    table = _table("COPY", "STATE", "TERM", "LAST INDEX", "NOTE")
+    for column in table.columns[:-1]:
+        column.no_wrap = True
+    for copy in copies:
+        table.add_row(
+            Text(copy.pod, "bold" if copy.pod == survivor else ""),
+            Text(copy.state, {"Intact": GOOD, "Unknown": WARNING}.get(copy.state, BAD)),
+            _number(copy.term),
+            _number(copy.last_index),
+            Text(copy.problem or copy.warning or ""),
+        )
+    return table
 
 
 def _table(*columns: str) -> Table:

@@ -6,7 +6,7 @@ objects, not only the `ObservedState`.
 
 from collections.abc import Iterator, Sequence
 
-from raftkeeper_operator.api.conditions import ConditionType, Reason
+from raftkeeper_operator.api.conditions import REMOVE_RESTORE, ConditionType, Reason
 from raftkeeper_operator.api.names import CLIENT_TLS_PORT
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.decide.facts import Facts
@@ -68,13 +68,17 @@ def _accepted(observation: Observation, report: Report | None) -> Verdict:
         return kind, "False", R.NAME_CONFLICT.value, "; ".join(dict.fromkeys(foreign))
     if ignored := list(_ignored(observation)):
         return kind, "False", R.FIELDS_IGNORED.value, "; ".join(ignored)
+    is_restored = facts.desired.restore and bool(facts.cluster_id)
+    advice = f". {REMOVE_RESTORE}" if is_restored else ""
     if exposed := _unrestricted_services(observation.cluster):
         message = (
             f"the spec is valid, but {' and '.join(exposed)} can be reached from outside Kubernetes "
             "without credentials; set auth.requireSasl, tls.client.clientAuth: Need, "
             "loadBalancerSourceRanges or networkPolicy.clients"
         )
-        return kind, "True", R.OPEN_TO_EXTERNAL_CLIENTS.value, message
+        return kind, "True", R.OPEN_TO_EXTERNAL_CLIENTS.value, message + advice
+    if is_restored:
+        return kind, "True", R.RESTORE_COMPLETE.value, f"the spec is valid{advice}"
     return kind, "True", R.SPEC_VALID.value, "the spec is valid"
 
 

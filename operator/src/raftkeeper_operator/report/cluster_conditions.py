@@ -22,6 +22,7 @@ from raftkeeper_operator.decide.quorum import (
     peer_errors,
     why_unavailable,
 )
+from raftkeeper_operator.decide.recovery import explain_stalled_recovery
 from raftkeeper_operator.decide.restored_volumes import explain_restore
 from raftkeeper_operator.decide.target_template import (
     incompatible_new_pod,
@@ -75,8 +76,8 @@ def phase_of(facts: Facts) -> str:
         return "Paused"
     if facts.desired.hibernate:
         return "Hibernated"
-    if facts.is_isolated:
-        return "Repairing"
+    if facts.is_isolated or facts.is_recovering:
+        return "Blocked" if explain_stalled_recovery(facts) else "Recovering"
     blockers = (explain_cluster_id_mismatch, explain_moved_volumes, protect_running_members)
     if any(blocker(facts) for blocker in blockers):
         return "Blocked"
@@ -93,7 +94,7 @@ def phase_of(facts: Facts) -> str:
 
 
 def _phase_without_leader(facts: Facts) -> str:
-    if not facts.cluster_id:
+    if not facts.known_cluster_id:
         return "Bootstrapping" if facts.state.pods else "Pending"
     lost = may_force_quorum(facts) or facts.leaderless_too_long
     return "QuorumLost" if lost and not facts.members_unreachable else "Repairing"
@@ -111,8 +112,12 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
         return unknown(C.READY, facts)
     if facts.desired.hibernate and ensemble is None:
         return no(C.READY, R.HIBERNATED, "spec.hibernate is set; volumes are retained")
-    if facts.is_isolated and (restore := explain_restore(facts)) is not None:
+    if (restore := explain_restore(facts)) is not None:
         return no(C.READY, R.VOLUMES_RESTORED, restore.message)
+    if (stalled := explain_stalled_recovery(facts)) is not None:
+        return no(C.READY, R.RECOVERY_STALLED, stalled.message)
+    if facts.is_recovering:
+        return no(C.READY, R.RECOVERING, plan.message)
     if (foreign := explain_cluster_id_mismatch(facts)) is not None:
         return no(C.READY, R.CLUSTER_ID_MISMATCH, foreign.message)
     progress = import_status(facts)
@@ -136,7 +141,7 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
         )
     if (moved := explain_moved_volumes(facts)) is not None:
         return no(C.READY, R.ADDRESS_CHANGED, moved.message)
-    if not facts.cluster_id:
+    if not facts.known_cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
     lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
     if may_force_quorum(facts) or facts.leaderless_too_long:
@@ -427,13 +432,17 @@ def _certificates(facts: Facts) -> Verdict:
 
 def _recovery(facts: Facts) -> Verdict:
     kind = C.RECOVERY_REQUIRED
-    if facts.is_isolated and (restore := explain_restore(facts)) is not None:
+    if (restore := explain_restore(facts)) is not None:
         return yes(kind, R.VOLUMES_RESTORED, restore.message)
+    if (stalled := explain_stalled_recovery(facts)) is not None:
+        return yes(kind, R.RECOVERY_STALLED, stalled.message)
+    if facts.is_recovering:
+        return no(kind, R.RECOVERING, "a forced recovery is in progress")
     if (moved := explain_moved_volumes(facts)) is not None:
         return yes(kind, R.ADDRESS_CHANGED, moved.message)
     if (truncated := explain_truncation(facts)) is not None:
         return yes(kind, R.LOG_TRUNCATED, truncated.message)
-    lost = facts.state.ensemble is None and bool(facts.cluster_id) and majority_is_lost(facts)
+    lost = facts.state.ensemble is None and bool(facts.known_cluster_id) and majority_is_lost(facts)
     if lost and not facts.desired.hibernate:
         return yes(kind, R.PERMANENT_QUORUM_LOSS, "; ".join(evidence(facts)))
     return no(kind, R.NO_RECOVERY_NEEDED, "a majority is available or can recover automatically")

@@ -11,11 +11,18 @@ from datetime import UTC, datetime
 from typing import Any
 
 from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, selector
+from raftkeeper_operator.api.recovery_request import REQUEST_NAME
+from raftkeeper_operator.api.status import MEMBERS_MAX, RecoveryPhase, RecoveryStatus
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.finalization import describe_rollback, soaking_since_ms
 from raftkeeper_operator.decide.plan import Plan, TransferLeadership
-from raftkeeper_operator.decide.recovery import gather_evidence, propose_survivor
-from raftkeeper_operator.decide.restored_volumes import restored_evidence
+from raftkeeper_operator.decide.recovery import explain_stalled_recovery
+from raftkeeper_operator.decide.recovery_requests import (
+    answer_to_request,
+    is_unanswered,
+    request_token,
+)
+from raftkeeper_operator.decide.survivors import recovery_options
 from raftkeeper_operator.decide.target_template import target_revision
 from raftkeeper_operator.decide.upgrade_queue import is_rolled_out
 from raftkeeper_operator.decide.version_skew import level_in_use
@@ -77,8 +84,10 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "plan": describe_plan(result.plan, _failures(observation, result), before, state.now_ms),
         "retiredVolumes": _retired(observation),
         "endpoints": _endpoints(observation),
-        "requests": _requests(state, result, before),
-        "recovery": _recovery(state),
+        "requests": _requests(facts, result, before),
+        "recovery": recovery_status(facts, before).model_dump(
+            mode="json", by_alias=True, exclude_defaults=True
+        ),
     }
     if (progress := import_status(facts)) is not None:
         status["import"] = progress.model_dump(by_alias=True, exclude_none=True)
@@ -216,6 +225,7 @@ def describe_plan(
 
 def _retired(observation: Observation) -> list[Object]:
     found = []
+    cluster_id = Facts(observation.state).cluster_id
     for volume in observation.state.volumes:
         if not volume.retired_ms:
             continue
@@ -223,7 +233,8 @@ def _retired(observation: Observation) -> list[Object]:
         if volume.member_id:
             row["memberId"] = volume.member_id
         retention = observation.cluster.spec.storage.retention
-        if retention.when_scaled == "Quarantine":
+        is_kept = volume.is_of_other_ensemble(cluster_id)
+        if retention.when_scaled == "Quarantine" and not is_kept:
             row["deleteAfter"] = timestamp(volume.retired_ms + retention.quarantine_for_ms)
         found.append(row)
     return found[:RETIRED_MAX]
@@ -246,8 +257,9 @@ def _endpoints(observation: Observation) -> Object:
     return found
 
 
-def _requests(state: ObservedState, result: PlanResult, before: Mapping[str, Any]) -> list[Object]:
+def _requests(facts: Facts, result: PlanResult, before: Mapping[str, Any]) -> list[Object]:
     """Build `status.requests`, the results of requests made through annotations."""
+    state = facts.state
     rows = {str(row.get("name")): dict(row) for row in before.get("requests") or []}
     action = result.plan.action
     if isinstance(action, TransferLeadership) and action.token and result.done:
@@ -257,26 +269,46 @@ def _requests(state: ObservedState, result: PlanResult, before: Mapping[str, Any
             "outcome": result.plan.message,
             "at": timestamp(state.now_ms),
         }
+    if (answer := answer_to_request(facts)) is not None:
+        rows[REQUEST_NAME] = {
+            "name": REQUEST_NAME,
+            "token": state.recovery_request,
+            "result": answer.result,
+            "outcome": answer.message,
+            "at": timestamp(state.now_ms),
+        }
     return [rows[name] for name in sorted(rows)][:REQUESTS_MAX]
 
 
-def _recovery(state: ObservedState) -> Object:
-    """Build `status.recovery`, which helps an administrator choose a survivor after a majority is lost."""
-    facts = Facts(state)
-    epoch = facts.recovered_epoch
-    if facts.is_isolated:
-        evidence = restored_evidence(facts)
-        survivor = evidence[0].pod if evidence else ""
-    else:
-        evidence = gather_evidence(facts)
-        survivor = propose_survivor(facts)
-    found: Object = {"observedEpoch": epoch} if epoch else {}
-    if facts.order is not None:
-        found["order"] = facts.order.text
-    if survivor:
-        found["proposedSurvivor"] = survivor
-        found["evidence"] = [entry.model_dump(by_alias=True) for entry in evidence]
-    return found
+def recovery_status(facts: Facts, before: Mapping[str, Any]) -> RecoveryStatus:
+    """Build `status.recovery`. `before` is the previous status."""
+    order, options = facts.order, recovery_options(facts)
+    survivor = None
+    if order is not None and not order.is_complete:
+        survivor = order.pod
+    elif order is not None and get_field(before, "recovery", "epoch") == order.epoch:
+        survivor = get_field(before, "recovery", "survivor")
+    return RecoveryStatus(
+        phase=_recovery_phase(facts),
+        epoch=order.epoch if order is not None else None,
+        survivor=survivor,
+        # The answer to the pending request will change the token.
+        token=None if is_unanswered(facts) else request_token(facts, options),
+        blocked_by=options.blocked_by or None,
+        waiting_for=options.waiting_for or None,
+        copies=options.copies[:MEMBERS_MAX],
+        proposed_survivor=options.proposed_survivor or None,
+        loss=options.loss or None,
+    )
+
+
+def _recovery_phase(facts: Facts) -> RecoveryPhase | None:
+    # If the ConfigMap is missing, the status is the record from which the isolation is restored.
+    if facts.is_isolated or (facts.state.bootstrap is None and facts.state.previous.is_isolated):
+        return "Isolated"
+    if facts.is_recovering:
+        return "Stalled" if explain_stalled_recovery(facts) else "Recovering"
+    return "Completed" if facts.order is not None else None
 
 
 def _is_ready(facts: Facts, member: Member) -> bool:

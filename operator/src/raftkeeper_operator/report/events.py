@@ -45,6 +45,7 @@ WARNINGS = frozenset(
         "QuorumLost",
         "Recovered",
         "Recovering",
+        "RecoveryAccepted",
         "RecoveryRejected",
         "RecoveryStalled",
         "RollingBack",

@@ -107,6 +107,12 @@ class Reporter:
             "plan": describe_plan(plan, (), before, now_ms),
             "conditions": merge_conditions(known, verdicts, generation, now_ms),
         }
+        if recovery := before.get("recovery"):
+            # No request can be answered now, so the status offers none.
+            record = {
+                key: recovery[key] for key in ("phase", "epoch", "survivor") if key in recovery
+            }
+            status["recovery"] = record | {"blockedBy": message}
         if (status := bounded(status)) != before:
             await self._put(body, status)
 
@@ -117,7 +123,7 @@ class Reporter:
         state = observation.state
         phase, verdicts = evaluate_cluster(state, result.plan)
         verdicts = with_acceptance_conditions(verdicts, observation, report)
-        if result.plan.reason not in {"StartingRecovery", "Recovering", "Recovered"}:
+        if result.plan.reason != "StartingRecovery":
             # Do this before adding BackupHealthy, which does not stall a cluster.
             verdicts = with_stalled(verdicts)
         verdicts.append(

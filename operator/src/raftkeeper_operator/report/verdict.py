@@ -12,7 +12,13 @@ Verdict: TypeAlias = tuple[str, str, str, str]
 Evaluator: TypeAlias = Callable[[Facts], Verdict]
 
 PLANNED_DOWNTIME = frozenset(
-    {Reason.HIBERNATED, Reason.IMPORTING, Reason.IMPORT_FAILED, Reason.VOLUMES_RESTORED}
+    {
+        Reason.HIBERNATED,
+        Reason.IMPORTING,
+        Reason.IMPORT_FAILED,
+        Reason.VOLUMES_RESTORED,
+        Reason.RECOVERING,
+    }
 )
 STALLING = frozenset(
     {
@@ -20,7 +26,7 @@ STALLING = frozenset(
         *(Reason.ROLLED_BACK, Reason.UPGRADE_STALLED, Reason.VERSION_SKEW),
         *(Reason.CLUSTER_ID_MISMATCH, Reason.ADDRESS_CHANGED, Reason.PERMANENT_QUORUM_LOSS),
         *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED, Reason.RECONCILE_FAILED),
-        Reason.LOG_TRUNCATED,
+        *(Reason.LOG_TRUNCATED, Reason.RECOVERY_STALLED),
     }
 )
 """The reasons for which a resource cannot reach its spec until someone intervenes."""
@@ -40,7 +46,7 @@ def unknown(kind: ConditionType, facts: Facts) -> Verdict:
     """Return a condition with status Unknown, for when there is no leader or the members are unreachable."""
     if facts.members_unreachable:
         return kind.value, "Unknown", Reason.MEMBERS_UNREACHABLE.value, facts.members_unreachable
-    reason = Reason.NO_LEADER if facts.cluster_id else Reason.BOOTSTRAPPING
+    reason = Reason.NO_LEADER if facts.known_cluster_id else Reason.BOOTSTRAPPING
     if facts.desired.hibernate:
         reason = Reason.HIBERNATED
     return kind.value, "Unknown", reason.value, "unknown while there is no leader"

@@ -1,0 +1,150 @@
+"""Tests for `kubectl raftkeeper recover`, against the operator's rules and its model of a cluster."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+from tests.model.run import Run
+from tests.model.world import World, first_desired, want
+from tests.plugin.test_commands import Resources, context_of
+
+from raftkeeper_operator.api.labels import RECOVER
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.recovery_requests import answer_to_request
+from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.plugin.commands import TimedOut
+from raftkeeper_operator.plugin.main import build_parser, run
+from raftkeeper_operator.plugin.resources_api import Object, RequestFailed
+
+
+class Cluster(Resources):
+    """A modeled cluster of three members, whose operator reconciles once whenever the plugin reads it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.world = World(first_desired(3, ()))
+        self.model = Run(self.world, decide)
+        self.model.work(30)
+        self.answers: list[Object] = []
+        self.prompts: list[str] = []
+        self.output = ""
+
+    def get(self, plural: str, name: str) -> Object:
+        world = self.world
+        if answer := answer_to_request(Facts(world.observe())):
+            row = {"token": world.request, "result": answer.result, "outcome": answer.message}
+            self.answers = [{"name": "recover", **row}]
+        plan = self.model.step()
+        if not self.model.acted:
+            world.tick()
+        return {
+            "metadata": {"name": name, "uid": world.uid, "generation": world.generation},
+            "spec": {"hibernate": world.desired.hibernate},
+            "status": {
+                "observedGeneration": world.generation,
+                "clusterId": world.previous.cluster_id,
+                "plan": {"reason": plan.reason, "message": plan.message},
+                "recovery": world.offer.model_dump(),
+                "requests": self.answers,
+            },
+        }
+
+    def annotate(self, plural: str, name: str, annotations: dict[str, str]) -> None:
+        self.world.request = self.world.consent = annotations[RECOVER]
+        self.world.requests.append(self.world.request)
+
+    def recover(self, *flags: str, typed: tuple[str | Callable[[], str], ...] = ()) -> None:
+        """Run the command, and answer its questions with `typed`."""
+        answers = list(typed)
+
+        def ask(prompt: str) -> str:
+            self.prompts.append(prompt)
+            answer = answers.pop(0)
+            return answer() if callable(answer) else answer
+
+        context, console = context_of(self, width=80)
+        try:
+            run(build_parser().parse_args(["recover", "x", *flags]), replace(context, ask=ask))
+        finally:
+            self.output = console.export_text()
+        assert not answers
+
+
+def without_majority() -> Cluster:
+    cluster = Cluster()
+    cluster.model.move("lose many", 0)
+    cluster.model.work(8)
+    return cluster
+
+
+def isolated_with_older_copy() -> Cluster:
+    """Return an isolated cluster in which x-1 is behind the others."""
+    cluster = Cluster()
+    cluster.model.isolate()
+    cluster.model.work(16)
+    cluster.world.kube.claims["data-x-1"].disk.last_index -= 5
+    return cluster
+
+
+def test_recovery_shows_the_copies_asks_and_waits_for_the_result() -> None:
+    cluster = without_majority()
+    cluster.recover(typed=("x",))
+    assert cluster.world.offer.phase == "Completed"
+    for text in ("x-2   Intact", "x-0   Empty", "Survivor: x-2", "are lost", "x is recovered"):
+        assert text in cluster.output
+
+
+@pytest.mark.parametrize("answer", ["", "y", "yes"])
+def test_nothing_is_requested_unless_the_name_is_typed(answer: str) -> None:
+    cluster = without_majority()
+    with pytest.raises(RequestFailed, match="canceled"):
+        cluster.recover(typed=(answer,))
+    assert not cluster.world.requests
+
+
+def test_healthy_cluster_is_not_recovered() -> None:
+    cluster = Cluster()
+    with pytest.raises(RequestFailed, match="has a leader"):
+        cluster.recover("--yes")
+    assert not cluster.world.requests
+
+
+def test_older_survivor_takes_a_confirmation_that_yes_does_not_give() -> None:
+    cluster = isolated_with_older_copy()
+    with pytest.raises(RequestFailed, match="canceled"):
+        cluster.recover("--yes", "--survivor", "x-1", typed=("x",))
+    assert "Warning: it is behind x-0, x-2" in cluster.output
+    cluster.recover("--yes", "--survivor", "x-1", typed=("x-1",))
+    assert cluster.world.ensemble.members[0].pod == "x-1"
+
+
+def test_copies_are_shown_again_if_they_change_before_the_answer() -> None:
+    cluster = isolated_with_older_copy()
+
+    def answer_late() -> str:
+        cluster.world.kube.claims["data-x-1"].disk.last_index += 50
+        return "x"
+
+    cluster.recover(typed=(answer_late, "x"))
+    assert cluster.output.index("Survivor: x-0") < cluster.output.index("Survivor: x-1")
+    assert [old.cluster_id for old in cluster.world.replaced] == ["cluster-1"]
+
+
+def test_command_waits_for_a_silent_pod_unless_a_survivor_is_named() -> None:
+    cluster = Cluster()
+    cluster.world.kube.slow_pods = {"x-1"}
+    with pytest.raises(TimedOut, match=r"no recovery was requested.*waiting for x-1"):
+        cluster.recover("--restored", "--yes", "--timeout", "40s")
+    cluster.recover("--yes", "--survivor", "x-2", "--accept-older-copy")
+    assert "x-1 may have a more recent log" in cluster.output
+    assert cluster.world.offer.phase == "Completed"
+
+
+def test_restore_of_a_hibernated_cluster_takes_two_runs() -> None:
+    cluster = Cluster()
+    want(cluster.world, hibernate=True)
+    cluster.recover("--restored", typed=("x",))
+    assert (cluster.world.is_isolated, "Restore the volumes now" in cluster.output) == (True, True)
+    want(cluster.world, hibernate=False)
+    cluster.recover(typed=("x",))
+    assert cluster.world.offer.phase == "Completed"
