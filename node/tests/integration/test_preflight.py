@@ -2,6 +2,7 @@
 
 import os
 import pty
+import re
 import socket
 import subprocess
 import sys
@@ -13,6 +14,7 @@ from tests.integration.migration_process import DEADLINE_S
 from tests.integration.test_migrate import client_of
 
 from harness.cluster import Ensemble, Node, RaftKeeper
+from harness.cluster.certificates import CertificateAuthority
 from harness.polling import wait_until
 from raftkeeper.cli.main import main
 from raftkeeper.client.errors import ClientError
@@ -54,6 +56,52 @@ async def test_every_sasl_user_of_the_source_must_be_able_to_log_in(tmp_path: Pa
                 preflight.require(await preflight.inspect([]))
         jaas.write_text('Server { DigestLoginModule required user_a="1" user_b="2"; };')
         preflight.require(await preflight.inspect([]))
+
+
+async def test_running_source_overrides_its_files(tmp_path: Path) -> None:
+    config, users = tmp_path / "zoo.cfg", tmp_path / "users"
+    config.write_text("clientPort=2181\ntickTime=2000\n")
+    users.write_text("a:1\n")
+    strict = {"auth_sasl_users_file": users, "auth_required_schemes": "sasl"}
+    with Node(**strict) as source, Node(client_connections_per_address_max=60) as target:
+        old = Server(source.address, (("sasl", "a:1"),))
+        preflight = Preflight(Server(target.address), print, old, config)
+        with pytest.raises(ClientError, match=r"users_file is not set.*admits anonymous clients"):
+            preflight.require(await preflight.inspect([]))
+
+        target.stop()
+        target.settings |= strict
+        target.start()
+        preflight.target = Server(target.address, old.identities)
+        preflight.require(await preflight.inspect([]))
+        assert (preflight.warnings, preflight.open_sessions) == ([], [])
+
+        # Without a password, the probe cannot close the session that all its trials share.
+        preflight.source = Server(source.address)
+        preflight.require(await preflight.inspect([]))
+        assert "without credentials for sasl" in str(preflight.warnings)
+        assert len(preflight.open_sessions) == 1
+
+        preflight = Preflight(preflight.target, print, Server(source.address, (("sasl", "b:2"),)))
+        with pytest.raises(ClientError, match=r"user b cannot log in"):
+            preflight.require(await preflight.inspect([]))
+
+
+async def test_source_that_requires_a_certificate_is_detected_on_either_port(
+    tmp_path: Path,
+) -> None:
+    authority = CertificateAuthority(tmp_path)
+    with (
+        Node(tls=authority, client_tls_client_auth="need", client_tls_ca=authority.file) as source,
+        Node(tls=authority) as target,
+    ):
+        context = authority.client_context(source.certificate)
+        secure = Server(f"{source.host}:{source.tls_port}", tls=context)
+        for old in (Server(source.address), secure):
+            preflight = Preflight(Server(target.address), print, old)
+            with pytest.raises(ClientError, match="requires a client certificate") as refused:
+                preflight.require(await preflight.inspect([]))
+            assert re.findall(r"\[(.*?)\]", str(refused.value)) == ["client.tls_client_auth"]
 
 
 async def test_source_server_with_an_open_but_silent_port_is_running() -> None:

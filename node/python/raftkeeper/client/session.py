@@ -62,6 +62,10 @@ class SessionExpired(ClientError):
     """The session to be resumed no longer exists."""
 
 
+class CredentialsRejected(ClientError):
+    """The server did not accept one of the client's identities."""
+
+
 class Reply(NamedTuple):
     """The error code and undecoded body of a response."""
 
@@ -125,7 +129,7 @@ def handshake(
     Raises:
         ConnectionLost: The server does not accept sessions now.
         SessionExpired: `previous` has expired.
-        ClientError: The server rejected a credential.
+        CredentialsRejected: The server rejected a credential.
     """
     payload = yield wire.connect_frame(
         server.session_timeout_ms,
@@ -144,7 +148,7 @@ def handshake(
             raise ConnectionLost
         for scheme, credential in server.identities:
             if not (yield from _authenticate(scheme, credential)):
-                raise ClientError(f"{server.addresses} rejected the {scheme} credentials")
+                raise CredentialsRejected(f"{server.addresses} rejected the {scheme} credentials")
     except struct.error:
         raise ConnectionLost("the server sent a malformed response") from None
     return granted

@@ -25,12 +25,12 @@ PERSISTENT_RECURSIVE = 1
 
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
 SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, NOT_READ_ONLY = -1, -4, -7, -119
-RUNTIME_INCONSISTENCY, AUTHENTICATION_REQUIRED = -2, -124
+RUNTIME_INCONSISTENCY, UNIMPLEMENTED, AUTH_FAILED, AUTHENTICATION_REQUIRED = -2, -6, -115, -124
 ERRORS: Final = {
     SYSTEM_ERROR: "the server rejected the write: check its log for a memory alarm or a full disk",
     CONNECTION_LOSS: "the connection was lost",
     -5: "the server could not parse the request",
-    -6: "the server does not support this operation",
+    UNIMPLEMENTED: "the server does not support this operation",
     TIMED_OUT: "the operation timed out",
     -8: "the server rejected the arguments",
     NO_NODE: "the znode does not exist",

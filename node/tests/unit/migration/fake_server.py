@@ -96,13 +96,19 @@ class FakeServer:
         """Called on each addWatch to decide whether to accept it. Accepted watches never fire."""
         self.call: Callable[[bytes], Reply] = self.client.call
         """The handler for znode requests."""
-        self.ignores_watches = False
-        """Whether the server ignores addWatch without responding, like RaftKeeper 2.x (C++)."""
+        self.ignored: set[int] = set()
+        """The operations that the server ignores without responding, as RaftKeeper 2.x (C++) does with addWatch."""
+        self.fatal: set[int] = set()
+        """The operations on which the server closes the connection."""
         self.is_raftkeeper = False
         """Whether the server serves the znode that identifies it as RaftKeeper."""
         self.zxids_ahead = 0
         """Offset added to the zxid in every response."""
-        self.commands = {b"srvr": "Zookeeper version: 3.4.14\nConnections: 9\n", b"mntr": ""}
+        self.commands = {
+            b"srvr": "Zookeeper version: 3.4.14\nConnections: 9\n",
+            b"mntr": "",
+            b"conf": "",
+        }
         """Responses to four-letter commands."""
         self._listener: asyncio.Server | None = None
         self._writers: set[asyncio.StreamWriter] = set()
@@ -149,7 +155,7 @@ class FakeServer:
     def _respond(self, frame: bytes) -> bytes:
         xid, operation = struct.unpack_from(">ii", frame)
         error, body = wire.OK, b""
-        if operation == wire.ADD_WATCH and not self.watches():
+        if operation in self.fatal or (operation == wire.ADD_WATCH and not self.watches()):
             return b""
         if b"/keeper/max_request_size" in frame and not self.is_raftkeeper:
             error = wire.NO_NODE
@@ -159,7 +165,7 @@ class FakeServer:
 
     async def _read_request(self, reader: asyncio.StreamReader) -> bytes:
         frame = await self._read_frame(reader)
-        if self.ignores_watches and int.from_bytes(frame[4:8]) == wire.ADD_WATCH:
+        if int.from_bytes(frame[4:8]) in self.ignored:
             return await self._read_frame(reader)
         return frame
 

@@ -38,8 +38,9 @@ DIGEST = "DigestAuthenticationProvider"
 
 PROPERTIES_ELSEWHERE = (
     "if you set Java properties elsewhere, such as in a service file, add them to "
-    "SERVER_JVMFLAGS in java.env next to zoo.cfg and rerun this command (superDigest and "
-    "jute.maxbuffer are often set that way)"
+    "SERVER_JVMFLAGS in java.env next to zoo.cfg and rerun this command (these are often set that way: "
+    "java.security.auth.login.config, sessionRequireClientSASLAuth, enforce.auth.*, "
+    "ssl.clientAuth, kerberos.*, superDigest and jute.maxbuffer)"
 )
 
 AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"

@@ -90,7 +90,7 @@ class SourceSettings:
     """The DIGEST-MD5 passwords by user name."""
     plain_port: int = 0
     tls_port: int = 0
-    """The client ports in the configuration file, or 0."""
+    """The client ports, or 0 if there is none or it is unknown."""
 
     @classmethod
     def of_file(cls, file: Path) -> Self:
@@ -132,7 +132,16 @@ class SourceSettings:
         translated = public_settings(translation.get)
         # The other values are only the translator's defaults, and say nothing about the source.
         values = {name: translated[name] for name in _IN_CONF}
-        return cls(values=values, sync_limit_ms=translation.sync_limit_ms)
+        return cls(
+            values=values,
+            sync_limit_ms=translation.sync_limit_ms,
+            plain_port=int(numbers.get("clientPort", 0)),
+            tls_port=int(numbers.get("secureClientPort", 0)),
+        )
+
+    def other_port(self, *, is_tls: bool) -> int:
+        """Return the plaintext port if `is_tls`, and otherwise the TLS port, or 0."""
+        return self.plain_port if is_tls else self.tls_port
 
     def compare(self, member: Mapping[str, Any]) -> Iterator[Objection]:
         """Yield each difference from a member's `public_settings` that takes something from clients."""

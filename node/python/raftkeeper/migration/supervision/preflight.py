@@ -31,6 +31,8 @@ from raftkeeper.migration.supervision.client_settings import (
     SourceSettings,
     compare_schemes,
 )
+from raftkeeper.migration.supervision.login_probe import probe_logins
+from raftkeeper.migration.supervision.logins import SourceLogins
 from raftkeeper.migration.supervision.server_status import ask_server
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import format_address
@@ -69,6 +71,8 @@ class Preflight:
     """Whether the cutover was requested in advance, so that nobody is there to repeat the request."""
     settings: SourceSettings = field(default_factory=SourceSettings)
     """The source's settings, as the last run read them."""
+    open_sessions: list[int] = field(default_factory=list)
+    """The sessions that the last run could not close on the source. They expire unless the caller closes them."""
     warnings: Sequence[str] = ()
     """The warnings of the last run, which have all been shown."""
     failure: str = ""
@@ -148,6 +152,8 @@ class Preflight:
             Objection(text, is_warning=True) for text in unsupported_scheme_warnings(schemes)
         ]
         objections += await self._read_source()
+        logins, inconclusive = await self._probe_source(needs_all=membership is not None)
+        objections += inconclusive
         try:
             target = await _read_target(self.target)
         except ClientError as error:
@@ -156,25 +162,39 @@ class Preflight:
 
         # Applications that restart can be reconfigured, so their settings are binding only if the user supplied them.
         is_binding = membership is not None or self.source_config is not None
-        objections += await self._compare_members(target.members, schemes, is_binding=is_binding)
+        objections += await self._compare_members(
+            target.members, schemes, logins, is_binding=is_binding
+        )
         if membership is not None:
             objections += _compare_published(parse_server_lines(membership), target.lines)
         objections += await _read_problems(self.target, list(target.members))
         return [*target.objections(), *objections]
 
     async def _compare_members(
-        self, members: Mapping[str, MemberSettings], schemes: Collection[str], *, is_binding: bool
+        self,
+        members: Mapping[str, MemberSettings],
+        schemes: Collection[str],
+        logins: SourceLogins,
+        *,
+        is_binding: bool,
     ) -> list[Objection]:
         """Return each difference from the source once, with the addresses of the members that have it."""
         all_schemes = {*schemes, *self.settings.schemes}
+        refuted = logins.refuted(self.settings.values)
+        values = {name: one for name, one in self.settings.values.items() if name not in refuted}
+        settings = replace(self.settings, values=values)
+        declared = values.get("auth.required_schemes", ())
         addresses: dict[Objection, list[str]] = {}
         for address, member in members.items():
-            differences = list(self.settings.compare(member))
-            differences += await self._try_sasl_users(address, member)
+            observed = list(logins.compare(member, declared=declared, is_binding=is_binding))
+            # The probe's objection to a setting says more than that of the files.
+            reported = {one.name for one in observed}
+            differences = [one for one in settings.compare(member) if one.name not in reported]
             if not is_binding:
                 differences = [one._replace(is_warning=True) for one in differences]
+            differences += await self._try_sasl_users(address, member)
             # A missing scheme is always binding, because no change to an application gets it past such an ACL.
-            for objection in (*compare_schemes(member, all_schemes), *differences):
+            for objection in (*observed, *compare_schemes(member, all_schemes), *differences):
                 addresses.setdefault(objection, []).append(address)
         return [
             objection._replace(text=f"{', '.join(where)}: {objection.text}")
@@ -183,14 +203,15 @@ class Preflight:
 
     async def _try_sasl_users(self, address: str, member: MemberSettings) -> list[Objection]:
         """Log in as each of the source's users. A session resumes before its login, so the arrivals would not tell."""
-        if not self.settings.sasl_users:
+        users = self._sasl_users()
+        if not users:
             has_sasl = member["auth.sasl_users_file"] or member["auth.kerberos_keytab"]
             if not has_sasl:
                 return []
             text = "no SASL login was tested, because no passwords of the source are known"
             return [Objection(text, is_warning=True)]
 
-        for user, password in self.settings.sasl_users.items():
+        for user, password in users.items():
             login = ((wire.SASL_SCHEME, f"{user}:{password}"),)
             server = replace(self.target, addresses=address, identities=login, passes_hold=True)
             try:
@@ -199,6 +220,23 @@ class Preflight:
             except ClientError as error:
                 return [Objection(f"the SASL user {user} cannot log in: {error}", "sasl")]
         return []
+
+    def _sasl_users(self) -> dict[str, str]:
+        """Return the source's passwords by user name: those that the user has given, and those in its JAAS file."""
+        identities = self.source.identities if self.source else ()
+        logins = (one.partition(":") for scheme, one in identities if scheme == wire.SASL_SCHEME)
+        given = {user: password for user, _, password in logins}
+        # The given ones come first and win, because the file may not be the one that the source uses.
+        return {**given, **self.settings.sasl_users, **given}
+
+    async def _probe_source(self, *, needs_all: bool) -> tuple[SourceLogins, Sequence[Objection]]:
+        """Return who may log in to the source, and an objection for each port that did not tell."""
+        if self.source is None:
+            return SourceLogins(), ()
+        other_port = self.settings.other_port(is_tls=self.source.tls is not None)
+        found = await probe_logins(self.source, other_port, self._sasl_users(), needs_all=needs_all)
+        self.open_sessions = list(found.open_sessions)
+        return found.logins, found.objections
 
     async def _read_source(self) -> list[Objection]:
         """Update `settings`, and return an objection for whatever could not be read or translated."""

@@ -39,3 +39,11 @@ async def ask_server(
         except OSError:
             break
     return ""
+
+
+def anonymous_context() -> ssl.SSLContext:
+    """Return TLS settings that verify nothing and have no certificate. Use them only to send no secret."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context

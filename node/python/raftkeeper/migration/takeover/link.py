@@ -57,10 +57,16 @@ class LeaderLink(asyncio.Protocol, Generic[R]):
 
     async def mark(self, *, with_digest: bool = False) -> int:
         """Send a marker, and return its zxid once an observer has seen its commit, or a follower its proposal."""
+        # The first byte of a real session's ID is its server's ID, and the next five are a time.
+        return await self._send_marker(1 + secrets.randbits(48), with_digest=with_digest)
+
+    async def close_session(self, session: int) -> None:
+        """Close a session that this process has opened. The next marker follows its closure."""
+        await self._send_marker(session, with_digest=True)
+
+    async def _send_marker(self, session: int, *, with_digest: bool) -> int:
         self.check()
         assert self._transport is not None
-        # The first byte of a real session's ID is its server's ID, and the next five are a time.
-        session = 1 + secrets.randbits(48)
         self._transport.write(self.role.marker_request(session, with_digest=with_digest))
         await self.until(lambda: self.role.marker_zxid)
         return self.role.marker_zxid

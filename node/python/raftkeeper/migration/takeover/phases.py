@@ -219,6 +219,7 @@ class Takeover:
             await self.source.check_serving()
             async with within(STEP_S, "verifying the source's digest"):
                 with suppress(ConnectionLost):  # the caller reconnects
+                    await self._close_probe_sessions(link)
                     await link.mark(with_digest=True)
             self.shadow.verify()
             if tries_commands:  # an abort needs them, and their credentials may have expired
@@ -230,6 +231,14 @@ class Takeover:
         if state.is_digest_inconclusive:
             warnings.append(INCONCLUSIVE_DIGEST)
         return objections + [Objection(text, is_warning=True) for text in warnings]
+
+    async def _close_probe_sessions(self, link: LeaderLink[QuorumObserver]) -> None:
+        """Close the sessions that the source did not let the login probe close. The quorum port needs no such login."""
+        # Otherwise, their short timeout would limit the cutover, and they would be imported.
+        sessions = self.preflight.open_sessions
+        while sessions:
+            await link.close_session(sessions[-1])
+            sessions.pop()
 
     def _limits_s(self) -> dict[str, float]:
         if sync_limit_ms := self.preflight.settings.sync_limit_ms:

@@ -86,7 +86,7 @@ class QuorumRole(ABC):
         return bytes(output)
 
     def marker_request(self, session: int, *, with_digest: bool = False) -> bytes:
-        """Return a write from `session`, which must not exist. The leader logs an error that changes nothing."""
+        """Return a write that changes nothing if `session` does not exist. `with_digest` closes one that does."""
         self._marker_session, self.marker_zxid = session, 0
         write = wire.set_data_request("/", b"", version=-2)
         if with_digest:  # an error has no digest, and closing that session changes nothing either

@@ -20,7 +20,11 @@ from typing import Any, Final, NamedTuple, Self
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CONNECT_S, Server, connected
-from raftkeeper.migration.supervision.server_status import PROBE_S, zookeeper_modes
+from raftkeeper.migration.supervision.server_status import (
+    PROBE_S,
+    anonymous_context,
+    zookeeper_modes,
+)
 
 SESSIONS_PER_ROUTE: Final = 3
 """A load balancer that was switched only in part leads some connections to the target."""
@@ -133,7 +137,7 @@ async def _try_each_context(
     if not route.is_tls:
         return await _open_sessions(Server(route.address))
     reasons = []
-    for context in (*contexts, _anonymous_context()):
+    for context in (*contexts, anonymous_context()):
         # The certificate need not name the route, such as a Service's IP address. The session's ID names the server.
         result = await _open_sessions(Server(route.address, tls=_AnyHostContext.like(context)))
         if not isinstance(result, str):
@@ -187,11 +191,3 @@ class _AnyHostContext(ssl.SSLContext):
             return original.wrap_bio(*arguments, **options)
         finally:
             original.check_hostname = checks_host_name
-
-
-def _anonymous_context() -> ssl.SSLContext:
-    """Return TLS settings that verify nothing. That is safe, because a probe sends no secret."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    return context

@@ -190,8 +190,7 @@ class ZooKeeperEnsemble:
         routes = [
             ClientRoute(format_address(*endpoint), is_tls) for endpoint in servers.endpoints()
         ]
-        other_port = settings.plain_port if is_tls else settings.tls_port
-        if other_port:
+        if other_port := settings.other_port(is_tls=is_tls):
             for host, _ in servers.endpoints():
                 routes.append(ClientRoute(format_address(host, other_port), not is_tls))
         # Curator replaces its connection string with the published addresses.

@@ -12,6 +12,7 @@ from tests.unit.migration.fake_server import FakeServer, publish_settings
 from tests.unit.migration.takeover.test_mirror import mirror_to, phase, with_a_lock
 
 from raftkeeper.client.errors import ClientError
+from raftkeeper.client.session import Reply, Server
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.supervision.ownership import ALREADY_COMPLETE, is_complete
 from raftkeeper.migration.supervision.preflight import Preflight
@@ -36,6 +37,10 @@ class QuietLink:
     def __init__(self, shadow: Shadow, membership: str) -> None:
         self.role = QuorumObserver(shadow, Shadow, "")
         self.role.membership = membership
+        self.closed_sessions: list[int] = []
+
+    async def close_session(self, session: int) -> None:
+        self.closed_sessions.append(session)
 
     async def mark(self, **_: bool) -> None:
         pass
@@ -133,6 +138,32 @@ async def test_observer_that_could_not_be_stopped_is_refused(
     takeover = Takeover(ensemble, Preflight(target.server, print), print)
     with pytest.raises(ClientError, match=rf"{reason}.*\[observers\]"):
         await takeover.check(resume=False)
+
+
+async def test_session_that_the_login_probe_could_not_close_is_closed_through_the_leader(
+    source: FakeServer, target: FakeServer
+) -> None:
+    publish_settings(target)
+    source.call = lambda _: Reply(wire.AUTHENTICATION_REQUIRED, b"")
+    link = QuietLink(with_a_lock().shadow, "")
+    preflight = Preflight(target.server, print, source.server)
+    with pytest.raises(ClientError, match="admits anonymous clients"):
+        await Takeover(serving_ensemble(source, link), preflight, print).check(resume=False)
+    assert link.closed_sessions == [1]
+
+
+async def test_takeover_needs_an_answer_to_the_login_probe_from_every_server(
+    source: FakeServer, target: FakeServer
+) -> None:
+    publish_settings(target)
+    ensemble = serving_ensemble(source, QuietLink(with_a_lock().shadow, ""))
+    async with FakeServer(source.engine).serving() as failing:
+        failing.call = lambda _: Reply(wire.SYSTEM_ERROR, b"")
+        both = Server(f"{source.server.addresses},{failing.server.addresses}")
+        with pytest.raises(ClientError, match=r"cannot tell who may log in.*\[login\]"):
+            await Takeover(ensemble, Preflight(target.server, print, both), print).check(
+                resume=False
+            )
 
 
 async def test_count_that_lacks_a_running_server_excuses_no_client(source: FakeServer) -> None:

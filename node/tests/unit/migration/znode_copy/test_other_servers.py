@@ -82,7 +82,7 @@ async def test_migration_works_if_the_source_ignores_watches(
     source: FakeServer, target: FakeServer
 ) -> None:
     """RaftKeeper 2.x (C++) ignores unknown requests and keeps the connection open."""
-    source.ignores_watches = True
+    source.ignored = {wire.ADD_WATCH}
     async with asyncio.timeout(20):
         assert (await migrate(source, target)).is_done
 

@@ -27,7 +27,7 @@ def record_requests(server: FakeServer) -> list[bytes]:
 
 
 def imitate_raftkeeper(server: FakeServer, mode: str, clients: int) -> None:
-    server.ignores_watches = True
+    server.ignored = {wire.ADD_WATCH}
     shown = "standalone" if mode == "learner" else mode
     server.commands = {
         b"srvr": mode
