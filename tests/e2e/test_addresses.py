@@ -20,7 +20,7 @@ RECOVERY_TIMEOUT_S = 400
     ("replicas", "observers"), [(1, 0), (1, 1), (3, 0)], ids=["one", "observer", "three"]
 )
 def test_data_survives_moving_volumes_to_another_namespace(
-    provider: Provider, ensemble: Ensemble, load: Load, api: Api, replicas: int, observers: int
+    provider: Provider, ensemble: Ensemble, load: Load, api: Api, *, replicas: int, observers: int
 ) -> None:
     ensemble.apply(replicas=replicas, observers={"replicas": observers})
     ensemble.wait_settled(replicas, observers=observers)

@@ -176,6 +176,7 @@ def _recover_while_a_copy_is_behind(run: Run) -> None:
     run.world.kube.claims["data-x-0"].disk.last_index -= 5
     run.work(1)
     run.force("x-0")
+    run.step()
 
 
 def _request_while_a_majority_is_down(run: Run) -> None:
@@ -198,7 +199,18 @@ def _repeat_a_refused_request(run: Run) -> None:
 
 def _recreate_before_the_others_have_started(run: Run) -> None:
     _recover_isolated_members(run, {"x-1", "x-2"})
-    run.delete_and_apply_again()
+    run.move("apply again", 0)
+
+
+def _grow_with_a_slow_learner(run: Run) -> None:
+    """Start a rollout, and let a new member with the new template take long to catch up."""
+    want(run.world, revision="v2", strategy="Paused")
+    run.work(4)
+    _grow_until(run, lambda: len(run.world.ensemble.members) > 3)
+    want(run.world, strategy="Auto")
+    for _ in range(30):
+        run.world.ensemble.progress[4] = 0
+        run.work(1)
 
 
 def _delete_the_claim_of_a_new_pod(run: Run) -> None:
@@ -212,6 +224,7 @@ SCRIPTS: dict[str, Callable[[Run], None]] = {
     "shrink": _shrink_while_a_member_is_down,
     "lost learner": _lose_the_node_of_a_learner,
     "regrow": _grow_onto_an_unused_retired_volume,
+    "slow learner": _grow_with_a_slow_learner,
     "lost majority": _recover_from_lost_majority,
     "late pods": lambda run: _recover_isolated_members(run, {"x-1", "x-2"}),
     "older copy": _recover_while_a_copy_is_behind,
