@@ -26,7 +26,9 @@ from tests.decide.states import (
 )
 from tests.decide.test_recovery import decide
 
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, IsolateMembers, StartRecovery
+from raftkeeper_operator.decide.target_template import stalled_pod
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
     ObservedState,
@@ -179,3 +181,10 @@ def test_empty_volumes_do_not_become_a_new_ensemble() -> None:
     state = replace(isolated(cluster_id=""), previous=PreviousStatus())
     plan = decide(emptied(state, "x-0", "x-1", "x-2"))
     assert (plan.action, plan.reason) == (None, "VolumesRestored")
+
+
+def test_isolated_sole_voter_does_not_count_against_a_new_template() -> None:
+    state = leaderless(healthy_cluster(replicas=1, revision="v2"))
+    state = change_pod(state, "x-0", revision="v2", ready=False)
+    assert stalled_pod(Facts(state)) is not None
+    assert stalled_pod(Facts(replace(state, bootstrap=isolated().bootstrap))) is None

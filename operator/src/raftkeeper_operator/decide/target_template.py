@@ -95,7 +95,8 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
 
     -   Its node is waiting to be added, is a learner, is draining, or has been removed.
     -   Its disk is corrupt and it has no member.
-    -   It is running, but the ensemble has no leader. This does not apply to the only voter.
+    -   It is running, but the ensemble has no leader. This does not apply to the only voter, unless it is isolated or
+        a forced recovery is in progress.
     -   Kubernetes cannot run it, although the new template did not change the scheduling
       requirements.
     """
@@ -109,6 +110,8 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
     if node is not None and node.corruption and ensemble is not None and not ensemble.at(pod.name):
         return True
     if facts.obstacle(pod) and pod.revision not in state.revisions.other_requirements:
+        return True
+    if pod.running and (facts.is_isolated or facts.is_recovering):
         return True
     voters = {member.pod for member in state.previous.members if member.votes}
     return pod.running and ensemble is None and voters != {pod.name}
