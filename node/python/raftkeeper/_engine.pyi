@@ -452,14 +452,17 @@ class Engine:
             EngineError: The snapshot is corrupt.
         """
 
-    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None:
+    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> int:
         """Turn the restored state into the initial state of a new cluster.
 
         Zxids and session IDs jump far ahead, and clients of the old cluster find their sessions
         expired. Call this before any client connects.
 
+        Returns:
+            The milliseconds to wait before the state is used, so that a later fork starts above this one.
+
         Raises:
-            EngineError: There is no state, or the zxid epochs are exhausted.
+            EngineError: There is no state, or the zxids are exhausted.
         """
 
     def replace_secret(self, secret: bytes) -> None:
@@ -1068,7 +1071,7 @@ class StateImport:
     def schemes(self) -> list[str]:
         """Return the sorted names of the schemes used in ACLs."""
 
-    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None:
+    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> int:
         """Turn the imported state into the initial state of a new cluster. See `Engine.fork_cluster`."""
 
     def snapshot_begin(self) -> tuple[int, int]: ...
@@ -1101,11 +1104,14 @@ def uncompress_snappy(block: bytes) -> bytes:
 class EngineError(Exception):
     """An entry, snapshot or imported file is invalid. Client requests never cause this error."""
 
-SOURCE_ZXIDS_RESERVED: int
-"""The zxids that a migration leaves to its source, in case that is started again."""
+IMPORT_EPOCH_BITS: int
+"""The number of low bits of a zxid that an import epoch spans."""
 
-def next_epoch(zxid: int, now_ms: int) -> int:
-    """Return the zxid epoch in which to continue after another ensemble that may have used zxids up to `zxid`."""
+def next_import_epoch(zxid: int, now_ms: int) -> int:
+    """Return the import epoch that follows `zxid`, and is not below the clock if that is plausible."""
+
+def zxid_after_source(zxid: int, source_zxid: int, now_ms: int) -> int:
+    """Return the zxid that a migration's target must reach: its own `zxid`, if that leaves the source its reserve."""
 
 def describe_entry(payload: bytes) -> dict[str, Any]:
     """Decode an entry payload for display.

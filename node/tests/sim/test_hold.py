@@ -140,7 +140,7 @@ class Migration:
 
     def _write(self, *records: bytes) -> Script:
         response = yield from call(
-            wire.request(wire.IMPORT, self._epoch.to_bytes(4) + b"".join(records))
+            wire.request(wire.IMPORT, self._epoch.to_bytes(8) + b"".join(records))
         )
         errors = [result[0] for result in import_format.parse_results(response.body)]
         assert (response.error, errors) == (wire.OK, [wire.OK] * len(records))

@@ -444,7 +444,7 @@ impl Engine {
     // Taking and restoring snapshots
 
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
-    fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
+    fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<i64> {
         self.with(|front| front.fork_cluster(cluster_id, secret, now_ms)).map_err(to_py)
     }
 

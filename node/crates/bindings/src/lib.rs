@@ -29,8 +29,9 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(clock::monotonic_us, module)?)?;
     module.add_function(wrap_pyfunction!(clock::wall_ms, module)?)?;
     module.add_function(wrap_pyfunction!(disk::direct_alignment, module)?)?;
-    module.add_function(wrap_pyfunction!(state_import::next_epoch, module)?)?;
-    module.add("SOURCE_ZXIDS_RESERVED", raftkeeper_engine::machine::SOURCE_ZXIDS_RESERVED)?;
+    module.add_function(wrap_pyfunction!(state_import::next_import_epoch, module)?)?;
+    module.add_function(wrap_pyfunction!(state_import::zxid_after_source, module)?)?;
+    module.add("IMPORT_EPOCH_BITS", raftkeeper_engine::machine::IMPORT_EPOCH_BITS)?;
     module.add_function(wrap_pyfunction!(log::crc32c, module)?)?;
     module.add_function(wrap_pyfunction!(log::decode_mark, module)?)?;
     module.add_function(wrap_pyfunction!(log::encode_mark, module)?)?;

@@ -17,8 +17,13 @@ use crate::exclusive::Exclusive;
 use crate::views::CHUNK_CAPACITY_MAX;
 
 #[pyfunction]
-pub fn next_epoch(zxid: i64, now_ms: i64) -> i64 {
-    machine::next_epoch(zxid, now_ms)
+pub fn next_import_epoch(zxid: i64, now_ms: i64) -> i64 {
+    machine::next_import_epoch(zxid, now_ms)
+}
+
+#[pyfunction]
+pub fn zxid_after_source(zxid: i64, source_zxid: i64, now_ms: i64) -> i64 {
+    machine::zxid_after_source(zxid, source_zxid, now_ms)
 }
 
 #[pyclass(module = "raftkeeper._engine")]
@@ -195,7 +200,7 @@ impl StateImport {
     }
 
     #[pyo3(signature = (*, cluster_id, secret, now_ms))]
-    fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<()> {
+    fn fork_cluster(&mut self, cluster_id: &[u8], secret: &[u8], now_ms: i64) -> PyResult<i64> {
         let identity = match (cluster_id.try_into(), secret.try_into()) {
             (Ok(cluster_id), Ok(secret)) => ClusterIdentity { cluster_id, secret },
             _ => {
@@ -205,9 +210,7 @@ impl StateImport {
             }
         };
         self.state.get().fork_cluster(identity, now_ms).map_err(|_| {
-            EngineError::new_err(
-                "cannot start a new zxid epoch: the epoch counter is at its maximum",
-            )
+            EngineError::new_err("cannot convert this state: its zxid is too close to the maximum")
         })
     }
 

@@ -5,7 +5,6 @@ All znodes are written to the target through this module.
 
 import asyncio
 import struct
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import replace
@@ -13,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, Self
 
-from raftkeeper._engine import SOURCE_ZXIDS_RESERVED, next_epoch
+from raftkeeper._engine import IMPORT_EPOCH_BITS, next_import_epoch, zxid_after_source
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import (
@@ -26,6 +25,7 @@ from raftkeeper.client.session import (
     connected,
 )
 from raftkeeper.protocol import wire
+from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.superuser_token import read_token
 from raftkeeper.transfer import import_format
 from raftkeeper.transfer.import_format import Record, Result
@@ -35,7 +35,7 @@ BATCH_BYTES: Final = 256 * 1024
 
 Applying a request of this size blocks the target's clients for a few milliseconds.
 """
-HEADER_BYTES: Final = 12
+HEADER_BYTES: Final = 16
 """Size of an import request's header: xid, opcode and epoch."""
 OPTIONS_BYTES_MAX: Final = 5
 SPLIT_BYTES_MAX: Final = 128 * 1024
@@ -43,9 +43,8 @@ SPLIT_BYTES_MAX: Final = 128 * 1024
 ATTEMPTS_MAX: Final = 10
 """Maximum number of attempts to send one import request.
 
-A request is retried if the target rejects it because another migration has started a new zxid epoch.
+A request is retried if the target rejects it because its zxid has reached a later epoch.
 """
-EPOCH_SHIFT: Final = 32
 IDENTIFY_TIMEOUT_S: Final = 10.0
 
 _STATUS = struct.Struct(">?i")
@@ -164,7 +163,7 @@ class Importer:
     async def begin(
         cls, session: SingleSession, source_zxid: int, guard: Guard | None = None
     ) -> Self:
-        """Create an importer and start a new zxid epoch on the target.
+        """Create an importer and start a new import epoch on the target.
 
         The target then rejects any delayed import requests from earlier connections.
         """
@@ -173,20 +172,27 @@ class Importer:
         status = await read_status(session)
         # An import request from an earlier connection may still be in flight and start the next epoch. Skip that
         # epoch, so that this importer's epoch is higher.
-        used = max(source_zxid + (1 << EPOCH_SHIFT), session.zxid)
-        epoch = next_epoch(used, time.time_ns() // 1_000_000)
+        used = max(source_zxid + (1 << IMPORT_EPOCH_BITS), session.zxid)
+        epoch = next_import_epoch(used, SystemClock.wall_ms())
         importer = cls(session, status.request_bytes_max, epoch, guard)
         await importer._send([b""])
         return importer
 
     async def advance(self, source_zxid: int) -> None:
         """Advance the target's zxid beyond those that a migration's source may reach if it is started again."""
-        self._stay_above(source_zxid + SOURCE_ZXIDS_RESERVED)
+        self.reserve(source_zxid)
         await self._send([b""])
+
+    def reserve(self, source_zxid: int) -> None:
+        """Make the next request do what `advance` does."""
+        floor = self._epoch << IMPORT_EPOCH_BITS
+        needed = zxid_after_source(floor, source_zxid, SystemClock.wall_ms())
+        if needed > floor:
+            self._stay_above(needed)
 
     def _stay_above(self, zxid: int) -> None:
         # `begin` has applied the clock. Applying it again would start an epoch every second.
-        self._epoch = max(self._epoch, next_epoch(zxid, now_ms=0))
+        self._epoch = max(self._epoch, next_import_epoch(zxid, now_ms=0))
 
     def is_writing(self, path: str) -> bool:
         """Return whether this importer is currently writing `path`, and so may have caused a watch event for it.
@@ -276,7 +282,7 @@ class Importer:
         results: list[Result] = []
         for _ in range(ATTEMPTS_MAX):
             epoch = self._epoch
-            header = wire.request(wire.IMPORT, epoch.to_bytes(4))
+            header = wire.request(wire.IMPORT, epoch.to_bytes(8))
             if self._guard is not None and epoch != self._guarded_epoch:
                 # The guard checks that this process still owns the import. Start the new epoch first, so that a
                 # process that takes over after the check must use a higher epoch. The target then rejects this
@@ -287,9 +293,9 @@ class Importer:
             replies = await self.session.send_batch([header + batch for batch in batches])
             for done, (error, body) in enumerate(replies):
                 if error == wire.BAD_VERSION:
-                    # Another migration has started a newer epoch. Adopt that epoch and resend the
-                    # remaining batches.
-                    self._epoch = max(self._epoch, self.session.zxid >> EPOCH_SHIFT)
+                    # Another migration has started a newer epoch, or the target's clients have written their way
+                    # into one. Adopt that epoch and resend the remaining batches.
+                    self._epoch = max(self._epoch, self.session.zxid >> IMPORT_EPOCH_BITS)
                     batches = batches[done:]
                     break
                 if error == wire.SYSTEM_ERROR:

@@ -184,7 +184,7 @@ def test_restore_inside_a_zxid_gap_uses_the_state_before_the_gap(
     conn = member.connect()
     before = member.write(conn, wire.auth_request("token", TOKEN), create("/a"))
     deletion = b"\x01" + wire.string("/a")
-    after = member.write(conn, wire.request(wire.IMPORT, (5).to_bytes(4) + deletion))
+    after = member.write(conn, wire.request(wire.IMPORT, (5).to_bytes(8) + deletion))
     assert after > before + 1
     assert top_level_at(member, Point(zxid=after - 1), tmp_path) == {"a"}
     assert top_level_at(member, Point(zxid=after), tmp_path) == set()

@@ -620,17 +620,18 @@ impl Front {
         self.machine.replace_secret(secret);
     }
 
-    /// Turns the state into the initial state of a new cluster. Must be called before any client connects.
+    /// Turns the state into the initial state of a new cluster. Must be called before any client connects. Returns the
+    /// wait, as `Machine::fork_cluster` does.
     ///
     /// # Errors
     ///
-    /// Fails if the ID or secret has the wrong length, the state is not bootstrapped, or no zxid epoch is left.
+    /// Fails if the ID or secret has the wrong length, the state is not bootstrapped, or the zxids are exhausted.
     pub fn fork_cluster(
         &mut self,
         cluster_id: &[u8],
         secret: &[u8],
         now_ms: i64,
-    ) -> Result<(), FatalError> {
+    ) -> Result<i64, FatalError> {
         let (Ok(cluster_id), Ok(secret)) = (cluster_id.try_into(), secret.try_into()) else {
             return Err(FatalError(
                 "cluster ID must be 16 bytes and secret must be 32 bytes".into(),

@@ -28,8 +28,8 @@ impl From<ForkError> for FatalError {
             ForkError::NotBootstrapped => {
                 Self("cannot create a new cluster from a state that was never bootstrapped".into())
             }
-            ForkError::LastEpoch => Self(
-                "cannot create a new cluster from this state: the zxid epoch is at its maximum"
+            ForkError::ZxidsExhausted => Self(
+                "cannot create a new cluster from this state: its zxid is too close to the maximum"
                     .into(),
             ),
         }

@@ -56,7 +56,7 @@ fn try_describe(op: i32, body: &[u8]) -> Result<String, Malformed> {
             line
         }
         ops::IMPORT => {
-            let (epoch, mut count, mut first) = (reader.u32()?, 0, "");
+            let (epoch, mut count, mut first) = (reader.u64()?, 0, "");
             while !reader.is_empty() {
                 let item = super::import::Item::read(&mut reader)?;
                 first = if count == 0 { item.subject() } else { first };

@@ -1,7 +1,7 @@
 //! The import operation: writes znodes with the metadata that they have in another ensemble (ADR 19).
 //!
 //! ```text
-//! request  = epoch u32, (record | control)…       see `hold` for control records
+//! request  = epoch u64, (record | control)…       see `hold` for control records
 //! record   = flags u8, [CONDITIONAL: stamp u32], path, [unless DELETE: versions, rest]
 //! versions = czxid i64, mzxid i64, ctime i64, mtime i64, version i32, aversion i32
 //! rest     = owner i64, creates u64, pzxid i64, data, ACL
@@ -26,7 +26,7 @@ use super::sessions::Sessions;
 use super::stat::Kind;
 use super::tree::{Tree, data_length};
 use super::work::{self, Turn};
-use super::{COUNT_BITS, delete, path, quota};
+use super::{IMPORT_EPOCH_BITS, delete, path, quota};
 
 /// Import record flag: delete the znode, which must have no children.
 pub const DELETE: u8 = 1;
@@ -52,8 +52,8 @@ pub const NEW_WRITE: u8 = 64;
 /// parent was restored with a counter that already includes this znode.
 pub const NEW_CHILD: u8 = 128;
 
-/// The highest zxid epoch that an import may start. It leaves 16 million epochs for later restores and recoveries.
-const EPOCH_MAX: u32 = 0x7f00_0000;
+/// The highest epoch that an import may start. It leaves 2^56 zxids for later restores and recoveries.
+const EPOCH_MAX: u64 = 0x7f00_0000_0000_0000 >> IMPORT_EPOCH_BITS;
 /// An `APPEND` import record is rejected if the znode already holds more than this many bytes. This prevents
 /// repeated appends from growing a znode far beyond the maximum request size.
 const APPEND_TO_BYTES_MAX: usize = 2 * LIST_BYTES_MAX;
@@ -156,21 +156,18 @@ impl Import {
             return Err(ErrorCode::NO_AUTH);
         }
         let mut reader = Reader::new(body);
-        let epoch = reader.u32()?;
+        let epoch = reader.u64()?;
         let done_bytes = body.len() - reader.rest().len();
         if epoch > EPOCH_MAX {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
         // A request from an earlier import connection may arrive late, and would overwrite newer data. Reject it if
         // its epoch is older than the epoch of the last zxid.
-        if last_zxid >> COUNT_BITS > epoch.into() {
+        let epoch = epoch as i64;
+        if last_zxid >> IMPORT_EPOCH_BITS > epoch {
             return Err(ErrorCode::BAD_VERSION);
         }
-        Ok(Self {
-            zxid_floor: i64::from(epoch) << COUNT_BITS,
-            decoded_bytes: done_bytes,
-            done_bytes,
-        })
+        Ok(Self { zxid_floor: epoch << IMPORT_EPOCH_BITS, decoded_bytes: done_bytes, done_bytes })
     }
 
     /// Decodes import records until the work limit `turn` is reached. Returns true when all are decoded. All records

@@ -88,7 +88,7 @@ pub use capacity::Capacity;
 pub use create::Create;
 pub use describe::describe;
 pub use effects::{Attached, Effects, Event, EventKind, SessionOpened};
-pub use fork::{COUNT_BITS, ForkError, SOURCE_ZXIDS_RESERVED, next_epoch};
+pub use fork::{COUNT_BITS, ForkError, IMPORT_EPOCH_BITS, next_import_epoch, zxid_after_source};
 pub use inspect::{
     ChildCursor, ChildInfo, ChildListUsage, ChildPage, ChildQuery, InspectError, SubtreeUsage,
     Usage, UsageScan, ZnodeInfo,

@@ -15,7 +15,7 @@ use crate::store::{Meta, NodeId, ROOT, Znode};
 
 use super::acl_list::RawAcl;
 use super::effects::Effects;
-use super::fork::{ForkError, SOURCE_ZXIDS_RESERVED};
+use super::fork::{ForkError, end_of_reserve};
 use super::hold::count_contents;
 use super::journal::{Changes, Journal};
 use super::path::CONFIG;
@@ -435,7 +435,7 @@ impl StateImport {
     }
 
     /// Starts a new cluster in which clients can resume their imported sessions. A client is still refused if it has
-    /// seen a transaction that was not imported.
+    /// seen a transaction that was not imported. Returns the wait, as `Machine::fork_cluster` does.
     ///
     /// # Errors
     /// As for `Machine::fork_cluster`.
@@ -443,11 +443,11 @@ impl StateImport {
         &mut self,
         identity: ClusterIdentity,
         now_ms: i64,
-    ) -> Result<(), ForkError> {
-        self.machine.zxid = self.machine.zxid.saturating_add(SOURCE_ZXIDS_RESERVED);
-        self.machine.fork_cluster(identity, now_ms)?;
+    ) -> Result<i64, ForkError> {
+        self.machine.zxid = end_of_reserve(self.machine.zxid);
+        let wait_ms = self.machine.fork_cluster(identity, now_ms)?;
         self.machine.sessions.allow_imported_resume(self.zxid.max(self.election_zxid));
-        Ok(())
+        Ok(wait_ms)
     }
 
     pub const fn machine(&mut self) -> &mut Machine {

@@ -6,7 +6,11 @@ from pathlib import Path
 
 from raftkeeper._engine import Engine, EngineError, StateImport, ZookeeperSnapshot
 from raftkeeper.migration.conversion.content import ConversionError
-from raftkeeper.migration.conversion.zookeeper_source import SNAPSHOT, VERSION_DIRECTORY
+from raftkeeper.migration.conversion.zookeeper_source import (
+    SNAPSHOT,
+    VERSION_DIRECTORY,
+    ZXIDS_PER_EPOCH,
+)
 from raftkeeper.private_files import create_private
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
@@ -38,16 +42,19 @@ def write_first_member(state: StateImport, directory: Path, address: str) -> tup
 
 
 def write_zookeeper(engine: Engine, directory: Path) -> tuple[Path, int, list[str]]:
-    """Write a ZooKeeper snapshot atomically, in the next zxid epoch.
+    """Write a ZooKeeper snapshot atomically, at the start of a new ZooKeeper epoch.
 
     Returns:
         Its path, the jute.maxbuffer in bytes that its largest znode needs (0 if the default is
         enough), and the znodes whose sequence counter is too high for ZooKeeper.
     """
     fork_state(engine, os.urandom(16))
+    # ZooKeeper elects its leader in the epoch after this one. A snapshot in the middle of an epoch would look as if
+    # its transaction log were missing, should the files be converted again.
+    zxid = (engine.last_zxid // ZXIDS_PER_EPOCH + 1) * ZXIDS_PER_EPOCH
     snapshot = ZookeeperSnapshot(engine)
     files = RealFiles()
-    path = directory / VERSION_DIRECTORY / f"{SNAPSHOT}{engine.last_zxid:x}"
+    path = directory / VERSION_DIRECTORY / f"{SNAPSHOT}{zxid:x}"
     unfinished = directory / "unfinished"
     try:
         files.make_directory(directory)

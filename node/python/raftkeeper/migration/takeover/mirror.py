@@ -155,6 +155,7 @@ class Mirror:
         async def attempt(importer: Importer) -> None:
             nonlocal is_sent
             await self._push(importer, shadow)
+            importer.reserve(shadow.zxid)  # elections since the first push have used some of it
             contents = shadow.state.contents()
             is_sent = True
             if self.release_sent_at is None:

@@ -150,15 +150,17 @@ def recover_as_sole_member(directory: DataDirectory, engine: Engine, survivor: S
 class CompleteState(Protocol):
     """A fully loaded state machine that can be written as a snapshot: an `Engine` or a `StateImport`."""
 
-    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> None: ...
+    def fork_cluster(self, *, cluster_id: bytes, secret: bytes, now_ms: int) -> int: ...
     def snapshot_begin(self) -> tuple[int, int]: ...
     def snapshot_next(self, bytes_max: int) -> bytes: ...
 
 
 def fork_state(state: CompleteState, cluster_id: bytes) -> None:
-    """Give the state a new cluster ID, a new secret and the next zxid epoch."""
+    """Give the state a new cluster ID, a new secret and higher zxids. This may sleep for a few seconds."""
     secret = os.urandom(SECRET_BYTES)
-    state.fork_cluster(cluster_id=cluster_id, secret=secret, now_ms=SystemClock.wall_ms())
+    wait_ms = state.fork_cluster(cluster_id=cluster_id, secret=secret, now_ms=SystemClock.wall_ms())
+    # Until the clock has passed the new zxid, another fork of the same data could start below it.
+    time.sleep(wait_ms / 1000)
 
 
 def begin_successor(
@@ -236,7 +238,6 @@ def _recover(
     new = Identity(os.urandom(16), before.next_id, os.urandom(16), recovery_epoch=survivor.epoch)
     term = max(recovered.term, _last_term(recovered)) + TERMS_SKIPPED
     membership = _membership_of_one(before, old, new, survivor)
-    _wait_for_next_second()
     old_data = begin_successor(directory, engine, new, membership, term)
     metrics = engine.metrics()
     return Outcome(
@@ -261,14 +262,6 @@ def _recover(
         lost=recovered.lost.finding if recovered.lost is not None else "",
         old_data=old_data,
     )
-
-
-def _wait_for_next_second() -> None:
-    """Sleep until a new second begins, because the zxid epoch counts seconds.
-
-    Otherwise an earlier recovery in this second, of which the data may have no record, would have the same epoch.
-    """
-    time.sleep(1 - SystemClock.wall_ms() % 1000 / 1000)
 
 
 def _last_term(recovered: Recovered) -> int:

@@ -20,7 +20,7 @@ from tests.unit.migration.conversion.test_zookeeper_source import (
 )
 from tests.unit.migration.conversion.zookeeper_files import Server, log, read_snapshot
 
-from raftkeeper._engine import next_epoch
+from raftkeeper._engine import IMPORT_EPOCH_BITS, next_import_epoch
 from raftkeeper.backup.inspection import Inspector
 from raftkeeper.cli.main import main
 from raftkeeper.migration.conversion.content import CHUNK_BYTES, ConversionError
@@ -73,12 +73,13 @@ def test_converted_data_can_be_exported_back_to_a_zookeeper_snapshot(
 def test_conversion_leaves_epochs_to_a_source_that_is_near_or_ahead_of_the_clock(
     tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str], epochs_ahead: int
 ) -> None:
-    """A source just behind the clock began from a recent export. No random skip adds to the reserve then."""
-    epoch = next_epoch(0, time.time_ns() // 1_000_000) + epochs_ahead
+    """A source just behind the clock began from a recent export."""
+    by_clock = next_import_epoch(0, time.time_ns() // 1_000_000) << IMPORT_EPOCH_BITS
+    epoch = (by_clock >> 32) + epochs_ahead
     (old / "version-2/currentEpoch").write_text(str(epoch))
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
     assert "Only one member was read" in capsys.readouterr().out
-    assert Inspector(tmp_path / "new").run().newest.meta.zxid >> 32 > epoch + 1000
+    assert Inspector(tmp_path / "new").run().newest.meta.zxid >> 32 in range(epoch + 1001, 1 << 21)
 
 
 def test_unsupported_acl_scheme_produces_warning() -> None:

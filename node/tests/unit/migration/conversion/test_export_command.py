@@ -113,7 +113,9 @@ def test_incomplete_data_is_exported_with_a_warning_in_a_new_epoch(
     assert export(tmp_path, *source, "--json")
     result = json.loads(capsys.readouterr().out)
     assert result["warnings"]
-    assert int(result["file"].rpartition(".")[2], 16) >> 32 > int(result["zxid"], 16) >> 32
+    epoch, counter = divmod(int(result["file"].rpartition(".")[2], 16), 1 << 32)
+    assert int(result["zxid"], 16) >> 32 < epoch < 1 << 21
+    assert counter == 0
 
 
 def test_diverged_member_is_refused_even_if_data_loss_is_acknowledged(

@@ -18,7 +18,7 @@ from tests.unit.migration.conversion.zookeeper_files import (
 )
 from tests.unit.migration.fake_server import FakeServer, create, read
 
-from raftkeeper._engine import ZookeeperSnapshot
+from raftkeeper._engine import IMPORT_EPOCH_BITS, ZookeeperSnapshot
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CannotReach, Reply
@@ -94,7 +94,7 @@ def phase(target: FakeServer) -> str:
 
 
 def is_release(request: bytes) -> bool:
-    return request.startswith(wire.request(wire.IMPORT, b"")) and request[8:10] == b"\xff\x03"
+    return request.startswith(wire.request(wire.IMPORT, b"")) and request[12:14] == b"\xff\x03"
 
 
 @pytest.fixture(autouse=True)
@@ -330,8 +330,8 @@ async def test_delayed_release_fails_after_a_revocation_or_a_takeover(
             await mirror.revoke()
     # Even with the current epoch, the version of the record rejects it.
     (release,) = delayed
-    epoch = (target.engine.last_zxid >> 32).to_bytes(4)
-    target.client.call(release[:4] + epoch + release[8:])
+    epoch = (target.engine.last_zxid >> IMPORT_EPOCH_BITS).to_bytes(8)
+    target.client.call(release[:4] + epoch + release[12:])
     assert (target.engine.held, phase(target)) == (True, "copying")
 
 
@@ -352,7 +352,7 @@ async def test_cancelled_push_loses_nothing(target: FakeServer) -> None:
     assert contents(target) == (source.tree, source.sessions)
 
 
-@pytest.mark.parametrize(("epoch", "elections"), [(3, 1_000_000), (0x7000_0000, 1000)])
+@pytest.mark.parametrize(("epoch", "elections"), [(3, 10_000), (0x7000_0000, 1000)])
 async def test_revived_source_stays_behind_the_target(
     target: FakeServer, epoch: int, elections: int
 ) -> None:
@@ -362,6 +362,18 @@ async def test_revived_source_stays_behind_the_target(
     async with mirror_to(target) as mirror:
         await mirror.release(source.shadow, "")
     assert target.engine.last_zxid >> 32 > epoch + elections
+
+
+async def test_elections_during_a_takeover_do_not_use_up_the_reserve(target: FakeServer) -> None:
+    source = Source(zxid=0x10_0000 << 32)
+    source.send_snapshot()
+    async with mirror_to(target) as mirror:
+        await mirror.push(source.shadow)
+        source.zxid = target.engine.last_zxid >> 32 << 32
+        source.add("/after-elections")
+        source.send_transactions()
+        await mirror.release(source.shadow, "")
+    assert target.engine.last_zxid >> 32 > (source.zxid >> 32) + 1000
 
 
 async def test_only_a_superuser_learns_how_many_sessions_are_awaited(target: FakeServer) -> None:

@@ -23,6 +23,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply
 from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
 from raftkeeper.protocol import wire
+from raftkeeper.server.clock import SystemClock
 from raftkeeper.transfer import import_format
 from raftkeeper.transfer.findings import Findings
 from raftkeeper.transfer.importer import Importer
@@ -164,6 +165,20 @@ async def test_concurrent_migrations_do_not_block_each_other() -> None:
         import_format.encode_deletion("/a"),
     )
     assert await first.write([deletion]) == [(wire.OK, import_format.DELETED, 0, 0)]
+
+
+async def test_imports_follow_the_clock_and_each_overtakes_it_by_one_second_at_most() -> None:
+    """A later restore, which knows only the clock, must start above them."""
+
+    def restored_at(now_ms: int) -> int:
+        engine = bootstrapped_engine()
+        engine.fork_cluster(cluster_id=bytes(16), secret=bytes(32), now_ms=now_ms)
+        return engine.last_zxid
+
+    target, started_ms = superuser(bootstrapped_engine()), SystemClock.wall_ms()
+    for _ in range(5):
+        await Importer.begin(target, 0)
+    assert restored_at(started_ms) < target.zxid < restored_at(SystemClock.wall_ms() + 5000)
 
 
 async def test_value_near_request_size_limit_is_copied() -> None:

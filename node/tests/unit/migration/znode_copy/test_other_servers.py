@@ -6,6 +6,7 @@ from collections.abc import Callable
 import pytest
 from tests.unit.migration.fake_server import FakeServer, create, dump, read, write
 
+from raftkeeper._engine import next_import_epoch
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.client.session import Reply
 from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
@@ -139,8 +140,8 @@ def set_counter(client: EngineClient, path: str, counter: int) -> None:
     content = client.call(wire.read_request(wire.GET_DATA, path)).body
     head = wire.ZnodeMetadata(wire.OPEN_ACL, wire.parse_stat(content))
     record = import_format.encode_znode(path, head, content, counter)
-    epoch = (client.zxid >> 32) + 1
-    reply = client.call(wire.request(wire.IMPORT, epoch.to_bytes(4) + b"\0" + record.body))
+    epoch = next_import_epoch(client.zxid, now_ms=0)
+    reply = client.call(wire.request(wire.IMPORT, epoch.to_bytes(8) + b"\0" + record.body))
     assert import_format.parse_results(reply.body)[0][0] == wire.OK
 
 

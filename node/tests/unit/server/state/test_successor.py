@@ -12,7 +12,7 @@ from harness.faulty_files import Crashed, FaultyFiles, Survival
 from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.raft import Member, Membership
-from raftkeeper.server.state.forced_recovery import begin_successor
+from raftkeeper.server.state.forced_recovery import begin_successor, fork_state
 from raftkeeper.storage import DataDirectory, Identity, StorageError, StorageOptions
 
 ROOT = Path("/data")
@@ -66,6 +66,14 @@ def test_restore_into_empty_directory_leaves_no_extra_files() -> None:
     assert {path.relative_to(ROOT).parts[0] for path in files.paths()} == {
         *("hard_state", "identity", "log", "snapshots")
     }
+
+
+def test_immediate_second_restore_of_a_backup_starts_above_the_first() -> None:
+    first, second = bootstrapped_engine(), bootstrapped_engine()
+    # The cluster ID chooses the random distance, which is the longest for the first and 0 for the second.
+    fork_state(first, bytes([0xFF]) * 16)
+    fork_state(second, bytes(16))
+    assert first.last_zxid < second.last_zxid < 1 << 53
 
 
 @pytest.mark.parametrize("survival", Survival)

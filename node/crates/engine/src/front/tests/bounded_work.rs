@@ -140,7 +140,7 @@ fn work_per_engine_call_is_bounded_for_requests_with_many_operations() {
         [vec![0; 8], 30_000_i32.to_be_bytes().into(), text("/t").repeat(30_000), vec![0; 8]];
     let import = bench.part(ops::IMPORT, "/t/0").1;
     for (op, body) in [
-        (ops::IMPORT, [&import[..4], &import[4..].repeat(10_000)].concat()),
+        (ops::IMPORT, [&import[..8], &import[8..].repeat(10_000)].concat()),
         (ops::MULTI_READ, multi(vec![(ops::FILTERED_LIST, empty_list); 500])),
         (ops::MULTI_READ, multi(vec![bench.part(ops::GET_DATA, "/t"); 30_000])),
         (ops::MULTI, multi(vec![bench.part(ops::SET_DATA, "/t"); 10_000])),

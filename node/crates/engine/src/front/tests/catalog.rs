@@ -55,7 +55,7 @@ fn import(Arguments { path, data, flags, perms, limit }: Arguments<'_>) -> Vec<u
         4 => record((data.len() as u8) & 0b1_1101),
         _ => record(0),
     };
-    [1_u32.to_be_bytes().to_vec(), records].concat()
+    [1_u64.to_be_bytes().to_vec(), records].concat()
 }
 
 /// A test fixture: one node with one connected ClickHouse client.

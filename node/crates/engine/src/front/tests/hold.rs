@@ -23,7 +23,7 @@ fn importer(node: &mut Node) -> Client {
 }
 
 fn import_request(record: &[u8]) -> Vec<u8> {
-    request(1, ops::IMPORT, &[&1_u32.to_be_bytes(), record].concat())
+    request(1, ops::IMPORT, &[&1_u64.to_be_bytes(), record].concat())
 }
 
 /// Imports one record, and returns its error code.

@@ -6,7 +6,7 @@ use crate::front::SuperuserToken;
 const SECRET: [u8; 16] = [5; 16];
 
 fn import(node: &mut Node, client: Client) -> i32 {
-    node.call(client, &request(1, ops::IMPORT, &1_u32.to_be_bytes())).error
+    node.call(client, &request(1, ops::IMPORT, &1_u64.to_be_bytes())).error
 }
 
 #[test]

@@ -8,7 +8,8 @@ use crate::store::Meta;
 
 const OK: ErrorCode = ErrorCode::OK;
 const BAD: ErrorCode = ErrorCode::BAD_ARGUMENTS;
-const EPOCH: u32 = 9;
+const FLOOR: i64 = 9 << 32;
+const EPOCH: i64 = FLOOR >> IMPORT_EPOCH_BITS;
 const READ_ONLY: &[(i32, &str, &str)] = &[(1, "world", "anyone"), (31, "kerberos", "unknown")];
 const META: Meta = Meta {
     czxid: 0x8_0000_0001,
@@ -57,7 +58,7 @@ fn conditional(stamp: u32, record: &[u8]) -> Vec<u8> {
     [&[record[0] | CONDITIONAL][..], &stamp.to_be_bytes(), &record[1..]].concat()
 }
 
-fn request(epoch: u32, records: &[Vec<u8>]) -> Vec<u8> {
+fn request(epoch: i64, records: &[Vec<u8>]) -> Vec<u8> {
     [epoch.to_be_bytes().to_vec(), records.concat()].concat()
 }
 
@@ -120,7 +121,7 @@ fn import_stores_all_znode_metadata_and_returns_a_checksum_per_record() {
     assert_eq!(stored, [root, Some(META), Some(ttl), Some(container)]);
     assert_eq!((world.data("/a"), world.data("/a/b")), (None, Some(Vec::new())));
     assert_eq!(world.create_as("/a/n-", 2), "/a/n-0000000006");
-    assert!(world.effects.zxid > i64::from(EPOCH) << 32);
+    assert!(world.effects.zxid > FLOOR);
 }
 
 #[test]
@@ -202,7 +203,7 @@ fn invalid_import_records_leave_the_state_unchanged() {
         (put("/a", &Meta { owner: Kind::Ttl(0).owner(), ..META }), BAD),
         (put("/", &Meta { owner: Kind::Container.owner(), ..META }), BAD),
         (put("/a", &Meta { czxid: -1, ..META }), BAD),
-        (put("/a", &Meta { mzxid: i64::from(EPOCH) << 32, ..META }), BAD),
+        (put("/a", &Meta { mzxid: FLOOR, ..META }), BAD),
         (put("/a", &Meta { pzxid: i64::MAX, ..META }), BAD),
         (record(0, "/a", &META, None, &[]), ErrorCode::INVALID_ACL),
         (record(0, "/a", &META, None, &[(1, "digest", &long_id)]), ErrorCode::INVALID_ACL),
@@ -225,13 +226,14 @@ fn rejected_import_leaves_tree_and_epoch_unchanged() {
     let check = |world: &mut World, epoch, rest: &[u8], error| {
         assert_eq!(world.send(ops::IMPORT, &request(epoch, &[good.clone(), rest.into()])), error);
         assert_eq!(world.machine.tree.digest, before);
-        assert_eq!(world.machine.last_zxid() >> 32, EPOCH.into());
+        assert_eq!(world.machine.last_zxid() >> IMPORT_EPOCH_BITS, EPOCH);
     };
     for length in 1..good.len() {
         check(&mut world, EPOCH + 1, &good[..length], ErrorCode::MARSHALLING_ERROR);
     }
     check(&mut world, EPOCH - 1, &[], ErrorCode::BAD_VERSION);
-    check(&mut world, i32::MAX as u32, &[], BAD);
+    check(&mut world, i64::MAX >> IMPORT_EPOCH_BITS, &[], BAD);
+    check(&mut world, -1, &[], BAD);
     world.auth.pop();
     check(&mut world, EPOCH + 1, &[], ErrorCode::NO_AUTH);
 }
