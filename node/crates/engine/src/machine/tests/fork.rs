@@ -116,6 +116,7 @@ fn cluster_fork_waits_for_a_clock_that_an_import_has_just_overtaken() {
     let (first, waited_ms) = fork(imported, NOW_MS, 0);
     assert!(first > imported);
     assert!(fork(imported, waited_ms, 0).0 > first);
+    assert!(fork(imported, NOW_MS + 10_000, 0).0 > first, "once the clock is above the data");
 }
 
 #[test]
