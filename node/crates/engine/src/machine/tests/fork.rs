@@ -190,7 +190,7 @@ proptest! {
         prop_assert!(migrate(source, now_ms) >> COUNT_BITS > (source >> COUNT_BITS) + 1000);
     }
 
-    /// The restores take less than a period in all. Each picks any earlier backup, and some follow within a millisecond.
+    /// The restores take less than a period in all. Each picks any earlier backup, and some follow immediately.
     #[test]
     fn restores_start_above_every_earlier_zxid_while_the_clock_advances(
         source in any_source(),
