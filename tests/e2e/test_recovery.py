@@ -34,18 +34,14 @@ def lose_majority(ensemble: Ensemble) -> None:
         assert (condition["status"], condition["reason"]) == ("True", "PermanentQuorumLoss"), (
             condition
         )
+        # While the new pods start, their volumes may still turn out to hold the data.
+        assert [pod["status"].get("phase") for pod in ensemble.pods()] == ["Running"] * 3
         recovery = ensemble.status()["recovery"]
-        assert [copy["state"] for copy in recovery["copies"]] == ["Intact", "Empty", "Empty"], (
-            recovery
-        )
-        assert all(is_running(pod) for pod in ensemble.pods())
+        states = [copy["state"] for copy in recovery.get("copies", [])]
+        assert states == ["Intact", "Empty", "Empty"], recovery
         return True
 
     ensemble.wait("the status to report quorum loss", is_explained, RECOVERY_TIMEOUT_S)
-
-
-def is_running(pod: Object) -> bool:
-    return pod["status"].get("phase") == "Running"
 
 
 def wait_for_answer(ensemble: Ensemble, result: str) -> None:
@@ -54,9 +50,8 @@ def wait_for_answer(ensemble: Ensemble, result: str) -> None:
     def is_answered() -> bool:
         body = ensemble.api.get(KIND, ensemble.namespace, ensemble.name)
         assert REQUEST not in body["metadata"].get("annotations", {})
-        assert [row["result"] for row in body["status"]["requests"]] == [result], body["status"][
-            "requests"
-        ]
+        rows = body.get("status", {}).get("requests", [])
+        assert [row["result"] for row in rows] == [result], rows
         return True
 
     ensemble.wait(f"the answer {result}", is_answered)
