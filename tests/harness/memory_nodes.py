@@ -149,6 +149,9 @@ class PeerLinks:
     def moves(self) -> dict[int, str]:
         return {}
 
+    def unproven(self) -> frozenset[int]:
+        return frozenset()
+
     def level_of(self, member: int) -> int:
         return FEATURE_LEVEL if member in self.links else 0
 

@@ -6,6 +6,7 @@ import pytest
 from tests.decide.states import (
     NOW,
     change_stateful_set,
+    decide_after_budget,
     healthy_cluster,
 )
 
@@ -34,7 +35,7 @@ def test_plan_message_distinguishes_missing_from_modified_objects() -> None:
     ):
         assert decide(replace(healthy_cluster(), drifted=(resource,))).message == words
     unmade = Certificate("x-tls", 0, 0, covers_all=False)
-    message = decide(replace(healthy_cluster(), certificates=(unmade,))).message
+    message = decide_after_budget(replace(healthy_cluster(), certificates=(unmade,))).message
     assert "is missing or invalid" in message
     assert "DNS names" not in message
 

@@ -209,7 +209,8 @@ class Controllers:
             address = variables["RAFTKEEPER__PEER__ADDRESS"].replace("$(POD_NAME)", name)
             node = Node(name, address, self.disks[claim], dict(bootstrap))
             ip = f"{NETWORK}.{next(self._addresses)}"
-            secret = self.api.objects.get(("secrets", SPACE, f"{cluster}-tls"))
+            peer_tls = next(one for one in pod["spec"]["volumes"] if one["name"] == "peer-tls")
+            secret = self.api.objects.get(("secrets", SPACE, peer_tls["secret"]["secretName"]))
             self.servers.keepers.token = decode(
                 self.api.objects.get(("secrets", SPACE, f"{cluster}-admin"))
             )["token"]

@@ -39,6 +39,7 @@ class Node:
     bootstrap: dict[str, str]
     draining: bool = False
     clients: int = 0
+    restart_blocker: str = ""
     shed_rounds: list[dict[str, int]] = field(default_factory=list)
 
 
@@ -210,6 +211,7 @@ class Keepers:
                 "caught_up": self.running(row) is not None,
                 "active": self.running(row) is not None,
                 "last_contact_ms": 5,
+                "restart_blocker": self._restart_blocker(row),
             }
             for row in self.rows
         ]
@@ -225,8 +227,16 @@ class Keepers:
         }
         members = judged(read_ensemble(response, {}), LEADER_NEW_MS).members
         for row, member in zip(rows, members, strict=True):
-            row |= {"stop": asdict(member.stop), "removal": asdict(member.removal)}
+            row |= {
+                "stop": asdict(member.stop),
+                "stop_with_new_files": asdict(member.stop_with_new_files),
+                "removal": asdict(member.removal),
+            }
         return response
+
+    def _restart_blocker(self, row: Row) -> str:
+        node = self.running(row)
+        return node.restart_blocker if node else ""
 
     def change(self, what: str, index: int, operation: str, body: dict[str, Any]) -> None:
         """Change the membership if the config index matches. Repeating an operation ID has no effect."""
@@ -263,6 +273,10 @@ class Keepers:
         self.row(body["new"]).role = "voter"
 
     def _grant(self, body: dict[str, Any]) -> None:
+        if self._restart_blocker(self.row(body["id"])) and not (
+            body["removal"] or body["new_files"]
+        ):
+            raise Rejected(409, "DISRUPTION_REFUSED")
         self.grant = {"member_id": body["id"], "holder": body["holder"], "granted_ms": 1}
 
     def _revoke(self, _body: dict[str, Any]) -> None:

@@ -15,7 +15,7 @@ def judged(ensemble: Ensemble, now_ms: int, drained: Collection[int] = ()) -> En
     standings = {member.id: _standing(member, ensemble, drained) for member in ensemble.members}
     grant = GrantStatus(**asdict(ensemble.grant)) if ensemble.grant else None
 
-    def rule(member: Member, *, removal: bool) -> Ruling:
+    def rule(member: Member, *, removal: bool = False, new_files: bool = False) -> Ruling:
         verdict = check_disruption(
             standings[member.id],
             list(standings.values()),
@@ -23,11 +23,17 @@ def judged(ensemble: Ensemble, now_ms: int, drained: Collection[int] = ()) -> En
             removal=removal,
             is_changing=not ensemble.settled,
             is_leader_new=now_ms - ensemble.leader_since_ms < LEADER_NEW_MS,
+            new_files=new_files,
         )
         return Ruling(**asdict(verdict))
 
     members = tuple(
-        replace(member, stop=rule(member, removal=False), removal=rule(member, removal=True))
+        replace(
+            member,
+            stop=rule(member),
+            stop_with_new_files=rule(member, new_files=True),
+            removal=rule(member, removal=True),
+        )
         for member in ensemble.members
     )
     return replace(ensemble, members=members)
@@ -36,4 +42,12 @@ def judged(ensemble: Ensemble, now_ms: int, drained: Collection[int] = ()) -> En
 def _standing(member: Member, ensemble: Ensemble, drained: Collection[int]) -> Standing:
     in_sync = member.id == ensemble.leader_id or (member.active and member.caught_up)
     fault = member.fault if in_sync else "is not in sync with the leader"
-    return Standing(member.id, member.role != "learner", member.active, fault, member.id in drained)
+    return Standing(
+        member.id,
+        member.role != "learner",
+        member.active,
+        fault,
+        member.id in drained,
+        unlinked=member.unlinked,
+        restart_blocker=member.restart_blocker,
+    )

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import EVERYTHING, make_cluster
@@ -19,6 +19,7 @@ from raftkeeper_operator.observe.referenced_objects import (
     inspect_referenced_secrets,
 )
 from raftkeeper_operator.tls.authority import LEAF_DAYS, issue, make_authority
+from raftkeeper_operator.tls.chain import why_key_is_unusable
 
 NOW_MS = 1_800_000_000_000
 DAY_MS = 86_400_000
@@ -118,6 +119,17 @@ def signed(
     return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
+def pem(key: ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey, password: bytes = b"") -> str:
+    encryption = (
+        serialization.BestAvailableEncryption(password)
+        if password
+        else serialization.NoEncryption()
+    )
+    return key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption
+    ).decode()
+
+
 ROOT = signed("root", "root")
 OLD_ROOT = signed("root", "root", days=-1)
 OTHER = signed("other", "other")
@@ -155,7 +167,9 @@ async def test_peer_certificate_needs_a_current_ca_and_both_usages(
     api: FakeApi, kube: Kube, case: str
 ) -> None:
     chain, authorities, problem = PEER_SECRETS[case]
-    put_secret(api, "theirs", "tls.key", **{"tls.crt": chain, "ca.crt": authorities})
+    put_secret(
+        api, "theirs", **{"tls.crt": chain, "tls.key": pem(KEYS["zoo"]), "ca.crt": authorities}
+    )
     cluster = make_cluster({"tls": {"peer": {"secretName": "theirs"}}})
     result = await inspect_referenced_secrets(kube, cluster, NOW_MS)
     if not problem:
@@ -163,6 +177,44 @@ async def test_peer_certificate_needs_a_current_ca_and_both_usages(
         return
     (message,) = result.expired if "expired" in problem else result.missing
     assert problem in message
+    assert result.unusable == (message,)
+
+
+RSA_KEY = rsa.generate_private_key(65537, 2048)
+KEY_PROBLEMS = {
+    "another key": (pem(KEYS["other"]), "does not match the certificate"),
+    "another algorithm": (pem(RSA_KEY), "does not match the certificate"),
+    "encrypted": (pem(KEYS["zoo"], b"password"), "is encrypted"),
+    "a certificate": (LEAF, "is not a private key"),
+}
+
+
+@pytest.mark.parametrize("port", ["peer", "client"])
+@pytest.mark.parametrize("case", KEY_PROBLEMS)
+async def test_key_must_belong_to_the_certificate(
+    api: FakeApi, kube: Kube, case: str, port: str
+) -> None:
+    key, problem = KEY_PROBLEMS[case]
+    put_secret(api, "theirs", **{"tls.crt": LEAF, "tls.key": key, "ca.crt": ROOT})
+    tls = {"secretName": "theirs"} | ({"mode": "Required"} if port == "client" else {})
+    result = await inspect_referenced_secrets(kube, make_cluster({"tls": {port: tls}}), NOW_MS)
+    (message,) = result.missing
+    assert f"tls.key {problem}" in message
+    assert result.unusable == (message,)
+
+
+def test_rsa_key_is_usable_with_its_certificate() -> None:
+    name, now = x509.Name.from_rfc4514_string("CN=zoo"), datetime.now(UTC)
+    builder = x509.CertificateBuilder(name, name, RSA_KEY.public_key(), 1, now, now + timedelta(1))
+    certificate = builder.sign(RSA_KEY, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+    assert why_key_is_unusable(certificate.decode(), pem(RSA_KEY)) == ""
+
+
+async def test_peer_certificate_from_the_future_is_unusable(api: FakeApi, kube: Kube) -> None:
+    put_secret(api, "theirs", **{"tls.crt": LEAF, "tls.key": pem(KEYS["zoo"]), "ca.crt": ROOT})
+    cluster = make_cluster({"tls": {"peer": {"secretName": "theirs"}}})
+    (message,) = (await inspect_referenced_secrets(kube, cluster, NOW_MS - 101 * DAY_MS)).unusable
+    assert "is not valid yet" in message
 
 
 @pytest.mark.parametrize(
@@ -174,10 +226,12 @@ async def test_client_port_needs_a_current_ca_only_to_verify_clients(
     api: FakeApi, kube: Kube, client_auth: str, authorities: str, is_expired: bool
 ) -> None:
     chain = signed("zoo", "root", usages=[SERVER_AUTH])
-    put_secret(api, "theirs", "tls.key", **{"tls.crt": chain, "ca.crt": authorities})
+    put_secret(
+        api, "theirs", **{"tls.crt": chain, "tls.key": pem(KEYS["zoo"]), "ca.crt": authorities}
+    )
     client = {"mode": "Required", "secretName": "theirs", "clientAuth": client_auth}
     result = await inspect_referenced_secrets(
         kube, make_cluster({"tls": {"client": client}}), NOW_MS
     )
-    assert result.missing == ()
+    assert result.missing == result.unusable == ()
     assert bool(result.expired) == is_expired

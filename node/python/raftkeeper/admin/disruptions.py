@@ -24,7 +24,14 @@ def standing_of(member: MemberStatus, config_index: int = 0) -> Standing:
     votes = member.role != "learner"
     is_drained, has_stored = member.ineligible == DRAINED, (member.match_index or 0) >= config_index
     return Standing(
-        member.id, votes, bool(member.active), fault, is_drained, has_stored, member.unlinked
+        member.id,
+        votes,
+        bool(member.active),
+        fault,
+        is_drained,
+        has_stored,
+        member.unlinked,
+        member.restart_blocker,
     )
 
 
@@ -34,6 +41,7 @@ def judge_disruption(
     status: EnsembleStatus,
     *,
     removal: bool = False,
+    new_files: bool = False,
 ) -> Disruption | None:
     """Return whether `member` may be stopped or removed now, or None if this member is not the leader."""
     if status.leader_id != status.member_id:
@@ -46,4 +54,5 @@ def judge_disruption(
         removal=removal,
         is_changing=is_uncommitted or bool(status.transferring),
         is_leader_new=status.is_leader_new,
+        new_files=new_files,
     )

@@ -113,7 +113,13 @@ class MembershipApi:
     async def _request_grant(self, call: Call[models.GrantRequest]) -> web.Response:
         body, index = call.params, _config_index_of(call.request)
         grant = Grant(body.id, body.holder, self._node.view.clock.wall_ms())
-        request = partial(self.changes().request_grant, grant, index, removal=body.removal)
+        request = partial(
+            self.changes().request_grant,
+            grant,
+            index,
+            removal=body.removal,
+            new_files=body.new_files,
+        )
         return await self._run(call, request)
 
     async def _revoke_grant(self, call: Call[models.GrantTarget]) -> web.Response:
@@ -163,7 +169,10 @@ def build_members(node: NodeAccess) -> models.Members:
             "link_up": member.link_up,
             "ineligible": member.ineligible,
             "fault": standing_of(member).fault if leads else None,
+            "unlinked": sorted(member.unlinked) if leads else None,
+            "restart_blocker": member.restart_blocker if leads else None,
             "stop": judge_disruption(member, members, status),
+            "stop_with_new_files": judge_disruption(member, members, status, new_files=True),
             "removal": judge_disruption(member, members, status, removal=True),
         }
         for member in members

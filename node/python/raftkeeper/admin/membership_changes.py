@@ -203,7 +203,13 @@ class MembershipChanges:
         return self._done("update", member)
 
     async def request_grant(
-        self, grant: Grant, config_index: int, *, removal: bool, timeout_s: float
+        self,
+        grant: Grant,
+        config_index: int,
+        *,
+        removal: bool,
+        timeout_s: float,
+        new_files: bool = False,
     ) -> Result:
         """Record the disruption grant if its member may be stopped, or removed, now.
 
@@ -212,7 +218,9 @@ class MembershipChanges:
         has stored it.
         """
         status, member = self._require_leader(), self._known_member(grant.member)
-        verdict = judge_disruption(member, self._views.members(), status, removal=removal)
+        verdict = judge_disruption(
+            member, self._views.members(), status, removal=removal, new_files=new_files
+        )
         if verdict is None:
             raise not_leader(0)
         held, votes = status.grant, member.id in self._voters()

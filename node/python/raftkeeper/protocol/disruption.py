@@ -48,6 +48,8 @@ class Standing:
     """Whether the current membership, which holds the grant, is on the member's disk."""
     unlinked: frozenset[int] = frozenset()
     """The voters to which the member has no link."""
+    restart_blocker: str = ""
+    """Why the member could not rejoin after a restart, as a phrase that follows its name. Empty if it could."""
 
 
 def explain_grant(member_id: int, holder: str) -> str:
@@ -110,6 +112,7 @@ def check_disruption(
     removal: bool,
     is_changing: bool,
     is_leader_new: bool,
+    new_files: bool = False,
 ) -> Disruption:
     """Return whether `member`, which is one of `members`, may be disrupted now.
 
@@ -120,6 +123,7 @@ def check_disruption(
         removal: Whether the member leaves the ensemble, which lowers the quorum.
         is_changing: Whether a membership change or a leadership transfer is in progress.
         is_leader_new: Whether the leader was elected too recently to know which members are down.
+        new_files: Whether the member will start with other files than it has now, as a pod with another Secret does.
     """
     granted = grant.member_id if grant else 0
     others = [one for one in members if one.id != member.id]
@@ -139,6 +143,9 @@ def check_disruption(
         return verdict("the leader was just elected")
     if not member.in_contact and not (member.votes and removal):
         return verdict("it is already out of contact with the leader", safe=True)
+    # Such a stop would last until someone repairs the files. A removed member does not start again.
+    if member.restart_blocker and not (removal or new_files):
+        return verdict(f"it could not rejoin: member {member.id} {member.restart_blocker}")
     if needs_grant and grant is not None and granted != member.id:
         return verdict(explain_grant(granted, grant.holder))
     if member.votes and not keeps_quorum:

@@ -30,7 +30,7 @@ from raftkeeper.server.logs import get_logger, history, report_suppressed, set_u
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, CorruptData, NodeError
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.peers.peer_snapshots import Snapshots
-from raftkeeper.server.reloading_files import watch_files
+from raftkeeper.server.reloading_files import watch_files, watched
 from raftkeeper.server.sasl import SaslAuthenticator, open_mechanisms
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.node_settings import build_settings, build_transport
@@ -50,6 +50,7 @@ from raftkeeper.server.state.sequence_counters import CounterWarning
 from raftkeeper.server.state.snapshot_installer import SnapshotsInThread
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.superuser_token import SuperuserToken, remove_token
+from raftkeeper.server.tls import why_unusable
 from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.wiring import build_driver
 from raftkeeper.server.write_path.driver import Driver
@@ -159,6 +160,12 @@ class Node:
         if self._view.parts is not None:
             self._set_slow_request_threshold(self._view.parts.engine)
             self._set_public_settings(self._view.parts.engine)
+
+    def _why_files_unusable(self) -> str:
+        """Return why this node could not start and rejoin with the files on its disk, or ''."""
+        if self._view.config_reload_failed():
+            return "cannot reload its configuration"
+        return why_unusable(watched, self._clock.wall_ms() // 1000)
 
     def _set_public_settings(self, engine: Engine) -> None:
         settings = public_settings(lambda name: attrgetter(name)(self._config))
@@ -276,6 +283,7 @@ class Node:
         writer = directory.start_writer(self._wakeups)
         driver = self._make_driver(directory, data, writer, clients, stop=stop, transport=transport)
         driver.installer.load_faults(directory)
+        driver.peering.restart_check.why_files_unusable = self._why_files_unusable
         if self._surfaces.reconfig is not None:
             driver.reconfigs.on_request = self._surfaces.reconfig(self._view)
         if any(self._mechanisms):

@@ -12,11 +12,11 @@ import ssl
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from raftkeeper._engine import TlsConfig, certificate_dates
 from raftkeeper.server import limits
@@ -53,6 +53,14 @@ class LoadedTls(Generic[T]):
     trusted: tuple[bytes, ...]
     issuers: tuple[bytes, ...] = ()
     """The trusted certificates without which this node's own is invalid. Only the peer port has any."""
+    periods_s: tuple[tuple[int, int], ...] = ()
+    """The Unix times between which each certificate that peers verify is valid. Only the peer port has any."""
+    has_peer_name: bool = False
+    """Whether this node's own certificate matches `peer_names`."""
+
+    def is_in_date(self, now_s: int) -> bool:
+        """Return whether peers would accept the dates of this node's certificate and of its issuers."""
+        return all(since_s <= now_s <= until_s for since_s, until_s in self.periods_s)
 
 
 class TlsFiles(ABC, Generic[T]):
@@ -92,15 +100,15 @@ class TlsFiles(ABC, Generic[T]):
         chain = _certificates_in(self._certificate)
         trusted = _certificates_in(self._ca) if self._ca is not None else ()
         self._key.open("rb").close()  # OpenSSL's error would not name the file
-        loaded = LoadedTls(self._build(), chain, trusted, self._verify(chain))
+        loaded = self._verify(LoadedTls(self._build(), chain, trusted))
         check_certificate_dates(self._certificate, self._setting)
         for issuer in loaded.issuers:
             _warn_of_dates(partial(dates_of, issuer), self._ca, self._setting)
         return loaded
 
-    def _verify(self, chain: Sequence[bytes]) -> tuple[bytes, ...]:
-        """Return `LoadedTls.issuers`, or raise ValueError if the port cannot use the certificate."""
-        return ()
+    def _verify(self, loaded: LoadedTls[T]) -> LoadedTls[T]:
+        """Add what a handshake shows to `loaded`, or raise ValueError if the port cannot use the certificate."""
+        return loaded
 
     @abstractmethod
     def _build(self) -> T: ...
@@ -175,7 +183,11 @@ class PeerTlsSettings:
     """Patterns for the DNS names in peer certificates; at least one must match. If empty, names are not checked."""
 
 
-class PeerTls(TlsFiles[tuple[ssl.SSLContext, ssl.SSLContext]]):
+_Contexts = tuple[ssl.SSLContext, ssl.SSLContext]
+"""The contexts for incoming and for outgoing connections."""
+
+
+class PeerTls(TlsFiles[_Contexts]):
     """Provides the server and client TLS contexts for peer connections."""
 
     def __init__(self, settings: PeerTlsSettings) -> None:
@@ -210,42 +222,67 @@ class PeerTls(TlsFiles[tuple[ssl.SSLContext, ssl.SSLContext]]):
             return ""
         return f"its certificate is for {', '.join(names) or 'no DNS name'}"
 
-    def _build(self) -> tuple[ssl.SSLContext, ssl.SSLContext]:
+    def _build(self) -> _Contexts:
         return (
             self._build_context(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_REQUIRED),
             self._build_context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED),
         )
 
-    def _verify(self, chain: Sequence[bytes]) -> tuple[bytes, ...]:
+    def _verify(self, loaded: LoadedTls[_Contexts]) -> LoadedTls[_Contexts]:
+        verified, issuers = self._verify_chain(loaded.chain)
+        wrong_name = self.wrong_name(verified[0].get_info())
+        # A member may list only the names of the others, so a mismatch counts only if the previous certificate matched.
+        if wrong_name and self._is_reloading and self.files.value.has_peer_name:
+            raise ValueError(
+                f"members would reject {self._certificate}: {wrong_name}, which peer.tls_names does not "
+                "allow; issue one with an allowed name, or first add its name on every member"
+            )
+        # The certificate file may also hold an expired issuer that no handshake uses.
+        used = {ssl.PEM_cert_to_DER_cert(one.public_bytes()) for one in verified}
+        periods_s = []
+        for certificate in (*used.intersection(loaded.chain), *issuers):
+            with suppress(
+                ValueError
+            ):  # OpenSSL accepts some certificates that the engine cannot parse
+                periods_s.append(certificate_dates(certificate))
+        return replace(
+            loaded, issuers=issuers, periods_s=tuple(periods_s), has_peer_name=not wrong_name
+        )
+
+    def _verify_chain(self, chain: Sequence[bytes]) -> tuple[Sequence[Any], tuple[bytes, ...]]:
+        """Return the chain that a handshake verifies, and `LoadedTls.issuers`. Raise ValueError if it fails."""
         # OpenSSL chooses among CAs of the same name by their dates, so a check without dates can fail for usable files.
         server, client = self._build()
         with suppress(HandshakeFailed):
-            return issuers_in_ca_file(client, shake_hands(server, client))
+            verified = shake_hands(server, client)
+            return verified, issuers_in_ca_file(client, verified)
         try:
-            issuers = self._verify_without_dates(chain)
+            verified, issuers = self._verify_without_dates(chain)
             # The clock may be wrong, so dates never prevent a start. But a reload must not replace files that work.
             failure = _date_failure(*self._build()) if self._is_reloading else None
             if failure is not None and _date_failure(*self.files.value.config) is None:
                 raise failure
         except HandshakeFailed as error:
             raise ValueError(f"members would reject {self._certificate}: {error}") from error
-        return issuers
+        return verified, issuers
 
-    def _verify_without_dates(self, chain: Sequence[bytes]) -> tuple[bytes, ...]:
+    def _verify_without_dates(
+        self, chain: Sequence[bytes]
+    ) -> tuple[Sequence[Any], tuple[bytes, ...]]:
         # These contexts are weakened, so they must not be the ones that are put to use.
         server, client = self._build()
         for context in (server, client):
             context.verify_flags |= NO_CHECK_TIME
         try:
-            return issuers_in_ca_file(client, shake_hands(server, client))
+            verified = shake_hands(server, client)
+            return verified, issuers_in_ca_file(client, verified)
         except HandshakeFailed as failure:
             if not may_list_only_peers(client, failure):
                 raise
         # Assume that the peers trust this certificate, and check everything else.
         for context in (server, client):
             context.load_verify_locations(cadata=b"".join(chain))
-        shake_hands(server, client)
-        return ()
+        return shake_hands(server, client), ()
 
 
 def _date_failure(server: ssl.SSLContext, client: ssl.SSLContext) -> HandshakeFailed | None:
@@ -255,6 +292,18 @@ def _date_failure(server: ssl.SSLContext, client: ssl.SSLContext) -> HandshakeFa
     except HandshakeFailed as failure:
         return failure if failure.is_about_dates else None
     return None
+
+
+def why_unusable(settings: Mapping[str, ReloadingFiles[Any]], now_s: int) -> str:
+    """Return why a member could not start and rejoin with these files, as a phrase that follows its name, or ''."""
+    for setting, files in settings.items():
+        # A start loads each of these files as a reload does, but has no previous value to fall back on.
+        if files.error:
+            return f"cannot reload {setting}"
+        # Wrong dates allow a start, but no handshake.
+        if isinstance(files.value, LoadedTls) and not files.value.is_in_date(now_s):
+            return f"has a certificate or CA in {setting} that has expired or is not valid yet"
+    return ""
 
 
 def dns_names(certificate: Mapping[str, object]) -> tuple[str, ...]:

@@ -73,6 +73,7 @@ class FakeEnsemble:
     """For each member that is ineligible to lead, the reason."""
     unlinked: dict[int, set[int]] = field(default_factory=dict)
     """For each member, the voters that it has reported no link to."""
+    restart_blockers: dict[int, str] = field(default_factory=dict)
     removed: set[int] = field(default_factory=set)
     """Removed members that still have their old data directory."""
     status_role: str = ""
@@ -115,6 +116,7 @@ class FakeEnsemble:
                 link_up=m.id not in self.silent,
                 ineligible=self.ineligible.get(m.id, ""),
                 unlinked=frozenset(self.unlinked.get(m.id, ())),
+                restart_blocker=self.restart_blockers.get(m.id, ""),
             )
             for m in self.membership.members
         )

@@ -55,6 +55,16 @@ def test_slow_or_drained_voter_is_healthy_but_one_member_must_accept_clients() -
     assert allowed(ensemble) == [2, 3]
 
 
+def test_member_that_could_not_rejoin_may_be_removed_but_not_stopped() -> None:
+    ensemble = ensemble_of(3, 1)
+    ensemble.restart_blockers = dict.fromkeys((2, 4), "cannot reload peer.tls")
+    assert (allowed(ensemble), allowed(ensemble, removal=True)) == ([1, 3], [1, 2, 3, 4])
+    ensemble.lagging = {2}
+    assert allowed(ensemble) == []
+    ensemble.silent = {2, 4}
+    assert allowed(ensemble) == [2, 4]
+
+
 def without_links(voters: int, *pairs: tuple[int, int]) -> FakeEnsemble:
     ensemble = ensemble_of(voters)
     for pair in pairs:

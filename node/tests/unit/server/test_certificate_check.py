@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -16,10 +17,11 @@ from structlog.testing import capture_logs
 
 from raftkeeper.server import limits
 from raftkeeper.server.node_error import NodeError
-from raftkeeper.server.tls import PeerTls, PeerTlsSettings
+from raftkeeper.server.tls import PeerTls, PeerTlsSettings, why_unusable
 
 SERVER = ExtendedKeyUsageOID.SERVER_AUTH
 CLIENT = ExtendedKeyUsageOID.CLIENT_AUTH
+NOW_S = int(datetime.now(UTC).timestamp())
 
 
 class Issued:
@@ -175,3 +177,28 @@ def test_certificate_that_arrives_before_its_ca_is_used_once_the_ca_is_trusted(
     write(([renewed], [ROOT, OTHER_ROOT]))
     assert tls.newest() is not before
     assert tls.files.value.issuers == (OTHER_ROOT.certificate.public_bytes(Encoding.DER),)
+
+
+@pytest.mark.parametrize("case", USABLE)
+def test_usable_certificate_is_in_date_until_it_expires(write: Write, case: str) -> None:
+    loaded = PeerTls(write(USABLE[case])).files.value
+    assert (loaded.is_in_date(NOW_S), loaded.is_in_date(NOW_S + 91 * 86_400)) == (True, False)
+
+
+def test_expired_certificate_that_no_handshake_uses_is_ignored(write: Write) -> None:
+    tls = PeerTls(write(([MEMBER, EXPIRED_ROOT], [ROOT])))
+    assert why_unusable({"peer.tls": tls.files}, NOW_S) == ""
+
+
+@pytest.mark.parametrize("case", OUTSIDE_DATES)
+def test_loaded_certificate_outside_its_dates_prevents_a_restart(write: Write, case: str) -> None:
+    tls = PeerTls(write(OUTSIDE_DATES[case][0]))
+    assert tls.files.error == ""
+    assert "has expired or is not valid yet" in why_unusable({"peer.tls": tls.files}, NOW_S)
+
+
+def test_member_that_lists_only_the_names_of_others_can_renew_its_certificate(write: Write) -> None:
+    tls = PeerTls(dataclasses.replace(write(([MEMBER], [ROOT])), peer_names=("other",)))
+    write(([Issued("member", ROOT)], [ROOT]))
+    tls.newest()
+    assert (tls.files.reloads, tls.files.error) == (1, "")

@@ -50,7 +50,11 @@ def operation_of(action: MembershipAction | TransferLeadership | ClientsAction) 
         case FinalizeUpgrade():
             return Operation("POST", "/v1/upgrade/finalize", {"level": action.level})
         case RequestGrant():
-            body = {"holder": OPERATOR_HOLDER, "removal": action.removal}
+            body = {
+                "holder": OPERATOR_HOLDER,
+                "removal": action.removal,
+                "new_files": action.new_files,
+            }
             return Operation("PUT", f"/v1/members/{action.member_id}/grant", body)
         case RevokeGrant():
             return Operation("DELETE", f"/v1/members/{action.member_id}/grant", {})

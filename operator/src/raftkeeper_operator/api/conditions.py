@@ -132,6 +132,8 @@ class Reason(StrEnum):
     """The ensemble is too small to lose a voter."""
     BUDGET_NOT_APPLIED = "BudgetNotApplied"
     """The PodDisruptionBudget is missing or cannot be updated, so a node drain could break quorum."""
+    RESTART_WOULD_FAIL = "RestartWouldFail"
+    """A voter could not start or rejoin with its current certificates or credentials."""
 
     # Reasons for the NodeFaultTolerant condition
     VOTERS_SPREAD = "VotersSpread"
@@ -179,7 +181,7 @@ class Reason(StrEnum):
     CERTIFICATE_EXPIRED = "CertificateExpired"
     """A certificate has expired."""
     CERTIFICATE_MISSING = "CertificateMissing"
-    """A Secret referenced by the spec does not exist or is missing a key."""
+    """A Secret referenced by the spec does not exist, is missing a key or is unusable."""
     NAME_NOT_COVERED = "NameNotCovered"
     """A user's certificate or keytab lacks a name that clients connect to."""
     # Reasons for the SpecAccepted condition

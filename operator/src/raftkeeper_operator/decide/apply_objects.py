@@ -29,7 +29,7 @@ def missing_prerequisite(facts: Facts) -> str:
     for resource in facts.state.drifted:
         if resource.missing and resource.kind in POD_PREREQUISITES:
             return f"{resource.kind} {resource.name} does not exist yet"
-    return next(iter(facts.state.unusable_credentials), "") or why_sites_differ(facts)
+    return facts.why_secrets_unusable or why_sites_differ(facts)
 
 
 def adopt_objects(facts: Facts) -> Plan | None:

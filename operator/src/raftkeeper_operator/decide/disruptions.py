@@ -51,7 +51,7 @@ def disrupt(
     facts: Facts, ensemble: Ensemble, member: Member, plan: Plan, *, removal: bool = False
 ) -> Plan:
     """Return `plan`, which stops or removes `member`, if it may run now. Otherwise return what must come first."""
-    verdict = member.removal if removal else member.stop
+    verdict = member.removal if removal else facts.stop_ruling(member)
     if verdict.safe and (plan.action is None or facts.backoff(plan)):
         return plan  # do not take a grant that cannot be used
     if first := _obtain_grant(facts, ensemble, member, removal=removal):
@@ -69,13 +69,16 @@ def _obtain_grant(
     facts: Facts, ensemble: Ensemble, member: Member, *, removal: bool = False
 ) -> Plan | None:
     """Return the plan that requests the grant or waits for it, or None if the member may be disrupted."""
-    verdict, grant = member.removal if removal else member.stop, ensemble.grant
+    verdict, grant = member.removal if removal else facts.stop_ruling(member), ensemble.grant
     why = "" if verdict.safe else verdict.reason
     if not why and verdict.needs_grant:
         if grant is not None and grant.holder != OPERATOR_HOLDER:
             why = f"{grant.holder} holds its disruption grant"
         elif facts.terminating is not None and facts.terminating.name != member.pod:
             why = f"{facts.terminating.name} is stopping"  # the leader may not have noticed yet
+        elif not removal and facts.healthy(member):
+            # The eviction needs an open budget, which would let a drain evict any other voter too.
+            why = why_voter_cannot_rejoin(facts, ensemble)
     elif not (why or removal) and member.votes and (pod := facts.pod_of(member)) and pod.ready:
         why = "it is out of contact with the leader, but its pod is still ready"
     verb = "remove" if removal else "stop"
@@ -87,7 +90,7 @@ def _obtain_grant(
     if grant is not None or not verdict.needs_grant:
         return None
     return act(
-        RequestGrant(member.id, removal, ensemble.config_index),
+        RequestGrant(member.id, removal, ensemble.config_index, facts.gets_new_files(member)),
         "RequestingGrant",
         f"requesting the ensemble's permission to {verb} {member.pod}",
         member.pod,
@@ -173,7 +176,7 @@ def _why_grant_is_needed(facts: Facts, ensemble: Ensemble, member: Member) -> st
         return f"it must be healthy for {facts.desired.min_healthy_ms // 1000}s first"
     if facts.desired.site and facts.terminating is not None:
         return f"{facts.terminating.name} is stopping"  # the open budget lets any of its pods be evicted
-    is_evictable = member.stop.safe and member == _next_to_evict(facts, ensemble)
+    is_evictable = facts.stop_ruling(member).safe and member == _next_to_evict(facts, ensemble)
     return "its node is cordoned" if is_evictable and _is_drain_turn(facts) else ""
 
 
@@ -189,14 +192,19 @@ def reconcile_budget(facts: Facts) -> Plan | None:
         return act(action, "UpdatingDisruptionBudget", message) if action else None
     if ensemble is None:
         # A single site's budget is safe by itself, so it stays as it is if the operator cannot reach the members.
-        # One site of several can no longer tell whether it has the grant.
-        must_close = bool(facts.desired.site) and is_budget_open(facts)
+        # One site of several can no longer tell whether it has the grant. An unusable Secret closes any budget: it
+        # may be the very reason why the members cannot be reached.
+        must_close = bool(facts.desired.site or facts.why_secrets_unusable) and is_budget_open(
+            facts
+        )
         return _set_budget(facts, is_open=False) if must_close else None
     return _set_budget(facts, is_open=_may_be_open(facts, ensemble))
 
 
 def _may_be_open(facts: Facts, ensemble: Ensemble) -> bool:
     """Return whether the budget should let one pod be unavailable."""
+    if why_voter_cannot_rejoin(facts, ensemble):
+        return False  # neither a spent budget nor the spec of a single node accepts an outage without an end
     if facts.desired.site:
         # Only a disruption opens a site's budget. It then stays open while the site has the grant.
         has_grant = ensemble.granted is not None and facts.is_ours(ensemble.granted)
@@ -222,6 +230,14 @@ def is_budget_open(facts: Facts) -> bool:
     return budget is not None and budget.min_available < _covered_pods(facts)
 
 
+def why_voter_cannot_rejoin(facts: Facts, ensemble: Ensemble) -> str:
+    """Return why one of this cluster's voters could not rejoin after an eviction, or ''."""
+    for voter in ensemble.voters:
+        if why := facts.why_cannot_rejoin(voter):
+            return f"{voter.pod} could not rejoin after a restart: {why}"
+    return ""
+
+
 def _why_closed(facts: Facts, ensemble: Ensemble) -> str:
     """Return why some voter must not be evicted, or ''. The budget cannot tell one voter from another."""
     if ensemble.grant is not None and ensemble.grant.holder != OPERATOR_HOLDER:
@@ -231,8 +247,9 @@ def _why_closed(facts: Facts, ensemble: Ensemble) -> str:
             return f"{voter.pod} is not healthy"
         if (pod := facts.pod_of(voter)) and pod.node and pod.node.draining:
             return f"{voter.pod} is being removed"
-        if not voter.stop.safe and ensemble.granted in (None, voter):
-            return voter.stop.reason
+        ruling = facts.stop_ruling(voter)
+        if not ruling.safe and ensemble.granted in (None, voter):
+            return ruling.reason
     return ""
 
 

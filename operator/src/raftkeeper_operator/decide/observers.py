@@ -110,6 +110,12 @@ def restart_observers(facts: Facts) -> Plan | None:
         return None
     if any(member.votes for member in facts.state.ensemble.at(pod.name)):
         return None  # this observer was promoted manually, and will be removed as a surplus voter
+    for observer in facts.state.ensemble.at(pod.name):
+        if why := facts.why_cannot_rejoin(observer):
+            message = (
+                f"observer {pod.name} is outdated, but could not rejoin after a restart: {why}"
+            )
+            return wait("DisruptionBlocked", message, why, target=pod.name, recheck_ms=1_000)
     if pod.ready and (unsettled := _unsettled(facts, facts.state.ensemble, pod)):
         return wait(
             "WaitingForPod",

@@ -418,6 +418,8 @@ class RequestGrant(Action):
     member_id: int
     removal: bool
     config_index: int
+    new_files: bool = False
+    """Whether the member's next pod mounts other Secrets, so that its current files may be unusable."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -140,7 +140,7 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
         by_pod,
         key=lambda item: (
             facts.healthy(item[1]),
-            not (facts.healthy(item[1]) or item[1].stop.safe),
+            not (facts.healthy(item[1]) or facts.stop_ruling(item[1]).safe),
             item[1].id == ensemble.leader_id,
             item[1].votes,
             item[0].stateful_set,
@@ -197,6 +197,9 @@ def _restart(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member, target:
         m.active and not m.caught_up for m in ensemble.members if m.is_foreign
     )
     if ensemble.voters == (member,) and ensemble.settled and not joining:
+        # The leader never lets its only voter stop, so its verdict is not asked. The outage must still end.
+        if blocker := facts.why_cannot_rejoin(member):
+            return _blocked(pod, blocker)
         return act(
             DeletePod(pod.name, pod.uid),
             "RestartingPod",

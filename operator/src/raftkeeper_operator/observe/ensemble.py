@@ -53,7 +53,13 @@ class Member:
     """The address advertised to clients in /zookeeper/config, or '' if there is none."""
     fault: str = ""
     """Why the leader cannot rely on the member, or '' if it can."""
+    unlinked: frozenset[int] = frozenset()
+    """The voters to which the member has no link, although the leader is in contact with them."""
+    restart_blocker: str = ""
+    """Why the member could not rejoin after a restart with its current files, as a phrase that follows its name."""
     stop: Ruling = Ruling()
+    """The verdict on a restart with the member's current files. The rules use `Facts.stop_ruling`."""
+    stop_with_new_files: Ruling = Ruling()
     removal: Ruling = Ruling()
     is_foreign: bool = False
     """Whether the member belongs to another site."""

@@ -255,7 +255,10 @@ def _read_member(row: Mapping[str, Any], leader_id: int, site: Names | None) -> 
         feature_level=number("feature_level"),
         client_address=text("client_address"),
         fault=text("fault"),
+        unlinked=frozenset(map(int, row.get("unlinked") or ())),
+        restart_blocker=text("restart_blocker"),
         stop=_read_ruling(row.get("stop")),
+        stop_with_new_files=_read_ruling(row.get("stop_with_new_files")),
         removal=_read_ruling(row.get("removal")),
         is_foreign=site is not None and address != site.peer_address(address.partition(".")[0]),
     )

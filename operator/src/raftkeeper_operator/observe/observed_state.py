@@ -53,6 +53,8 @@ class StatefulSet:
     """Digest of the scheduling constraints in the observers' pod template, or '' for a StatefulSet of voters."""
     creation_error: str = ""
     """Why the controller cannot create a missing pod or claim, such as an admission error. Empty if it can."""
+    secret_mounts: frozenset[str] = frozenset()
+    """The Secrets that the pod template mounts, as `<name>`, or `<name>/<key>` for a single key."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +109,8 @@ class Pod:
     last_crash: Crash | None = None
     placement: str = ""
     """Digest of the scheduling constraints that an observer's pod was created with, or '' for a voter's pod."""
+    secret_mounts: frozenset[str] = frozenset()
+    """The Secrets that the pod mounts, in the form of `StatefulSet.secret_mounts`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -406,6 +410,8 @@ class ObservedState:
     client_addresses: tuple[ClientAddress, ...] = ()
     unusable_credentials: tuple[str, ...] = ()
     """Problems with the Secrets in spec.auth that would prevent a restarted pod from starting."""
+    unusable_certificates: tuple[str, ...] = ()
+    """Problems with the Secrets in spec.tls that would prevent a restarted pod from starting or rejoining."""
 
     @property
     def importing(self) -> bool:

@@ -231,7 +231,11 @@ class Observer:
         state = await self._with_claims(observation, state)
         return replace(
             observation,
-            state=replace(state, unusable_credentials=credentials.problems),
+            state=replace(
+                state,
+                unusable_credentials=credentials.problems,
+                unusable_certificates=secrets.unusable,
+            ),
             without_zones=kube_nodes.known and bool(kube_nodes.nodes) and not zones,
         )
 

@@ -20,7 +20,12 @@ from raftkeeper_operator.observe.fields import get_field, label
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.secret_data import decode
 from raftkeeper_operator.tls.authority import certificates_in, read_certificate_info
-from raftkeeper_operator.tls.chain import certification_path, expiry_ms, missing_peer_usages
+from raftkeeper_operator.tls.chain import (
+    certification_path,
+    expiry_ms,
+    missing_peer_usages,
+    why_key_is_unusable,
+)
 
 CERTIFICATE = ("tls.crt", "tls.key")
 AUTHORITY = "ca.crt"
@@ -41,6 +46,11 @@ class ReferencedSecrets:
     """Error messages for Secrets whose certificate or CA has expired."""
     client_names: frozenset[str] | None = None
     """The names in the client port's certificate. None if the operator issues it, or if it is unusable."""
+    unusable: tuple[str, ...] = ()
+    """Those of the messages that would prevent a new pod from starting or rejoining.
+
+    A member starts with an expired client certificate, and a restart takes nothing more from its clients.
+    """
 
     def why_not_covered(self, cluster: ClusterContext, hosts: Iterable[str]) -> str:
         """Name the hosts for which the client port's certificate is not valid, or return '' if there are none."""
@@ -56,6 +66,7 @@ async def inspect_referenced_secrets(
     """Check each Secret that the spec references. `issuers` is True if cert-manager is installed."""
     missing: list[str] = []
     expired: list[str] = []
+    expired_for_peers: list[str] = []
     client_names = None
     for field, name, keys in _references(cluster):
         secret = await kube.get(SECRETS, cluster.namespace, name)
@@ -78,13 +89,21 @@ async def inspect_referenced_secrets(
         if AUTHORITY in keys and not authorities:
             missing.append(f"{where}: {AUTHORITY} is not a certificate")
             continue
+        if why := why_key_is_unusable(chain[0], files.get(CERTIFICATE[1], "")):
+            missing.append(f"{where}: {CERTIFICATE[1]} {why}")
+            continue
         # The client port's ca.crt verifies the clients, and need not have issued the port's certificate.
         path = certification_path(chain, authorities if field == PEER_FIELD else [])
         if why := _why_expired(path, authorities, now_ms):
             expired.append(f"{where}: {why}")
-        elif field == PEER_FIELD and (why := _why_unfit_for_peers(cluster, path, authorities)):
+            if field == PEER_FIELD:
+                expired_for_peers.append(expired[-1])
+        elif field == PEER_FIELD and (
+            why := _why_unfit_for_peers(cluster, path, authorities, now_ms)
+        ):
             missing.append(f"{where}: {why}")
-    return ReferencedSecrets(tuple(missing), tuple(expired), client_names)
+    unusable = (*missing, *expired_for_peers)
+    return ReferencedSecrets(tuple(missing), tuple(expired), client_names, unusable)
 
 
 def _why_expired(path: Sequence[str], authorities: Sequence[str], now_ms: int) -> str:
@@ -101,7 +120,7 @@ def _why_expired(path: Sequence[str], authorities: Sequence[str], now_ms: int) -
 
 
 def _why_unfit_for_peers(
-    cluster: ClusterContext, path: Sequence[str], authorities: Sequence[str]
+    cluster: ClusterContext, path: Sequence[str], authorities: Sequence[str], now_ms: int
 ) -> str:
     """Return why members cannot connect to each other with a certificate, or '' if they can."""
     if set(path).isdisjoint(authorities):
@@ -109,6 +128,8 @@ def _why_unfit_for_peers(
             f"its certificate is not signed by a CA in {AUTHORITY}; add that CA, or append the "
             f"intermediate CAs to {CERTIFICATE[0]}"
         )
+    if now_ms < read_certificate_info(path[0]).not_before_ms:
+        return "its certificate is not valid yet; check the clock of its issuer"
     if usages := missing_peer_usages(path[0]):
         return (
             f"its certificate lacks the extended key usage {' and '.join(usages)}; members both "

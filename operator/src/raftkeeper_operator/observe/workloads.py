@@ -67,7 +67,17 @@ def read_stateful_set(body: Mapping[str, Any], *, current: bool) -> StatefulSet:
         deleting=is_deleting(body),
         deletes_volumes=policy == "Delete",
         observed=int(get_field(body, "status", "observedGeneration") or 0) >= generation,
+        secret_mounts=_secret_mounts(template),
     )
+
+
+def _secret_mounts(pod: Mapping[str, Any]) -> frozenset[str]:
+    found: set[str] = set()
+    for volume in get_field(pod, "spec", "volumes") or ():
+        if name := get_field(volume, "secret", "secretName"):
+            items = get_field(volume, "secret", "items") or ()
+            found.update([f"{name}/{item.get('key')}" for item in items] or [name])
+    return frozenset(found)
 
 
 def _size_of(claim: Mapping[str, Any] | None) -> int:
@@ -110,6 +120,7 @@ def read_pod(
         cordoned=hosts is not None and node_name in hosts and hosts[node_name].cordoned,
         node=node,
         placement=annotation(body, labels.PLACEMENT),
+        secret_mounts=_secret_mounts(body),
     )
 
 

@@ -9,7 +9,11 @@ from collections import Counter
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.address_change import explain_moved_volumes, protect_running_members
-from raftkeeper_operator.decide.disruptions import change_blockers, reconcile_budget
+from raftkeeper_operator.decide.disruptions import (
+    change_blockers,
+    reconcile_budget,
+    why_voter_cannot_rejoin,
+)
 from raftkeeper_operator.decide.facts import Facts, names, quorum
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.decide.pods_not_running import pod_not_running, rejected_pod
@@ -322,6 +326,8 @@ def _disruption(facts: Facts) -> Verdict:
             return no(kind, R.BUDGET_NOT_APPLIED, why)
         if facts.state.budget is None:
             return no(kind, R.BUDGET_NOT_APPLIED, "the PodDisruptionBudget does not exist")
+    if why := why_voter_cannot_rejoin(facts, ensemble):
+        return no(kind, R.RESTART_WOULD_FAIL, why)
     if blockers := change_blockers(ensemble):
         return no(kind, R.CHANGE_IN_PROGRESS, blockers[0])
     if (grant := ensemble.grant) is not None and ensemble.granted is not None:
@@ -339,7 +345,7 @@ def _disruption(facts: Facts) -> Verdict:
         present = [pod for pod in pods if pod is not None and not pod.terminating]
         reason = R.MEMBER_LAGGING if len(present) == len(unhealthy) else R.MEMBER_DOWN
         return no(kind, reason, f"not healthy: {names(unhealthy)}")
-    if refused := [voter.stop.reason for voter in ensemble.voters if not voter.stop.safe]:
+    if refused := [one.reason for one in map(facts.stop_ruling, ensemble.voters) if not one.safe]:
         return no(kind, R.CHANGE_IN_PROGRESS, refused[0])
     return yes(kind, R.ALL_VOTERS_HEALTHY, "all voters are healthy, so one can be disrupted")
 

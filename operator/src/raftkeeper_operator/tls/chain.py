@@ -1,11 +1,14 @@
 """Checks of certificates that users provide: which CAs they depend on, and what they may be used for.
 
-These checks only explain a problem in the status. OpenSSL decides whether a connection is accepted.
+These checks explain a problem in the status, and keep pods from being restarted into it. OpenSSL decides whether a
+connection is accepted.
 """
 
 from collections.abc import Sequence
 
 from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from raftkeeper_operator.tls.authority import is_signed_by, read_certificate_info
@@ -49,6 +52,23 @@ def missing_peer_usages(certificate: str) -> list[str]:
     except x509.ExtensionNotFound:
         return []  # without the extension, every usage is allowed
     return [name for name, usage in PEER_USAGES.items() if usage not in allowed]
+
+
+def why_key_is_unusable(certificate: str, key: str) -> str:
+    """Return why a node cannot use a PEM key with a PEM certificate, as a phrase that follows its name, or ''."""
+    try:
+        # Validating an RSA key can block the event loop for a second, and this one never signs anything here.
+        loaded = load_pem_private_key(key.encode(), None, unsafe_skip_rsa_key_validation=True)
+        certified = x509.load_pem_x509_certificate(certificate.encode()).public_key()
+    except UnsupportedAlgorithm:
+        return ""  # OpenSSL may support it, and the members report it if not
+    except TypeError:
+        return "is encrypted; use an unencrypted key"
+    except ValueError:
+        return "is not a private key in PEM format"
+    if loaded.public_key() != certified:
+        return "does not match the certificate; put in the key for which it was issued"
+    return ""
 
 
 def _is_root(certificate: str) -> bool:

@@ -25,6 +25,7 @@ def can_stop(member: MemberArgument, *, as_json: JsonOption = False, diagnostics
     """Check whether a member can be stopped without an outage.
 
     All other voters must be healthy and form a quorum, and another member must accept clients.
+    The member's certificates and other reloadable files must let it start and rejoin.
     Exits with 0 if the member can be stopped now, and with 1 if it cannot or if that is uncertain.
     The check reserves nothing; `grant request` does.
     """

@@ -108,6 +108,8 @@ class GrantRequest(GrantTarget):
     """Who will revoke the grant, such as `ann@host`. Repeating a request with the same holder changes nothing."""
     removal: bool = False
     """The member will be removed, not restarted."""
+    new_files: bool = False
+    """The member will start with other certificates or credentials, so those that it has now may be unusable."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -207,7 +209,13 @@ class MemberProgress(Member):
     """Why the member should not lead, or empty if it is eligible."""
     fault: str | None
     """Why the ensemble cannot rely on the member, or empty if it is healthy."""
+    unlinked: list[int] | None
+    """The voters to which the member has no link, although the leader is in contact with them."""
+    restart_blocker: str | None
+    """Why the member could not rejoin after a restart with its current files, or empty if it could."""
     stop: Disruption | None
+    stop_with_new_files: Disruption | None
+    """The verdict on a stop after which the member starts with other files. It ignores `restart_blocker`."""
     removal: Disruption | None
 
 

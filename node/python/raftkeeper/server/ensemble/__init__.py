@@ -11,7 +11,7 @@ and randomness through `write_path.interfaces`, so the simulator runs the same c
 - Membership. It is stored in the log, and changed by joint consensus with compare-and-swap. IDs are never reused. A
   node with an empty directory never votes under an old ID or bootstraps a second ensemble.
 - Disruptions (ADR 32). The leader decides whether a member may stop (`protocol/disruption.py`), and the membership
-  holds one grant.
+  holds one grant. A member whose files would not let it rejoin may not stop (`restart_check`).
 - Catch-up. A member that is far behind downloads a snapshot over a separate connection. It disconnects its clients and
   fails readiness while it cannot apply committed entries.
 - Upgrades (ADR 10). Finalizing an upgrade raises the feature level. A change to a replicated format, or to the result

@@ -21,6 +21,7 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.ensemble.leader_placement import UNLINKED
 from raftkeeper.server.ensemble.member_addresses import MemberAddresses
+from raftkeeper.server.ensemble.restart_check import RestartCheck
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.voter_links import VoterLinks, decode_members, encode_members
 from raftkeeper.server.logs import get_logger
@@ -68,6 +69,7 @@ class Peering:
         )
         self.deadlines = WriteDeadlines(engine, core, links, settings)
         self.voter_links = VoterLinks(core, links)
+        self.restart_check = RestartCheck(core, links)
         self.batcher: Batcher = NoBatcher()
         self.may_serve = False
         """Whether this node has caught up with the log and may submit its clients' write batches."""
@@ -177,6 +179,7 @@ class Peering:
             self._engine.set_leader(leads, self._clock.now_us())
             self.deadlines.begin_term(self._clock.now_us())
             self.voter_links.reported.clear()
+            self.restart_check.reported.clear()
             # After a full restart, all members are replaying their logs. They would pass leadership around if a new
             # leader assumed that its followers are eligible.
             for member in core.members:
@@ -217,12 +220,20 @@ class Peering:
 
         An unchanged report is repeated now and then, because messages can be lost.
         """
+        # Ask on the leader too, because the call starts the handshakes that follow a reload.
+        unproven = self.restart_check.unproven_voters()
         if not self._is_linked_to_leader:
             return
         unlinked = self.voter_links.missing()
         if unlinked and not ineligible:
             ineligible = UNLINKED
-        report = Eligibility(self._core.term, ineligible, encode_members(unlinked))
+        report = Eligibility(
+            self._core.term,
+            ineligible,
+            encode_members(unlinked),
+            self.restart_check.why_files_unusable(),
+            encode_members(unproven),
+        )
         now_us = self._clock.now_us()
         if report != self._reported or now_us >= self._repeat_at_us:
             self._reported = report
@@ -275,6 +286,7 @@ class Peering:
         if report.term == self._core.term:
             self._core.mark_ineligible(sender, report.ineligible)
             self.voter_links.reported[sender] = decode_members(report.unlinked)
+            self.restart_check.reported[sender] = report
 
     def link_up(self, member: MemberId) -> None:
         """Handle a new connection to a member. If that member is the leader, resend all pending write batches."""

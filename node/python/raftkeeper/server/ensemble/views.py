@@ -56,6 +56,8 @@ class MemberStatus:
     """The highest feature level that the member supports, or 0 if it is disconnected."""
     unlinked: frozenset[int] = frozenset()
     """The voters to which the member has reported that it lacks a link."""
+    restart_blocker: str = ""
+    """Why the member could not rejoin after a restart, as a phrase that follows its name. Empty if it could."""
 
 
 def list_members(
@@ -64,6 +66,8 @@ def list_members(
     tick_s: float,
     own_ineligible: str,
     unlinked: Mapping[int, frozenset[int]],
+    *,
+    restart_blockers: Mapping[int, str],
 ) -> tuple[MemberStatus, ...]:
     """Return the status of every current member, ordered by ID."""
     me = core.config.member_id
@@ -93,6 +97,7 @@ def list_members(
                 if member.id == me
                 else links.level_of(member.id),
                 unlinked=unlinked.get(member.id, frozenset()),
+                restart_blocker=restart_blockers.get(member.id, ""),
             )
         )
     return tuple(found)

@@ -5,6 +5,7 @@ The driver and `app` use `transport`, which is built on:
 - `link_table`, which keeps at most one `link` per member.
 - `peer_connection`, which dials, `listener`, which accepts, and `authentication`, which authenticates both ends.
 - `handshake` and `codec`, which define and encode the messages.
+- `credential_trial`, which tries a reloaded certificate or secret on the linked members.
 - `peer_snapshots`, which sends and fetches snapshots.
 
 A node listens on every local address of a name, and dials all addresses of a member's name (`peer_connection`). It uses

@@ -124,8 +124,10 @@ class Link(MessageStream, asyncio.Protocol):
                 self._on_fragment(data)
             case FragmentAck():
                 self._on_fragment_ack()
-            case Eligibility(term, ineligible, unlinked):
-                report = Eligibility(term, printable(ineligible), unlinked)
+            case Eligibility(ineligible=ineligible, unusable_files=unusable_files):
+                report = message._replace(
+                    ineligible=printable(ineligible), unusable_files=printable(unusable_files)
+                )
                 handler.on_control(self.member_id, report)
             case _ if isinstance(message, ControlMessage):
                 handler.on_control(self.member_id, message)

@@ -30,6 +30,7 @@ from raftkeeper.server.peers.authentication import (
     dial_handshake,
 )
 from raftkeeper.server.peers.codec import CodecError
+from raftkeeper.server.peers.credential_trial import CredentialTrial
 from raftkeeper.server.peers.handshake import (
     NO_CLUSTER,
     Announcement,
@@ -123,6 +124,7 @@ class PeerTransport:
         self._on_adopted: Callable[[bytes, int], None] | None = None
         self._listener: Listener | None = None
         self._link_table: LinkTable | None = None
+        self._trial: CredentialTrial | None = None
         self._server: SnapshotServer | None = None
         self._fetcher: SnapshotFetcher | None = None
         self._why_no_snapshot: Callable[[], str] = lambda: ""
@@ -179,6 +181,7 @@ class PeerTransport:
             now_us=self._clock.now_us,
             uniform=self._uniform,
         )
+        self._trial = CredentialTrial(self._credentials, self._link_table.links, self._probe_member)
         self._server = SnapshotServer(
             snapshots,
             bytes_per_s=self._settings.snapshot_bytes_per_s,
@@ -197,6 +200,8 @@ class PeerTransport:
 
     async def stop(self) -> None:
         """Close the port and all connections, allowing a short time to flush links."""
+        if self._trial is not None:
+            self._trial.stop()
         if self._listener is not None:
             await self._listener.stop()
         if self._fetcher is not None:
@@ -222,6 +227,9 @@ class PeerTransport:
 
     def is_up(self, member: MemberId) -> bool:
         return self._link_table is not None and member in self._link_table.links
+
+    def unproven(self) -> frozenset[MemberId]:
+        return self._trial.unproven() if self._trial else frozenset()
 
     def level_of(self, member: MemberId) -> int:
         link = self._link_table and self._link_table.links.get(member)
@@ -332,6 +340,15 @@ class PeerTransport:
             return PeerError(f"{address}: {response.reason}", run=response.run)
         self._rejections.clear(address)
         return response
+
+    async def _probe_member(self, member: MemberId) -> Hello | PeerError:
+        link_table = self._link_table
+        assert link_table is not None
+        address = link_table.address_of(member)
+        if not address:
+            return PeerError(f"the address of member {member} is unknown")
+        via = next(iter(link_table.locator.ips_of(member)), "")
+        return await self._probe(address, link_limits.SURVEY_TIMEOUT_S, via=via)
 
     def _discovery_hello(self, local: LocalMember) -> Hello:
         return replace(Hello.of(local, Purpose.DISCOVERY), joins_as=self.joins_as)

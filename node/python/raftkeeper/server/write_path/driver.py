@@ -259,8 +259,14 @@ class Driver:
     def members(self) -> tuple[MemberStatus, ...]:
         """Return the status of every member, as known to this one."""
         ineligible = self.leader_placement.report("", draining=self.draining)
-        unlinked = self.peering.voter_links.reported
-        return list_members(self.core, self.links, self.settings.tick_s, ineligible, unlinked)
+        return list_members(
+            self.core,
+            self.links,
+            self.settings.tick_s,
+            ineligible,
+            self.peering.voter_links.reported,
+            restart_blockers=self.peering.restart_check.blockers(),
+        )
 
     def propose_collection(self) -> bool:
         """Queue a batch of empty containers and expired TTL znodes for deletion.

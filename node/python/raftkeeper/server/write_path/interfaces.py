@@ -109,6 +109,10 @@ class Eligibility(NamedTuple):
     """The reason, or '' if the member is eligible."""
     unlinked: bytes = b""
     """The voters to which the member lacks a link. See `voter_links.py`."""
+    unusable_files: str = ""
+    """Why the member could not start with the files on its disk, or ''. See `restart_check.py`."""
+    unproven: bytes = b""
+    """The voters with which the member's reloaded peer credentials are not known to work."""
 
 
 class DiskReport(NamedTuple):
@@ -212,6 +216,9 @@ class PeerLinks(Protocol):
 
     def is_up(self, member: MemberId) -> bool:
         """Return whether the member is connected."""
+
+    def unproven(self) -> frozenset[MemberId]:
+        """Return the linked members with which no handshake has succeeded since the credentials were reloaded."""
 
     def level_of(self, member: MemberId) -> int:
         """Return the highest feature level that the member supports, or 0 if it is disconnected."""

@@ -282,6 +282,9 @@ class RecordingLinks:
     def moves(self) -> dict[int, str]:
         return self.moved
 
+    def unproven(self) -> frozenset[int]:
+        return frozenset()
+
     def level_of(self, member: int) -> int:
         return self.levels.get(member, 0)
 

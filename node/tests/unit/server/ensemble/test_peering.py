@@ -372,9 +372,9 @@ def test_follower_reports_its_leadership_eligibility_to_the_leader(fixture: Fixt
     fixture.core.lead(term=4)
     fixture.peering.send_eligibility("no space")
     assert fixture.links.eligibility == [
-        *[(2, 3, "it is being drained", b"")] * 2,
-        (2, 3, "", b""),
-        (2, 3, UNLINKED, encode_members([3])),
+        *[(2, 3, "it is being drained", b"", "", b"")] * 2,
+        (2, 3, "", b"", "", b""),
+        (2, 3, UNLINKED, encode_members([3]), "", b""),
     ]
 
 

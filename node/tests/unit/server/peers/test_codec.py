@@ -109,7 +109,7 @@ ON_THE_WIRE: list[tuple[Any, str]] = [
     (Digest(7, 8, (1 << 64) - 1), "0d000000fb35b50294420708cfffffffffffffffff"),
     (ReconfigRequest(1, b"r"), "0600000057af284c934301c40172"),
     (ReconfigResult(1, 14, 5), "05000000f60658f09444010e05"),
-    (Eligibility(3, "no röom"), "0e0000007beaba90944503a86e6f2072c3b66f6dc400"),
+    (Eligibility(3, "no röom"), "110000008b449563964503a86e6f2072c3b66f6dc400a0c400"),
     (LeaseGrant(b"g", 7, False), "0a000000b43c29889646c4016707c200c400"),
     (Capacity(3, 100, under_pressure=True), "05000000becaf40294470364c3"),
     (DiskReport(500), "05000000c5bee8e19248cd01f4"),

@@ -68,7 +68,11 @@ def test_messages_in_one_read_are_dispatched_in_order(fixture: Fixture) -> None:
         Digest(7, 8, 9),
         ForwardedBatch(3, 2, b"h"),
     ]
-    messages += [ReconfigRequest(1, b"r"), ReconfigResult(1, 14, 5), Eligibility(3, "no\nspace")]
+    messages += [
+        ReconfigRequest(1, b"r"),
+        ReconfigResult(1, 14, 5),
+        Eligibility(3, "no\nspace", b"", "no\nkey"),
+    ]
     fixture.link.data_received(b"".join(frame(message) for message in messages))
     assert fixture.handler.calls == [
         ("on_batch", 2, ForwardedBatch(3, 1, b"g")),
@@ -78,7 +82,7 @@ def test_messages_in_one_read_are_dispatched_in_order(fixture: Fixture) -> None:
         ("on_batch", 2, ForwardedBatch(3, 2, b"h")),
         ("on_control", 2, ReconfigRequest(1, b"r")),
         ("on_control", 2, ReconfigResult(1, 14, 5)),
-        ("on_control", 2, Eligibility(3, "no?space")),
+        ("on_control", 2, Eligibility(3, "no?space", b"", "no?key")),
     ]
 
 
