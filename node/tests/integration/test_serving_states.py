@@ -246,6 +246,7 @@ def test_leader_stays_while_its_followers_have_no_link(tmp_path: Path) -> None:
             return [row["id"] for row in admin.members()["members"] if row["stop"]["safe"]]
 
         wait_until(lambda: may_stop() == [2, 3], "only followers may stop", retry_on=(AdminError,))
+        assert [row["unlinked"] for row in admin.members()["members"]] == [[], [3], [2]]
         with pytest.raises(AdminError, match="member 2 has no link to member 3"):
             admin.transfer(2)
 

@@ -34,7 +34,7 @@ from tests.decide.states import (
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.members import read_status
+from raftkeeper_operator.observe.members import read_ensemble, read_status
 from raftkeeper_operator.observe.observed_state import (
     Certificate,
     Crash,
@@ -84,6 +84,11 @@ def with_certificate(**changes: int | bool) -> ObservedState:
     return replace(healthy_cluster(), certificates=(certificate,))
 
 
+def unlinked(state: ObservedState, member_id: int, *others: int) -> ObservedState:
+    (reported,) = read_ensemble({"members": [{"unlinked": list(others)}]}, {}).members
+    return change_member(state, member_id, unlinked=reported.unlinked)
+
+
 CASES: list[tuple[str, ObservedState, str, str]] = [
     ("Ready", healthy_cluster(), "True", "QuorumAvailable"),
     ("Ready", want(ASLEEP, hibernate=True), "False", "Hibernated"),
@@ -96,6 +101,11 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
     ("NodeFaultTolerant", on_nodes("abc"), "True", "VotersSpread"),
     ("NodeFaultTolerant", on_nodes("aabbc"), "True", "VotersSpread"),
     ("NodeFaultTolerant", on_nodes("aab"), "False", "VotersShareNode"),
+    ("NodeFaultTolerant", unlinked(on_nodes("abc"), 2, 3), "False", "VotersUnlinked"),
+    ("NodeFaultTolerant", unlinked(on_nodes("abcde"), 2, 3, 4, 5), "True", "VotersSpread"),
+    ("NodeFaultTolerant", unlinked(on_nodes("aabbc"), 5, 3), "True", "VotersSpread"),
+    ("NodeFaultTolerant", unlinked(on_nodes("aabbc"), 5, 3, 4), "False", "VotersUnlinked"),
+    ("ZoneFaultTolerant", unlinked(ZONED, 3, 2), "False", "VotersUnlinked"),
     ("NodeFaultTolerant", on_nodes("a"), "False", "TooFewVoters"),
     ("NodeFaultTolerant", break_pod(on_nodes("aabbc"), "x-4"), "False", "MemberDown"),
     ("DisruptionAllowed", replace(healthy_cluster(), budget=None), "False", "BudgetNotApplied"),
@@ -367,7 +377,13 @@ REASONS: dict[ConditionType, tuple[Reason, ...]] = {
         R.VOLUMES_RESTORED,
     ),
     C.STALLED: tuple(STALLING),
-    C.NODE_FAULT_TOLERANT: (R.VOTERS_SPREAD, R.VOTERS_SHARE_NODE, R.TOO_FEW_VOTERS, R.MEMBER_DOWN),
+    C.NODE_FAULT_TOLERANT: (
+        R.VOTERS_SPREAD,
+        R.VOTERS_SHARE_NODE,
+        R.TOO_FEW_VOTERS,
+        R.MEMBER_DOWN,
+        R.VOTERS_UNLINKED,
+    ),
     C.RECONCILING: (R.RECONCILED, R.RECONCILING, R.BLOCKED, R.PAUSED),
     C.FULLY_REPLICATED: (R.ALL_VOTERS_CAUGHT_UP, R.MEMBER_DOWN, R.MEMBER_LAGGING),
     C.SIZE_ALIGNED: (R.SIZE_REACHED, R.SCALING_UP, R.SCALING_DOWN, R.LEARNER_STALLED),
@@ -391,7 +407,13 @@ REASONS: dict[ConditionType, tuple[Reason, ...]] = {
         R.RESTART_WOULD_FAIL,
         R.TOO_FEW_VOTERS,
     ),
-    C.ZONE_FAULT_TOLERANT: (R.ZONES_BALANCED, R.TOO_FEW_ZONES, R.ZONES_UNBALANCED, R.MEMBER_DOWN),
+    C.ZONE_FAULT_TOLERANT: (
+        R.ZONES_BALANCED,
+        R.TOO_FEW_ZONES,
+        R.ZONES_UNBALANCED,
+        R.MEMBER_DOWN,
+        R.VOTERS_UNLINKED,
+    ),
     C.STORAGE_HEALTHY: (
         R.VOLUMES_HEALTHY,
         R.VOLUME_PENDING,

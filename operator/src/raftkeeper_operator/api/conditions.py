@@ -140,6 +140,8 @@ class Reason(StrEnum):
     """The quorum survives the failure of any single Kubernetes node."""
     VOTERS_SHARE_NODE = "VotersShareNode"
     """So many voters run on one Kubernetes node that its failure would break quorum."""
+    VOTERS_UNLINKED = "VotersUnlinked"
+    """Followers have no link to each other, and could not elect a leader if the current one failed."""
     # Reasons for the ZoneFaultTolerant condition
     ZONES_BALANCED = "ZonesBalanced"
     """The quorum survives the failure of any single zone."""

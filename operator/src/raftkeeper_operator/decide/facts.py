@@ -387,9 +387,18 @@ class Facts:
         return sum(self.healthy(member) for member in members)
 
     def can_lose(self, ensemble: Ensemble, zone: str) -> bool:
-        """Return whether the healthy voters outside `zone` form a majority, so that the zone can safely fail."""
-        others = (voter for voter in ensemble.voters if voter.zone != zone)
-        return self.count_healthy(others) >= quorum(len(ensemble.voters))
+        """Return whether the voters outside `zone` can keep a quorum, so that the zone can safely fail."""
+        return self.can_keep_quorum(ensemble, (v for v in ensemble.voters if v.zone != zone))
+
+    def can_keep_quorum(self, ensemble: Ensemble, survivors: Iterable[Member]) -> bool:
+        """Return whether a healthy voter among `survivors` has links to enough of the others to lead a majority."""
+        healthy = list(filter(self.healthy, survivors))
+
+        def is_linked(one: Member, other: Member) -> bool:
+            return one.id not in other.unlinked and other.id not in one.unlinked
+
+        votes = (sum(is_linked(candidate, voter) for voter in healthy) for candidate in healthy)
+        return max(votes, default=0) >= quorum(len(ensemble.voters))
 
     @cached_property
     def why_secrets_unusable(self) -> str:

@@ -36,6 +36,7 @@ from raftkeeper_operator.decide.target_template import (
 )
 from raftkeeper_operator.decide.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
 from raftkeeper_operator.decide.version_skew import reject_incompatible_version
+from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp
 from raftkeeper_operator.report.import_status import import_status
@@ -369,6 +370,11 @@ def _nodes(facts: Facts) -> Verdict:
         unhealthy = names(voter for voter in ensemble.voters if not facts.healthy(voter))
         why = f"the loss of a node can break quorum until these members are healthy: {unhealthy}"
         return no(kind, R.MEMBER_DOWN, why)
+    for node in sorted(healthy):
+        others = (v for v in ensemble.voters if (hosts.get(v.pod) or v.pod) != node)
+        if not facts.can_keep_quorum(ensemble, others):
+            why = f"no leader can be elected if node {node} fails: {_missing_links(ensemble)}"
+            return no(kind, R.VOTERS_UNLINKED, why)
     return yes(kind, R.VOTERS_SPREAD, "quorum survives the loss of any one node")
 
 
@@ -403,12 +409,25 @@ def _zones(facts: Facts) -> Verdict:
         )
     if needed := [zone for zone in known if not facts.can_lose(ensemble, zone)]:
         unhealthy = names(voter for voter in ensemble.voters if not facts.healthy(voter))
+        if not unhealthy:
+            why = (
+                f"no leader can be elected if {unit} {needed[0]} fails: {_missing_links(ensemble)}"
+            )
+            return no(kind, R.VOTERS_UNLINKED, why)
         why = (
             f"quorum cannot survive the loss of any of {', '.join(needed)} until these members are "
             f"healthy: {unhealthy}"
         )
         return no(kind, R.MEMBER_DOWN, why)
     return yes(kind, R.ZONES_BALANCED, f"quorum survives the loss of any one of {', '.join(known)}")
+
+
+def _missing_links(ensemble: Ensemble) -> str:
+    return "; ".join(
+        f"{names([voter])} has no link to member {min(voter.unlinked)}"
+        for voter in ensemble.voters
+        if voter.unlinked
+    )
 
 
 def _certificates(facts: Facts) -> Verdict:
