@@ -67,7 +67,7 @@ class Reason(StrEnum):
     QUORUM_LOST = "QuorumLost"
     """Too few voters are available to elect a leader."""
     MEMBERS_UNREACHABLE = "MembersUnreachable"
-    """Members are ready in Kubernetes, but the operator cannot reach them."""
+    """The members have a leader or are ready in Kubernetes, but the operator cannot reach the leader."""
     HIBERNATED = "Hibernated"
     """All members are stopped, because spec.hibernate is set."""
     CLUSTER_ID_MISMATCH = "ClusterIdMismatch"

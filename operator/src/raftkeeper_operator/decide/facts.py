@@ -472,21 +472,40 @@ class Facts:
         return self.state.now_ms - volume.lost_since_ms >= replace_after_ms
 
     @cached_property
+    def followed_leader(self) -> Member | None:
+        """The leader with which one of this ensemble's nodes is in contact, or None."""
+        if self.is_isolated:
+            return None  # the observer disregards a leader of restored volumes, although it can reach it
+        for pod in self.state.pods:
+            node = pod.node
+            if node is None or self.cluster_id not in {"", node.cluster_id}:
+                continue
+            # A voter forgets a silent leader when it campaigns. Any other node remembers it, but becomes unready.
+            votes = any(m.id == node.member_id and m.votes for m in node.config)
+            campaigns = votes and not (node.is_truncated or node.corruption or node.removed)
+            leader = next((m for m in node.config if m.id == node.leader_id), None)
+            if leader is not None and (pod.ready or campaigns):
+                return leader
+        return None
+
+    @cached_property
     def members_unreachable(self) -> str:
-        """An error message if pods are ready but the operator cannot reach any of them, otherwise ''.
+        """An error message if the ensemble has a leader that the operator cannot reach, otherwise ''.
 
         A pod is ready only while it knows a leader, so ready pods that do not respond indicate a
         connectivity problem and not an outage.
         """
         pods = self.state.pods
         serving = [pod for pod in pods if pod.ready]
-        if self.state.ensemble is not None or not serving:
+        if self.state.ensemble is not None:
             return ""
-        nodes = [pod.node for pod in serving if pod.node is not None]
-        if leaders := [m for n in nodes for m in n.config if m.id == n.leader_id and m.is_foreign]:
+        if (leader := self.followed_leader) is not None:
             errors = "".join(f"; site {s.name}: {s.problem}" for s in self.state.other_sites)
-            return f"the members follow {leaders[0].pod}, but the operator cannot reach it{errors}"
-        if any(pod.node for pod in pods):
+            if (pod := self.state.pod(leader.pod)) and pod.status_error:
+                errors = f": {pod.status_error}"
+            return f"the members follow {leader.pod}, but the operator cannot reach it{errors}"
+        # A member that responds without a leader contradicts the ready pods. A node that waits to be added does not.
+        if not serving or any(pod.node and (pod.ready or pod.node.member_id) for pod in pods):
             return ""
         why = serving[0].status_error or "no response"
         return f"{len(serving)} of {len(pods)} pods are ready, but the operator cannot reach them: {why}"

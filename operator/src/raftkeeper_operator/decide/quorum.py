@@ -124,6 +124,9 @@ def majority_is_lost(facts: Facts) -> bool:
     """
     if facts.has_other_sites:
         return False
+    if facts.followed_leader is not None:
+        # It has a majority and may be committing writes, whatever its volume looks like.
+        return False
     nodes = _logs(facts)
     # The voters normally come from the cluster's status. A RaftKeeperCluster that was deleted and recreated has no
     # status, so fall back to the voters recorded in the nodes' logs.

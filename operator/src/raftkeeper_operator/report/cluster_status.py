@@ -62,6 +62,10 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
     facts = Facts(state)
     voters = ensemble.voters if ensemble is not None else ()
     ready = sum(_is_ready(facts, voter) for voter in voters)
+    if facts.members_unreachable:
+        # The ensemble serves, so count the last known voters by what Kubernetes says.
+        pods = (state.pod(member.pod) for member in state.previous.members if member.votes)
+        ready = sum(pod is not None and pod.ready for pod in pods)
     versions = sorted({pod.node.version for pod in state.pods if pod.node} - {""}, key=_numbers_in)
     pending = state.upgrade_queue is not None and not is_rolled_out(facts, target_revision(facts))
     status: Object = {
