@@ -2630,6 +2630,7 @@ spec:
                 - Repairing
                 - Recovering
                 - Hibernated
+                - Waking
                 - QuorumLost
                 - Paused
                 - Blocked

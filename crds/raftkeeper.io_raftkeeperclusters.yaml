@@ -2049,6 +2049,7 @@ spec:
                 - Repairing
                 - Recovering
                 - Hibernated
+                - Waking
                 - QuorumLost
                 - Paused
                 - Blocked

@@ -16,6 +16,7 @@ from tests.decide.states import (
 from raftkeeper_operator.decide.plan import ScaleStatefulSet
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import PreviousStatus
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 
 HIBERNATED = replace(
     change_stateful_set(leaderless(healthy_cluster(replicas=5)), "x", replicas=0), pods=()
@@ -48,3 +49,16 @@ def test_resume_without_status_starts_one_pod_per_volume() -> None:
 def test_manually_scaled_down_stateful_set_is_restored() -> None:
     state = change_stateful_set(healthy_cluster(), "x", replicas=1)
     assert decide(state).action == ScaleStatefulSet("x", 3, "rv-x")
+
+
+def test_majority_that_was_lost_during_hibernation_is_reported_at_once() -> None:
+    state = change_stateful_set(HIBERNATED, "x", replicas=5)
+    previous = replace(state.previous, was_asleep=True, leaderless_since_ms=0)
+    state = replace(state, previous=previous, volumes=state.volumes[:2])
+    plan = decide(state)
+    phase, conditions = evaluate_cluster(state, plan)
+    assert (plan.reason, phase, conditions[0][2]) == (
+        "PermanentQuorumLoss",
+        "QuorumLost",
+        "QuorumLost",
+    )

@@ -372,6 +372,7 @@ REASONS: dict[ConditionType, tuple[Reason, ...]] = {
         R.QUORUM_LOST,
         R.MEMBERS_UNREACHABLE,
         R.HIBERNATED,
+        R.WAKING,
         R.CLUSTER_ID_MISMATCH,
         R.ADDRESS_CHANGED,
         R.VOLUMES_RESTORED,

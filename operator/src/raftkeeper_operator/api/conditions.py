@@ -70,6 +70,8 @@ class Reason(StrEnum):
     """The members have a leader or are ready in Kubernetes, but the operator cannot reach the leader."""
     HIBERNATED = "Hibernated"
     """All members are stopped, because spec.hibernate is set."""
+    WAKING = "Waking"
+    """The members are starting after a hibernation, and have not elected a leader yet."""
     CLUSTER_ID_MISMATCH = "ClusterIdMismatch"
     """The pods belong to a different ensemble."""
     ADDRESS_CHANGED = "AddressChanged"
@@ -264,6 +266,7 @@ NORMAL_REASONS: Final = frozenset(
         Reason.BACKUP_SUCCEEDED,
         Reason.ON_SCHEDULE,
         Reason.HIBERNATED,
+        Reason.WAKING,
         Reason.SUSPENDED,
     }
 )

@@ -18,6 +18,7 @@ Phase = Literal[
     "Repairing",
     "Recovering",
     "Hibernated",
+    "Waking",
     "QuorumLost",
     "Paused",
     "Blocked",

@@ -313,6 +313,13 @@ class Facts:
         since_ms = self.state.previous.leaderless_since_ms
         return bool(since_ms) and self.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS
 
+    @property
+    def is_waking(self) -> bool:
+        """Whether the members are starting after a hibernation, and still have time to elect their first leader."""
+        previous = self.state.previous
+        waited_ms = self.state.now_ms - (previous.leaderless_since_ms or self.state.now_ms)
+        return previous.was_asleep and waited_ms < self.desired.progress_deadline_ms
+
     def is_ours(self, member: Member) -> bool:
         """Return whether the member's address belongs to a pod of this cluster."""
         return not member.is_foreign and member.address.endswith(self.desired.address_suffix)

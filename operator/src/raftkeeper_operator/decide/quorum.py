@@ -301,6 +301,9 @@ def explain_leaderless(facts: Facts) -> Plan | None:
             f"backup. {RECOVER_APPLICATIONS}",
             *lines,
         )
+    if lines and facts.is_waking:
+        message = f"the members are starting after hibernation: {'; '.join(lines)}"
+        return wait("Waking", message, *lines, recheck_ms=2_000)
     if lines:
         return wait(
             "QuorumLost", f"there is no leader: {'; '.join(lines)}", *lines, recheck_ms=2_000

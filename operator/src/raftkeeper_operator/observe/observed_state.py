@@ -304,6 +304,8 @@ class PreviousStatus:
     """The ensemble's ID. Once set, it prevents a second bootstrap."""
     leaderless_since_ms: int = 0
     """Time at which the ensemble was first seen without a leader, or 0 if the last reconcile found a leader."""
+    was_asleep: bool = False
+    """Whether the cluster was hibernated, or was waking and had no leader yet."""
     members: tuple[Member, ...] = ()
     """The last membership that a leader confirmed."""
     order: RecoveryOrder | None = None

@@ -29,7 +29,9 @@ from raftkeeper_operator.observe.observed_state import (
     TransferRequest,
 )
 
-LEADERLESS_REASONS = frozenset({"Bootstrapping", "NoLeader", "QuorumLost", "AddressChanged"})
+LEADERLESS_REASONS = frozenset(
+    {"Bootstrapping", "NoLeader", "QuorumLost", "AddressChanged", "Waking"}
+)
 """Reasons of the Ready condition that indicate the absence of a leader."""
 TRANSFER_REQUEST = labels.TRANSFER_LEADER.rpartition("/")[2]
 
@@ -108,6 +110,7 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
     return PreviousStatus(
         cluster_id=str(status.get("clusterId") or ""),
         leaderless_since_ms=milliseconds(ready.get("lastTransitionTime")) if leaderless else 0,
+        was_asleep=ready.get("reason") in {"Hibernated", "Waking"},
         members=tuple(_read_member(row, names) for row in status.get("members") or []),
         order=_read_order(status.get("recovery") or {}, names),
         is_isolated=get_field(status, "recovery", "phase") == "Isolated",
