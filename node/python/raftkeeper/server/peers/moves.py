@@ -129,10 +129,11 @@ class Survey:
             )
         if not is_at_own_ip:
             # A pod finds its new IP address in /etc/hosts. A cloned machine finds the original's, or 127.0.1.1, and
-            # neither leads to the clone from here.
+            # neither leads to the clone from here. But the member itself also fails this test if it is too busy to
+            # finish a handshake in time, and stopping it would then repair nothing.
             return Refusal(
-                "it does not respond there",
-                "stop it if it runs on a copy of the volume, and otherwise check DNS and the firewall",
+                "it does not respond there in time",
+                "check its CPU load, DNS and the firewall; stop it only if it runs on a copy of the volume",
             )
         if member.address in self.unresolved:
             # The claimant's host has the only answer that there is, and a failing name server must not cost the quorum.
@@ -143,7 +144,7 @@ class Survey:
             # DNS cache expires soon.
             return Refusal(
                 "its name leads to it only on its own host",
-                "stop it if it runs on a copy of the volume, and otherwise wait until DNS has its IP address",
+                "wait until DNS has its IP address; stop it only if it runs on a copy of the volume",
             )
         return Admission.IN_PLACE
 
