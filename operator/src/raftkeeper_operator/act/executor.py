@@ -65,7 +65,7 @@ EFFECTS: dict[type, Effect] = {
     plans.DeleteVolume: pod_actions.delete_volume,
     plans.DeleteEmptyVolume: pod_actions.delete_empty_volume,
     plans.AdoptVolume: pod_actions.adopt_volume,
-    plans.RecordRecovery: pod_actions.record_recovery,
+    plans.RecordRecovery: pod_actions.label_with_recovery,
     plans.RemoveVolumeOwner: pod_actions.remove_volume_owner,
     plans.ExpandVolume: pod_actions.expand_volume,
     plans.InspectSource: import_actions.inspect_source,

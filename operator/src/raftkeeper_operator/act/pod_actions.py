@@ -63,7 +63,7 @@ async def adopt_volume(context: ActionContext, action: AdoptVolume) -> None:
     await _patch(context, action.volume, action.uid, metadata)
 
 
-async def record_recovery(context: ActionContext, action: RecordRecovery) -> None:
+async def label_with_recovery(context: ActionContext, action: RecordRecovery) -> None:
     """Label a volume claim with the cluster's last forced recovery."""
     wanted = {labels.RECOVERY: action.recovery or None, labels.ENSEMBLE: action.cluster_id or None}
     metadata: Object = {"labels": wanted}
