@@ -112,12 +112,6 @@ spec:
   hibernate: false
   paused: false
   bootstrap: {}
-  recovery:
-    forceQuorum:
-      acknowledgeDataLoss: false
-      epoch: 0
-      restoredEpoch: 0
-      survivor: Auto
 status:
   observedGeneration: 2
   ready: 3/3
@@ -131,7 +125,7 @@ status:
   plan:
     reason: Reconciled
     message: the cluster matches its spec
-    since: '2026-12-29T23:41:03Z'
+    since: '2026-12-30T12:38:55Z'
   endpoints:
     members:
     - zoo-0.zoo-members.ns.svc.cluster.local:2181
@@ -142,97 +136,100 @@ status:
     - zoo-0.zoo-members.ns.svc.cluster.local:2181
     - zoo-1.zoo-members.ns.svc.cluster.local:2181
     - zoo-2.zoo-members.ns.svc.cluster.local:2181
+  recovery:
+    token: 8d9320fc67b995d2
+    blockedBy: the ensemble has a leader. If the volumes were restored from copies, see docs/operating/restoring-volumes.md
   phase: Running
   conditions:
   - type: Ready
     status: 'True'
     reason: QuorumAvailable
     message: zoo-1 is the leader; 3 of 3 voters are healthy
-    lastTransitionTime: '2026-12-29T23:31:03Z'
+    lastTransitionTime: '2026-12-30T12:28:55Z'
     observedGeneration: 2
   - type: Reconciling
     status: 'False'
     reason: Reconciled
     message: the cluster matches its spec
-    lastTransitionTime: '2026-12-29T23:41:03Z'
+    lastTransitionTime: '2026-12-30T12:38:55Z'
     observedGeneration: 2
   - type: FullyReplicated
     status: 'True'
     reason: AllVotersCaughtUp
     message: all 3 voters have all committed entries
-    lastTransitionTime: '2026-12-29T23:31:03Z'
+    lastTransitionTime: '2026-12-30T12:28:55Z'
     observedGeneration: 2
   - type: SizeAligned
     status: 'True'
     reason: SizeReached
     message: 3 voters, matching the spec
-    lastTransitionTime: '2026-12-29T23:38:43Z'
+    lastTransitionTime: '2026-12-30T12:36:35Z'
     observedGeneration: 2
   - type: ObserversReady
     status: 'True'
     reason: AllObserversHealthy
     message: the spec has no observers
-    lastTransitionTime: '2026-12-29T23:26:23Z'
+    lastTransitionTime: '2026-12-30T12:24:15Z'
     observedGeneration: 2
   - type: Upgraded
     status: 'True'
     reason: UpToDate
     message: all pods run revision 824f569d75
-    lastTransitionTime: '2026-12-29T23:31:03Z'
+    lastTransitionTime: '2026-12-30T12:28:55Z'
     observedGeneration: 2
   - type: DisruptionAllowed
     status: 'True'
     reason: AllVotersHealthy
     message: all voters are healthy, so one can be disrupted
-    lastTransitionTime: '2026-12-29T23:38:43Z'
+    lastTransitionTime: '2026-12-30T12:36:35Z'
     observedGeneration: 2
   - type: NodeFaultTolerant
     status: 'True'
     reason: VotersSpread
     message: quorum survives the loss of any one node
-    lastTransitionTime: '2026-12-29T23:38:43Z'
+    lastTransitionTime: '2026-12-30T12:36:35Z'
     observedGeneration: 2
   - type: ZoneFaultTolerant
     status: 'True'
     reason: ZonesBalanced
     message: quorum survives the loss of any one of zone-1, zone-2, zone-3
-    lastTransitionTime: '2026-12-29T23:38:43Z'
+    lastTransitionTime: '2026-12-30T12:36:35Z'
     observedGeneration: 2
   - type: StorageHealthy
     status: 'True'
     reason: VolumesHealthy
     message: every member has its volumes, with free space
-    lastTransitionTime: '2026-12-29T23:31:03Z'
+    lastTransitionTime: '2026-12-30T12:28:55Z'
     observedGeneration: 2
   - type: MemoryHealthy
     status: 'True'
     reason: MemorySufficient
     message: the data fits in the memory of every member
-    lastTransitionTime: '2026-12-29T23:31:03Z'
+    lastTransitionTime: '2026-12-30T12:28:55Z'
     observedGeneration: 2
   - type: CertificatesValid
     status: 'True'
     reason: CertificatesCurrent
     message: all certificates are valid
-    lastTransitionTime: '2026-12-29T23:27:23Z'
+    lastTransitionTime: '2026-12-30T12:25:15Z'
     observedGeneration: 2
   - type: RecoveryRequired
     status: 'False'
     reason: NoRecoveryNeeded
     message: a majority is available or can recover automatically
-    lastTransitionTime: '2026-12-29T23:26:23Z'
+    lastTransitionTime: '2026-12-30T12:24:15Z'
     observedGeneration: 2
   - type: SpecAccepted
     status: 'True'
     reason: SpecValid
     message: the spec is valid
-    lastTransitionTime: '2026-12-29T23:26:23Z'
+    lastTransitionTime: '2026-12-30T12:24:15Z'
     observedGeneration: 2
   - type: BackupHealthy
     status: Unknown
     reason: NoBackup
     message: there is no backup of this cluster
-    lastTransitionTime: '2026-12-29T23:26:23Z'
+    lastTransitionTime: '2026-12-30T12:24:15Z'
     observedGeneration: 2
   clusterId: cccccccccccccccccccccccccccccccc
   version: 1.0.0
@@ -244,7 +241,7 @@ status:
   leader:
     id: 2
     pod: zoo-1
-    since: '2026-12-29T23:41:03Z'
+    since: '2026-12-30T12:38:55Z'
     zone: zone-2
   members:
   - id: 1
@@ -293,18 +290,18 @@ status:
   zonesSummary: zone-1:1 zone-2:1 zone-3:1
   retiredVolumes:
   - claim: data-zoo-3
-    retiredAt: '2026-12-29T23:39:43Z'
+    retiredAt: '2026-12-30T12:37:35Z'
     memberId: 4
-    deleteAfter: '2027-01-05T23:39:43Z'
+    deleteAfter: '2027-01-06T12:37:35Z'
   - claim: data-zoo-4
-    retiredAt: '2026-12-29T23:40:03Z'
+    retiredAt: '2026-12-30T12:37:55Z'
     memberId: 5
-    deleteAfter: '2027-01-05T23:40:03Z'
+    deleteAfter: '2027-01-06T12:37:55Z'
   requests:
   - name: transfer-leader
     token: once
     outcome: transferring leadership to zoo-1 as requested
-    at: '2026-12-29T23:40:43Z'
+    at: '2026-12-30T12:38:35Z'
 ---
 apiVersion: v1
 kind: ConfigMap
