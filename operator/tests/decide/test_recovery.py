@@ -503,3 +503,20 @@ def test_volumes_with_only_discarded_data_do_not_become_a_new_ensemble() -> None
     state = fenced(leaderless(healthy_cluster(storage_bytes=1)), "x-0", "x-1", "x-2")
     state = replace(state, bootstrap=BootstrapConfig(False, "rv"), previous=PreviousStatus())
     assert (decide(state).action, decide(state).reason) == (None, "VolumeRetained")
+
+
+def test_unfinished_recovery_in_a_restored_config_map_is_not_continued() -> None:
+    state = ordered(lost())
+    assert state.bootstrap is not None
+    request = with_request(lost(), "x-3").recovery_request
+    state = replace(state, bootstrap=replace(state.bootstrap, request=request))
+    assert decide(state).reason == "Recovering"
+    assert isinstance(decide(replace(state, uid="another")).action, IsolateMembers)
+
+
+@pytest.mark.parametrize("bootstrap", [None, lost().bootstrap], ids=["missing", "without order"])
+def test_unfinished_recovery_in_a_restored_status_is_not_ordered_again(
+    bootstrap: BootstrapConfig | None,
+) -> None:
+    state = replace(lost(), bootstrap=bootstrap, previous=replace(lost().previous, order=ORDER))
+    assert isinstance(decide(state).action, IsolateMembers)

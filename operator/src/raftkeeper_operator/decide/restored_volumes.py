@@ -22,6 +22,7 @@ therefore irreversible, but it changes no data. The observer reports no leader d
 voter, so no other rule acts on the old membership.
 """
 
+from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, IsolateMembers, Plan, act, wait
 from raftkeeper_operator.decide.recovery import RECHECK_MS
@@ -44,6 +45,23 @@ def isolate(facts: Facts, why: str, request: str = "") -> Plan:
         REASON,
         f"isolating the members from clients and from each other, because {why}",
     )
+
+
+def isolate_unrequested_recovery(facts: Facts) -> Plan | None:
+    """Replace an unfinished recovery with the isolation, unless the ConfigMap shows that this object requested it.
+
+    A backup tool restores the ConfigMap and the status into a new object. The consent was given for other volumes.
+    """
+    bootstrap = facts.state.bootstrap
+    if not facts.is_recovering or facts.is_isolated:
+        return None
+    if bootstrap is None or bootstrap.order != facts.order:
+        # The status does not say for which object the recovery was requested.
+        return isolate(facts, "the bootstrap ConfigMap lacks the unfinished recovery in the status")
+    request = RecoveryRequest.parse(bootstrap.request)
+    if request is not None and request.uid != facts.state.uid:
+        return isolate(facts, "the unfinished forced recovery was requested for another object")
+    return None
 
 
 def restart_in_isolation(facts: Facts) -> Plan | None:

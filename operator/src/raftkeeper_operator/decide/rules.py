@@ -82,7 +82,11 @@ from raftkeeper_operator.decide.rebalance import rebalance_clients
 from raftkeeper_operator.decide.recovery import accept_recovered, force_recovery, record_recovery
 from raftkeeper_operator.decide.recovery_requests import handle_recovery_request
 from raftkeeper_operator.decide.repair import remove_members_with_lost_disks, repair_lost_volumes
-from raftkeeper_operator.decide.restored_volumes import explain_restore, restart_in_isolation
+from raftkeeper_operator.decide.restored_volumes import (
+    explain_restore,
+    isolate_unrequested_recovery,
+    restart_in_isolation,
+)
 from raftkeeper_operator.decide.rollout import roll_out
 from raftkeeper_operator.decide.scale import (
     delete_empty_stateful_sets,
@@ -121,6 +125,7 @@ EXCLUSIVE: tuple[Rule, ...] = (
     retain_volumes,
     pause,
     accept_recovered,
+    isolate_unrequested_recovery,
     restart_in_isolation,
     explain_cluster_id_mismatch,
     adopt_objects,
