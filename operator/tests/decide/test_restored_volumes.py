@@ -188,3 +188,10 @@ def test_isolated_sole_voter_does_not_count_against_a_new_template() -> None:
     state = change_pod(state, "x-0", revision="v2", ready=False)
     assert stalled_pod(Facts(state)) is not None
     assert stalled_pod(Facts(replace(state, bootstrap=isolated().bootstrap))) is None
+
+
+def test_isolated_pods_get_the_template_that_their_recovery_waits_for() -> None:
+    state = change_nodes(isolated(), config=(make_member(1, "x-0", address="x-0.old:2888"),))
+    state = change_stateful_set(want(state, revision="v2"), "x", revision="v2")
+    # The status does not count the isolation as time without a leader.
+    assert decide(leaderless(state, since_ms=0)).action == DeletePod("x-0", "uid-x-0")

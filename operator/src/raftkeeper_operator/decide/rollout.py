@@ -91,6 +91,7 @@ def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | No
 
     Pods that are not running are replaced one at a time. Running pods are replaced only if no pod
     is ready and there has been no leader for `LEADERLESS_TIMEOUT_MS`, and never if other sites may have one.
+    Isolated pods serve nobody, and no leader is to be expected, so they are replaced at once.
     """
     for pod in facts.voter_pods:
         within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
@@ -99,6 +100,9 @@ def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | No
     for pod in outdated:
         if not pod.running:
             return _replace_broken(pod, "it is not running")
+    if facts.is_isolated:
+        # A recovery from moved volumes waits for this (`address_change.why_addresses_are_pending`).
+        return _replace_broken(outdated[0], "it is isolated, and serves no clients")
     none_ready = not any(pod.ready for pod in facts.state.pods)
     if none_ready and facts.leaderless_too_long and not facts.has_other_sites:
         return _replace_broken(outdated[0], "there is no leader and no pod is ready")
