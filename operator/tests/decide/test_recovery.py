@@ -520,3 +520,9 @@ def test_unfinished_recovery_in_a_restored_status_is_not_ordered_again(
 ) -> None:
     state = replace(lost(), bootstrap=bootstrap, previous=replace(lost().previous, order=ORDER))
     assert isinstance(decide(state).action, IsolateMembers)
+
+
+def test_recovery_is_stalled_if_the_volume_of_the_survivor_is_lost() -> None:
+    state = break_pod(fenced(ordered(lost()), "x-1", "x-2", "x-4"), "x-3")
+    assert decide(state).reason == "Recovering"
+    assert decide(change_volume(state, "data-x-3", lost=True)).reason == "RecoveryStalled"

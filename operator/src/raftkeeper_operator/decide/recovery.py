@@ -38,7 +38,7 @@ from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS
 from raftkeeper_operator.api.labels import UNFINISHED, UNKNOWN_ENSEMBLE
-from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
     DeletePod,
@@ -47,7 +47,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.quorum import why_unavailable
+from raftkeeper_operator.decide.quorum import why_unavailable, why_volume_lost
 from raftkeeper_operator.observe.observed_state import Pod, RecoveryOrder
 
 RECHECK_MS = 1_000
@@ -89,14 +89,20 @@ def explain_stalled_recovery(facts: Facts) -> Plan | None:
     if order is None or bootstrap is None or not facts.is_recovering:
         return None
     pod = facts.state.pod(order.pod)
-    if pod is None or pod.node is None or pod.uid in bootstrap.outdated_pods:
-        return None  # it has not tried yet
-    if not pod.node.corruption and pod.node.state != "waiting":
+    if pod is None or pod.node is None:
+        problem = why_volume_lost(facts, Slot.of(order.pod))
+    elif pod.uid in bootstrap.outdated_pods:
+        problem = ""  # it has not tried yet
+    else:
+        problem = pod.node.corruption or (
+            "its disk is empty" if pod.node.state == "waiting" else ""
+        )
+    if not problem:
         return None
     return wait(
         "RecoveryStalled",
         f"recovery {order.epoch}: the data of {order.pod} cannot be used: "
-        f"{pod.node.corruption or 'its disk is empty'}. No data was deleted; see "
+        f"{problem}. No data was deleted; see "
         "docs/runbook/recovery-stalled.md",
         target=order.pod,
     )
