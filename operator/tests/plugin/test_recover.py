@@ -148,3 +148,13 @@ def test_restore_of_a_hibernated_cluster_takes_two_runs() -> None:
     want(cluster.world, hibernate=False)
     cluster.recover(typed=("x",))
     assert cluster.world.offer.phase == "Completed"
+
+
+def test_command_says_why_no_recovery_is_possible_while_it_waits_for_a_majority() -> None:
+    cluster = Cluster()
+    cluster.world.kube.slow_pods = {"x-1", "x-2"}
+    for hibernate in (True, False):
+        want(cluster.world, hibernate=hibernate)
+        cluster.model.work(12)
+    with pytest.raises(TimedOut, match=r"waiting for x-1.*quorum-lost\.md"):
+        cluster.recover("--timeout", "5s")

@@ -85,7 +85,10 @@ def recovery_options(facts: Facts) -> RecoveryOptions:
     ]
     waiting_for = ", ".join(f"{copy.pod} ({copy.problem})" for copy in unknown)
     if not (facts.is_isolated or moved_nodes(facts) or may_force_quorum(facts)):
-        why = f"a majority of the voters can still recover without data loss. {IF_RESTORED}"
+        why = (
+            "a majority of the voters' volumes is not known to be lost, so the ensemble can still "
+            f"recover without data loss; see docs/runbook/quorum-lost.md. {IF_RESTORED}"
+        )
         return RecoveryOptions(why, waiting_for)
     if _may_have_moved(facts, copies) and (pending := why_addresses_are_pending(facts)):
         return RecoveryOptions(f"it is waiting for {pending}", pending)

@@ -141,7 +141,10 @@ class _Recovery:
                     raise RequestFailed(f"cannot recover {self._name}: {recovery.blocked_by}")
                 return None  # another request is being answered
             if needs_copies and recovery.waiting_for and not self._is_survivor_known(recovery):
-                advice = "" if recovery.blocked_by else "; --survivor proceeds without waiting"
+                advice = "; --survivor proceeds without waiting"
+                if recovery.blocked_by:
+                    # The pods may never report, and only the user can change that.
+                    advice = f"; no recovery can start yet, because {recovery.blocked_by}"
                 self._show_progress(f"waiting for {recovery.waiting_for}{advice}")
                 return None
             return str(metadata["uid"]), recovery
