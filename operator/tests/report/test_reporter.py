@@ -128,3 +128,11 @@ async def test_hibernated_cluster_is_not_counted_as_blocked(api: FakeApi, kube: 
     await harness.report(leaderless(healthy_cluster()))
     assert "plan_blocked_seconds{" in harness.metrics.page().decode()
     assert f"cluster_hibernated{series} 0.0" in harness.metrics.page().decode()
+
+
+async def test_cluster_that_was_never_observed_says_why_it_cannot_be_recovered(
+    api: FakeApi, kube: Kube
+) -> None:
+    harness = Harness(api, kube)
+    await harness.reporter.report_unobserved(harness.body(), Reason.SPEC_INVALID, "no such backup")
+    assert harness.body()["status"]["recovery"] == {"blockedBy": "no such backup"}

@@ -107,12 +107,10 @@ class Reporter:
             "plan": describe_plan(plan, (), before, now_ms),
             "conditions": merge_conditions(known, verdicts, generation, now_ms),
         }
-        if recovery := before.get("recovery"):
-            # No request can be answered now, so the status offers none.
-            record = {
-                key: recovery[key] for key in ("phase", "epoch", "survivor") if key in recovery
-            }
-            status["recovery"] = record | {"blockedBy": message}
+        # No request can be answered now, so the status offers none.
+        recovery = before.get("recovery") or {}
+        record = {key: recovery[key] for key in ("phase", "epoch", "survivor") if key in recovery}
+        status["recovery"] = record | {"blockedBy": message}
         if (status := bounded(status)) != before:
             await self._put(body, status)
 
