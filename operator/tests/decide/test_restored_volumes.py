@@ -195,3 +195,10 @@ def test_isolated_pods_get_the_template_that_their_recovery_waits_for() -> None:
     state = change_stateful_set(want(state, revision="v2"), "x", revision="v2")
     # The status does not count the isolation as time without a leader.
     assert decide(leaderless(state, since_ms=0)).action == DeletePod("x-0", "uid-x-0")
+
+
+def test_copy_from_a_time_with_one_voter_does_not_win_by_electing_itself() -> None:
+    state = change_nodes(isolated(), config_index=40)
+    alone = {"config": (make_member(1, "x-0"),), "last_term": 99, "last_index": 12}
+    assert proposed_survivor(change_node(state, "x-0", config_index=1, **alone)) == "x-1"
+    assert proposed_survivor(change_node(state, "x-0", config_index=70, **alone)) == "x-0"

@@ -13,7 +13,7 @@ Invariant: a copy has no warning only if no other copy is known to be ahead of i
 accounted for.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from raftkeeper_operator.api.status import CopyState, CopyStatus
 from raftkeeper_operator.decide.address_change import (
@@ -65,6 +65,8 @@ class _Copy:
     """Why the copy cannot be the survivor, or '' if it can."""
     node: NodeStatus | None = None
     """The node's report, if the copy has a log whose position can be compared."""
+    is_superseded: bool = False
+    """Whether the copy is of a sole voter, and another copy has a later membership."""
 
     @property
     def position(self) -> tuple[int, ...]:
@@ -72,7 +74,7 @@ class _Copy:
         if self.node is None:
             return ()
         # A copy from after an earlier recovery is newer than any from before it.
-        return self.node.recovery_epoch, *self.node.log_end
+        return self.node.recovery_epoch, not self.is_superseded, *self.node.log_end
 
 
 def recovery_options(facts: Facts) -> RecoveryOptions:
@@ -141,7 +143,23 @@ def _read_copies(facts: Facts) -> list[_Copy]:
     voting = {voter.pod for voter in logged_voters(facts)}
     names = sorted(pods, key=lambda pod: (pod not in voting, pod))
     copies = [_read_copy(facts, pod) for pod in names]
+    copies = [replace(copy, is_superseded=_is_superseded(copy, copies)) for copy in copies]
     return sorted(copies, key=lambda copy: copy.position, reverse=True)
+
+
+def _is_superseded(copy: _Copy, copies: list[_Copy]) -> bool:
+    """Return whether a copy is from a time with one voter, which another copy has outlived.
+
+    A sole voter elects itself even in isolation. It then has the highest term, however old its data is.
+    """
+    node = copy.node
+    if node is None or sum(member.votes for member in node.config) != 1:
+        return False
+    others = (other.node for other in copies if other.node is not None)
+    return any(
+        other.cluster_id == node.cluster_id and other.config_index > node.config_index
+        for other in others
+    )
 
 
 def _expected_pods(facts: Facts) -> set[str]:
