@@ -38,8 +38,9 @@ def test_token_of_another_object_is_refused_even_with_the_right_uid() -> None:
         replace(REQUESTED, generation=2),
         accepted(ordered(REQUESTED)),
         answered(REQUESTED, "a later request"),
+        replace(REQUESTED, previous=replace(REQUESTED.previous, answered_ms=1)),
     ],
-    ids=["other log", "other copy", "other spec", "later outage", "later request"],
+    ids=["other log", "other copy", "other spec", "later outage", "later request", "later answer"],
 )
 def test_request_is_refused_once_anything_that_was_shown_has_changed(state: ObservedState) -> None:
     assert "its token has been used, or the cluster has changed" in refusal(state)

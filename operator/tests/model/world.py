@@ -384,6 +384,7 @@ class World:
             order=facts.order,
             is_isolated=self.offer.phase == "Isolated",
             answered_request=state.recovery_request if answer else old.answered_request,
+            answered_ms=self.now_ms if answer else old.answered_ms,
             plan_reason=decided.reason,
             plan_since_ms=old.plan_since_ms if same else self.now_ms,
             feature_level=level_in_use(facts),

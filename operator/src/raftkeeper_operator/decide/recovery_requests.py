@@ -117,11 +117,12 @@ def request_token(facts: Facts, options: RecoveryOptions) -> str:
         for copy in options.copies
     ]
     epoch = facts.order.epoch if facts.order else 0
-    # Invariant 1 rests on the first line, invariant 2 on the second, and invariant 3 on the third.
+    # Invariant 1 rests on the first group, invariant 2 on the second, and invariant 3 on the third.
     inputs = (
         *(state.uid, state.generation, shown),
         *(epoch, facts.is_isolated),
-        state.previous.answered_request,
+        # An old request can be answered again, so the time is needed to keep a token from returning.
+        *(state.previous.answered_request, state.previous.answered_ms),
     )
     return hashlib.sha256(repr(inputs).encode()).hexdigest()[:TOKEN_LENGTH]
 

@@ -314,6 +314,8 @@ class PreviousStatus:
     """Whether the members were isolated. This is a copy too."""
     answered_request: str = ""
     """The last request for a forced recovery that was answered."""
+    answered_ms: int = 0
+    """Time of that answer."""
     plan_reason: str = ""
     plan_since_ms: int = 0
     feature_level: int = 0

@@ -107,6 +107,7 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
     status = get_field(body, "status") or {}
     ready = condition(body, "Ready")
     leaderless = ready.get("status") != "True" and ready.get("reason") in LEADERLESS_REASONS
+    answer = _last_answer(body, REQUEST_NAME)
     return PreviousStatus(
         cluster_id=str(status.get("clusterId") or ""),
         leaderless_since_ms=milliseconds(ready.get("lastTransitionTime")) if leaderless else 0,
@@ -114,7 +115,8 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         members=tuple(_read_member(row, names) for row in status.get("members") or []),
         order=_read_order(status.get("recovery") or {}, names),
         is_isolated=get_field(status, "recovery", "phase") == "Isolated",
-        answered_request=_answered_token(body, REQUEST_NAME),
+        answered_request=str(answer.get("token") or ""),
+        answered_ms=milliseconds(answer.get("at")),
         plan_reason=str(get_field(status, "plan", "reason") or ""),
         plan_since_ms=milliseconds(get_field(status, "plan", "since")),
         feature_level=int(status.get("featureLevel") or 0),
@@ -133,10 +135,10 @@ def _read_order(recovery: Object, names: Names) -> RecoveryOrder | None:
     return RecoveryOrder.completed(epoch)
 
 
-def _answered_token(body: Mapping[str, Any], name: str) -> str:
-    """Return the token of the last request of this kind that the status has answered, or ''."""
+def _last_answer(body: Mapping[str, Any], name: str) -> Object:
+    """Return the entry of status.requests for this kind of request, or an empty one."""
     rows = get_field(body, "status", "requests") or []
-    return next((str(row.get("token")) for row in rows if row.get("name") == name), "")
+    return next((row for row in rows if row.get("name") == name), {})
 
 
 def read_recovery_request(body: Mapping[str, Any]) -> str:
@@ -179,6 +181,6 @@ def read_transfer_request(
     `members` maps member IDs to pod names.
     """
     token, _, target = annotation(body, labels.TRANSFER_LEADER).partition("/")
-    if token in {"", _answered_token(body, TRANSFER_REQUEST)}:
+    if token in {"", _last_answer(body, TRANSFER_REQUEST).get("token")}:
         return None
     return TransferRequest(token, members.get(target, target))
