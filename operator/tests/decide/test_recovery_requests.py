@@ -94,3 +94,9 @@ def test_malformed_request_is_refused_with_the_format(text: str) -> None:
 def test_fields_of_a_request_may_be_in_any_order() -> None:
     parsed = RecoveryRequest.parse("acceptOlderCopy=true,survivor=a,token=t,uid=u")
     assert parsed == RecoveryRequest("u", "t", "a", accepts_older_copy=True)
+
+
+def test_no_request_restarts_the_pods_into_an_unusable_secret() -> None:
+    for state, survivor in ((lost(), "x-3"), (healthy_cluster(), "")):
+        state = replace(state, unusable_credentials=("Secret users is malformed",))
+        assert "Secret users is malformed" in refusal(with_request(state, survivor))

@@ -130,6 +130,9 @@ def request_token(facts: Facts, options: RecoveryOptions) -> str:
 def _why_not_isolate(facts: Facts) -> str:
     if facts.is_isolated:
         return "the members are already isolated; name a survivor to finish the recovery"
+    # The Secrets of a recreated cluster are not issued until it wakes, but it has no pod to restart.
+    if facts.state.pods and facts.why_secrets_unusable:
+        return f"the isolation restarts every pod, but {facts.why_secrets_unusable}"
     return why_no_request(facts)
 
 

@@ -126,6 +126,8 @@ def _why_not_needed(facts: Facts) -> str:
         return f"the ensemble has a leader. {IF_RESTORED}"
     if facts.members_unreachable and not facts.is_isolated:
         return facts.members_unreachable
+    if facts.why_secrets_unusable:
+        return f"a recovery restarts every pod, but {facts.why_secrets_unusable}"
     if not (facts.known_cluster_id or facts.is_isolated or moved_nodes(facts)):
         bootstrap = facts.state.bootstrap
         if bootstrap is not None and bootstrap.open:
