@@ -274,7 +274,7 @@ def _doubts(facts: Facts, copy: _Copy, copies: list[_Copy], unknown: list[_Copy]
         doubts.append(f"it is behind {', '.join(ahead)}")
     if unknown:
         listed = ", ".join(other.pod for other in unknown)
-        doubts.append(f"{listed} may have a more recent log")
+        doubts.append(f"{listed} may have a more recent log, or still serve clients")
     elif facts.is_isolated and (why := _why_minority(facts, copies)):
         doubts.append(why)
     return doubts
