@@ -526,3 +526,12 @@ def test_recovery_is_stalled_if_the_volume_of_the_survivor_is_lost() -> None:
     state = break_pod(fenced(ordered(lost()), "x-1", "x-2", "x-4"), "x-3")
     assert decide(state).reason == "Recovering"
     assert decide(change_volume(state, "data-x-3", lost=True)).reason == "RecoveryStalled"
+
+
+@pytest.mark.parametrize("record", ["7", "unfinished"])
+def test_older_config_map_does_not_erase_the_record_on_the_claims(record: str) -> None:
+    state = change_volume(healthy_cluster(), "data-x-0", recovery=record)
+    assert isinstance(rules.decide(leaderless(state)).action, IsolateMembers)
+    assert isinstance(rules.decide(state).action, RecordRecovery), (
+        "a healthy ensemble keeps serving"
+    )

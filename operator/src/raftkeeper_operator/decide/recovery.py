@@ -115,8 +115,30 @@ def record_recovery(facts: Facts) -> Plan | None:
     """Label every claim with the last forced recovery. This precedes all else, including the cluster's deletion."""
     if facts.state.bootstrap is None:
         return None  # the labels may be the only record, until `bootstrap.py` has read them
+    if has_unknown_recovery(facts):
+        return None  # the labels are the only record, until `restored_volumes.py` has isolated the members
     plan = facts.first_possible(_outdated_records(facts))
     return plan if plan is not None and facts.backoff(plan) is None else None
+
+
+def has_unknown_recovery(facts: Facts) -> bool:
+    """Return whether a claim records a later recovery than the ConfigMap and the status, as after their restore.
+
+    A leader of the cluster's own ensemble shows that such a claim is from elsewhere, and is not needed for a quorum.
+    """
+    ensemble = facts.state.ensemble
+    if facts.is_isolated or (ensemble is not None and ensemble.cluster_id == facts.cluster_id):
+        return False
+    epoch = facts.order.epoch if facts.order is not None else 0
+    for volume in facts.state.volumes:
+        if volume.retired_ms or volume.terminating:
+            continue
+        if volume.recovery.isdecimal() and int(volume.recovery) > epoch:
+            return True
+        # With an epoch, this is also the normal state just after a recovery has completed.
+        if volume.recovery == UNFINISHED and not epoch:
+            return True
+    return False
 
 
 def _outdated_records(facts: Facts) -> Iterator[Plan]:

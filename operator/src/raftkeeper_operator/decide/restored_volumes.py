@@ -25,7 +25,7 @@ voter, so no other rule acts on the old membership.
 from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, IsolateMembers, Plan, act, wait
-from raftkeeper_operator.decide.recovery import RECHECK_MS
+from raftkeeper_operator.decide.recovery import RECHECK_MS, has_unknown_recovery
 from raftkeeper_operator.decide.survivors import recovery_options
 
 REASON = "VolumesRestored"
@@ -48,11 +48,13 @@ def isolate(facts: Facts, why: str, request: str = "") -> Plan:
 
 
 def isolate_unrequested_recovery(facts: Facts) -> Plan | None:
-    """Replace an unfinished recovery with the isolation, unless the ConfigMap shows that this object requested it.
+    """Isolate the members if there is a recovery that this object has not requested, and cannot complete or fence.
 
     A backup tool restores the ConfigMap and the status into a new object. The consent was given for other volumes.
     """
     bootstrap = facts.state.bootstrap
+    if bootstrap is not None and has_unknown_recovery(facts):
+        return isolate(facts, "the volumes know of a later recovery than the bootstrap ConfigMap")
     if not facts.is_recovering or facts.is_isolated:
         return None
     if bootstrap is None or bootstrap.order != facts.order:
