@@ -496,7 +496,11 @@ def test_recreated_cluster_without_its_majority_asks_for_a_recovery() -> None:
     assert (phase, decide(state).reason) == ("QuorumLost", "PermanentQuorumLoss")
     assert ("RecoveryRequired", "True", "PermanentQuorumLoss") in [c[:3] for c in conditions]
     assert proposed_survivor(state) == "x-3"
-    assert not proposed_survivor(change_node(state, "x-4", cluster_id="other"))
+    mixed = change_node(state, "x-4", cluster_id="other")
+    assert not proposed_survivor(mixed)
+    assert ("RecoveryRequired", "Unknown") in [
+        c[:2] for c in evaluate_cluster(mixed, decide(mixed))[1]
+    ]
 
 
 def test_volumes_with_only_discarded_data_do_not_become_a_new_ensemble() -> None:

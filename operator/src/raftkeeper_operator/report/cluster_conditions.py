@@ -474,6 +474,12 @@ def _recovery(facts: Facts) -> Verdict:
     lost = facts.state.ensemble is None and bool(facts.known_cluster_id) and majority_is_lost(facts)
     if lost and not facts.desired.hibernate:
         return yes(kind, R.PERMANENT_QUORUM_LOSS, "; ".join(evidence(facts)))
+    if facts.state.ensemble is None and facts.has_member_volumes and not facts.known_cluster_id:
+        why = (
+            "the retained volumes have not reported one ensemble. If they hold several, run "
+            f"`kubectl raftkeeper recover {facts.state.name} --restored`; if all are lost, restore a backup"
+        )
+        return kind.value, "Unknown", R.BOOTSTRAPPING.value, why
     return no(kind, R.NO_RECOVERY_NEEDED, "a majority is available or can recover automatically")
 
 
