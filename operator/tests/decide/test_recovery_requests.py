@@ -98,5 +98,5 @@ def test_fields_of_a_request_may_be_in_any_order() -> None:
 
 def test_no_request_restarts_the_pods_into_an_unusable_secret() -> None:
     for state, survivor in ((lost(), "x-3"), (healthy_cluster(), "")):
-        state = replace(state, unusable_credentials=("Secret users is malformed",))
-        assert "Secret users is malformed" in refusal(with_request(state, survivor))
+        broken = replace(state, unusable_credentials=("Secret users is malformed",))
+        assert "Secret users is malformed" in refusal(with_request(broken, survivor))

@@ -81,6 +81,10 @@ def recovery_options(facts: Facts) -> RecoveryOptions:
     """Return the copies from which a forced recovery could start now, or why there can be none."""
     if why := why_no_request(facts) or _why_not_needed(facts):
         return RecoveryOptions(blocked_by=why)
+    if facts.why_secrets_unusable:
+        # The operator may be about to issue the certificate, as when a recreated cluster wakes.
+        why = f"it restarts every pod, but {facts.why_secrets_unusable}"
+        return RecoveryOptions(why, "usable Secrets")
     copies = _read_copies(facts)
     unknown = [
         copy for copy in copies if copy.state == "Unknown" and _is_voter_pod(facts, copy.pod)
@@ -126,8 +130,6 @@ def _why_not_needed(facts: Facts) -> str:
         return f"the ensemble has a leader. {IF_RESTORED}"
     if facts.members_unreachable and not facts.is_isolated:
         return facts.members_unreachable
-    if facts.why_secrets_unusable:
-        return f"a recovery restarts every pod, but {facts.why_secrets_unusable}"
     if not (facts.known_cluster_id or facts.is_isolated or moved_nodes(facts)):
         bootstrap = facts.state.bootstrap
         if bootstrap is not None and bootstrap.open:
