@@ -465,6 +465,7 @@ def test_every_reason_belongs_to_a_condition() -> None:
 
 PHASES = [
     (replace(healthy_cluster(), deleting=True), "Deleting"),
+    (change_member(healthy_cluster(), 3, role="learner"), "Scaling"),
     (want(healthy_cluster(), paused=True), "Paused"),
     (want(healthy_cluster(), hibernate=True), "Hibernated"),
     (empty(), "Pending"),

@@ -95,6 +95,8 @@ def phase_of(facts: Facts) -> str:
     needed = (member for member in state.ensemble.members if member.votes or not member.is_foreign)
     if not all(map(facts.healthy, needed)) and not _rolling(facts):
         return "Repairing"
+    if facts.learners(state.ensemble):
+        return "Scaling"  # it has caught up, but has no vote yet
     return "Upgrading" if _rolling(facts) else "Running"
 
 
