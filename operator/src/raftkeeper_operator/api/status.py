@@ -130,7 +130,7 @@ class RecoveryStatus(ApiModel):
     phase: RecoveryPhase | None = None
     """Progress of the last recovery. Isolated members wait for a request that names a survivor."""
     epoch: int | None = None
-    """Number of the last recovery that was started. Members move older data to `discarded-<epoch>`."""
+    """Epoch of the last recovery that was started. Members move older data to `discarded-<epoch>`."""
     survivor: str | None = None
     """The pod whose data that recovery kept."""
     token: str | None = None

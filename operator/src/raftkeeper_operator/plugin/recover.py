@@ -117,10 +117,8 @@ class _Recovery:
 
         status = self._context.wait(poll, self._options.timeout_s, "the recovery did not finish")
         self.say(f"{self._name} is recovered, as ensemble {status.cluster_id}.", views.GOOD)
-        self.say(
-            "Any other members now rejoin; follow them with "
-            f"`kubectl raftkeeper plan {self._name} --watch`."
-        )
+        self.say("Any other members now rejoin. To follow them, run:")
+        self.say(f"  kubectl raftkeeper plan {self._name} -n {self._context.api.namespace} --watch")
 
     def _get(self) -> Object:
         return self._context.api.get(CLUSTERS, self._name)
@@ -186,7 +184,7 @@ class _Recovery:
             self.say(f"Warning: {survivor.warning}.", views.BAD)
         self.say(recovery.loss or "")
         self.say("The other members move their data aside and rejoin. No volume is deleted.")
-        self.say(f"{RECOVER_APPLICATIONS}\n")
+        self.say(f"Stop the applications before you continue. {RECOVER_APPLICATIONS}\n")
         return survivor
 
     def _confirm(self, word: str, purpose: str, *, is_given: bool) -> None:

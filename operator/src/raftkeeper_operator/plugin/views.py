@@ -97,7 +97,7 @@ def show_status(body: Object, now: datetime) -> RenderableType:
     if status.import_ is not None:
         parts.append(show_import(status.import_))
     parts += ["", show_members(body)]
-    if status.zones:
+    if status.zones and status.leader:  # without a leader, the zones are only the last known ones
         parts += ["", _zones(status)]
     parts += ["", show_conditions(status.conditions)]
     if status.retired_volumes:
