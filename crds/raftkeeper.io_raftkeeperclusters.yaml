@@ -2311,7 +2311,7 @@ spec:
                       names a survivor.
                   epoch:
                     type: integer
-                    description: Number of the last recovery that was started. Members move older data
+                    description: Epoch of the last recovery that was started. Members move older data
                       to `discarded-<epoch>`.
                   survivor:
                     type: string

@@ -33,13 +33,13 @@ UNACKNOWLEDGED = (
 commands = Commands(errors=(RecoveryRejected, NodeError), usage_errors=(ConfigError,))
 
 
-@commands.add("data recover", "--epoch 1 --acknowledge-data-loss")
+@commands.add("data recover", "--epoch 1798600000 --acknowledge-data-loss")
 def recover(
     *,
     epoch: Annotated[
         int,
         typer.Option(
-            help="Recovery epoch: use 1 for the first forced recovery, and a higher number for each later one."
+            help="Recovery epoch. It must be higher than that of any earlier recovery, so use the time: `date +%s`."
         ),
     ],
     address: AddressOption = "",
