@@ -77,7 +77,7 @@ class Survey:
     vacant: Collection[str]
     """The addresses at which no member runs. A silent address is neither found nor vacant."""
     unresolved: Collection[str]
-    """The addresses that were not dialed, because the local resolver is failing."""
+    """The addresses that were not dialed, because they have never resolved on this member."""
     found_at_own_ip: Mapping[int, Hello]
     """The claimants that responded at an IP address to which their name resolves on their own host, by run."""
     started_us: Mapping[int, int]

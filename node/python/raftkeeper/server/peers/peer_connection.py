@@ -178,18 +178,9 @@ class DialFailed(Exception):
         super().__init__(text)
         self.refused = refused
 
-    @property
-    def is_vacant(self) -> bool:
-        """Whether nothing runs at the address. A timeout or a failure of the resolver does not show that."""
-        return self.refused or isinstance(self, NoSuchName)
-
 
 class NameNotResolved(DialFailed):
     """A connection attempt failed because the peer's host name did not resolve."""
-
-
-class NoSuchName(NameNotResolved):
-    """A connection attempt failed because a name server has answered that the host name does not exist."""
 
 
 OpenSocket = Callable[[int, int, int], socket.socket]

@@ -42,7 +42,7 @@ class PeerError:
     message: str
     kind: Literal["dns", "connection"] = "connection"
     is_vacant: bool = field(default=False, compare=False)
-    """Whether it is certain that nothing runs at the address."""
+    """Whether it is certain that nothing runs at the address. A timeout or an error of the resolver proves nothing."""
     run: int = field(default=0, compare=False)
     """The process that was reached, if it has named itself although authentication then failed. Otherwise 0."""
 
@@ -50,5 +50,5 @@ class PeerError:
     def from_exception(cls, error: Exception, default_message: str = "") -> "PeerError":
         """Classify the exception of a failed connection attempt."""
         is_dns = isinstance(error, NameNotResolved)
-        is_vacant = isinstance(error, DialFailed) and error.is_vacant
+        is_vacant = isinstance(error, DialFailed) and error.refused
         return cls(str(error) or default_message, "dns" if is_dns else "connection", is_vacant)

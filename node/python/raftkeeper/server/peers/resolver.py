@@ -5,7 +5,8 @@ fails after twenty or more. A lookup cannot be interrupted. So:
 
 1.  Each name has at most one lookup in flight, and its answer is kept however late it arrives.
 2.  A caller waits only briefly for a name that has been answered before, and then gets that answer.
-3.  A failure of the resolver keeps the last IP addresses. "No such name" is an answer, and replaces them.
+3.  No error replaces the last IP addresses, not even "no such name". The C library also reports an outage that way if
+    nsswitch.conf has a source after `dns`, as on Red Hat. The handshake rejects another host at an old address.
 4.  Lookups run in daemon threads. The event loop's own threads would delay the exit until they return.
 
 This is not a cache. Every request starts a lookup, so a healthy resolver's current answer is always used.
@@ -23,7 +24,7 @@ from aiohappyeyeballs import AddrInfoType
 from raftkeeper.daemon_threads import run_in_daemon_thread
 from raftkeeper.protocol.addresses import format_address, split_address
 from raftkeeper.server.peers import link_limits
-from raftkeeper.server.peers.peer_connection import DialFailed, NameNotResolved, NoSuchName
+from raftkeeper.server.peers.peer_connection import DialFailed, NameNotResolved
 
 Answer = Sequence[AddrInfoType]
 
@@ -71,8 +72,7 @@ class Resolver:
         """Return at least one socket address for a host:port, within RESOLVE_TIMEOUT_S.
 
         Raises:
-            NoSuchName: The latest answer says that the name does not exist.
-            NameNotResolved: The resolver is slow or failing, and has given no addresses before.
+            NameNotResolved: The lookup is slow or has failed, and no earlier one has given addresses.
             DialFailed: The address is malformed.
         """
         try:
@@ -94,8 +94,6 @@ class Resolver:
             await asyncio.wait([name.lookup], timeout=remaining_s)
         if name.addresses:
             return name.addresses
-        if _means_no_such_name(name.error):
-            raise NoSuchName(f"cannot resolve {host}: {name.error}")
         raise NameNotResolved(f"cannot resolve {host}: {name.error or 'timed out'}")
 
     async def ips_of(self, address: str) -> tuple[str, ...]:
@@ -127,14 +125,6 @@ def _keep_result(name: _Name, lookup: "asyncio.Future[Answer]") -> None:
     name.error = lookup.exception()
     if name.error is None:
         name.addresses = lookup.result()
-    elif _means_no_such_name(name.error):
-        # Another host may get the old IP address, and a move may rely on the name being gone (ADR 35).
-        name.addresses = ()
-
-
-def _means_no_such_name(error: BaseException | None) -> bool:
-    no_such_name = {socket.EAI_NONAME, socket.EAI_NODATA}
-    return isinstance(error, socket.gaierror) and error.errno in no_such_name
 
 
 def _is_ip_address(host: str) -> bool:

@@ -10,6 +10,7 @@ import pytest
 
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.peer_connection import DialFailed, NameNotResolved
+from raftkeeper.server.peers.peer_metrics import PeerError
 from raftkeeper.server.peers.resolver import Resolver, look_up_in_thread
 
 FAILURE = socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
@@ -40,7 +41,7 @@ class NameServer:
         try:
             ((*_, (ip, _)),) = await self.resolver.resolve("zoo:2888")
         except DialFailed as error:
-            return "vacant" if error.is_vacant else "unknown"
+            return "vacant" if PeerError.from_exception(error).is_vacant else "unknown"
         return str(ip)
 
 
@@ -57,8 +58,9 @@ def server(monkeypatch: pytest.MonkeyPatch) -> NameServer:
         (["10.0.0.1"], "10.0.0.1"),
         (["10.0.0.1", "10.0.0.2"], "10.0.0.2"),
         (["10.0.0.1", FAILURE], "10.0.0.1"),
-        (["10.0.0.1", NO_SUCH_NAME], "vacant"),
-        (["10.0.0.1", NO_SUCH_NAME, FAILURE], "unknown"),
+        (["10.0.0.1", NO_SUCH_NAME], "10.0.0.1"),
+        (["10.0.0.1", NO_SUCH_NAME, FAILURE], "10.0.0.1"),
+        ([NO_SUCH_NAME], "unknown"),
         ([NO_SUCH_NAME, "10.0.0.1"], "10.0.0.1"),
         ([FAILURE], "unknown"),
     ],
