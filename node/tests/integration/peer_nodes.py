@@ -42,6 +42,7 @@ class PeerNode:
         tickets: Tickets | None = None,
         port: int = 0,
         bytes_per_s: int = 0,
+        announced: str = "",
     ) -> None:
         self.member_id = member_id
         self.socket = bound(port)
@@ -52,7 +53,7 @@ class PeerNode:
             secret_file=secret_file,
             tickets=tickets,
             snapshot_bytes_per_s=bytes_per_s,
-            address=self.address,
+            address=announced or self.address,
             software="test",
         )
         self.transport = PeerTransport(

@@ -110,6 +110,20 @@ def test_copy_in_the_place_of_a_peer_is_refused_with_a_remedy(ensemble: AdminEns
     wait_until(lambda: all(node.is_ready() for node in ensemble.members), "all members serve")
 
 
+def test_ensemble_forms_only_after_the_address_of_its_founder_is_corrected(tmp_path: Path) -> None:
+    ensemble = AdminEnsemble(tmp_path)
+    founder = ensemble.nodes[1]
+    founder.settings["peer_address"] = f"{HOST}:1"
+    try:
+        ensemble.launch()
+        wait_until(lambda: founder.events("peer.rejected_by_peer"), "the founder is refused")
+        assert not any(node.events("ensemble.joined") for node in ensemble.members)
+        move(ensemble, {1: ensemble.peer_ports[1]})
+    finally:
+        for node in ensemble.members:
+            node.close()
+
+
 def test_sole_voter_without_a_list_records_its_moves(tmp_path: Path) -> None:
     secret = tmp_path / "secret"
     secret.write_text("s" * 40)

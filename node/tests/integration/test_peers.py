@@ -326,6 +326,22 @@ async def test_joining_node_rejects_a_handshake_for_another_incarnation() -> Non
     await stop(leader, fresh)
 
 
+@pytest.mark.parametrize("announced", ["127.0.0.1:1", "a..invalid:2888", "0.0.0.0:{own_port}"])
+@on_uvloop
+async def test_joining_node_refuses_a_member_that_it_cannot_dial(announced: str) -> None:
+    fresh = PeerNode(4)
+    address = announced.format(own_port=fresh.port)
+    founder = await PeerNode(1, announced=address).serve()
+    await fresh.transport.start(fresh.socket)
+    adopted = []
+    fresh.transport.wait(disk(4), lambda *ids: adopted.append(ids))
+    founder.set_peers(fresh)
+    await async_wait_until(lambda: adopted or founder.transport.metrics.rejections["waiting"])
+    assert not adopted
+    assert f"can dial member 1 at {address}" in founder.transport.why_unreachable()
+    await stop(founder, fresh)
+
+
 @on_uvloop
 async def test_joining_node_reports_unresolvable_host_names() -> None:
     node = PeerNode(1)

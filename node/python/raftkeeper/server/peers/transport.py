@@ -122,6 +122,10 @@ class PeerTransport:
         self._rejections = RejectionLog(self.metrics)
         self._local: LocalMember | None = None
         self._on_adopted: Callable[[bytes, int], None] | None = None
+        self._adoption: asyncio.Task[None] | None = None
+        self._adoption_response = Rejection(
+            RejectionCause.ADOPTED, "this node is joining the ensemble; try again"
+        )
         self._listener: Listener | None = None
         self._link_table: LinkTable | None = None
         self._trial: CredentialTrial | None = None
@@ -204,6 +208,8 @@ class PeerTransport:
             self._trial.stop()
         if self._listener is not None:
             await self._listener.stop()
+        if self._adoption is not None:
+            self._adoption.cancel()
         if self._fetcher is not None:
             await self._fetcher.stop()
         if self._server is not None:
@@ -397,8 +403,7 @@ class PeerTransport:
         return rejection
 
     def _respond_before_serving(self, local: LocalMember, hello: Hello) -> Rejection:
-        on_adopted = self._on_adopted
-        if on_adopted is None:
+        if self._on_adopted is None:
             return Rejection(RejectionCause.NOT_READY, "this node is joining the ensemble")
         if not adopts(hello, local.incarnation):
             return Rejection(
@@ -409,10 +414,29 @@ class PeerTransport:
         other = check_level(hello, NO_MEMBER, local.feature_level, BASE_LEVEL)
         if other is not None:
             return other
-        self._on_adopted = None
-        log.info("peer.adopted", cluster=hello.cluster_id.hex(), member=hello.to_member)
-        on_adopted(hello.cluster_id, hello.to_member)
-        return Rejection(RejectionCause.ADOPTED, "this node is joining the ensemble; try again")
+        if self._adoption is None or self._adoption.done():
+            self._adoption = asyncio.get_running_loop().create_task(self._join_if_reachable(hello))
+        return self._adoption_response
+
+    async def _join_if_reachable(self, hello: Hello) -> None:
+        """Join the ensemble of the member that sent `hello`, if its address leads to it from here.
+
+        A node without a membership accepts any link, but every later link needs a dial-back (ADR 35). An ensemble
+        would otherwise form around an address that nobody can dial, and fall apart at the first restart.
+        """
+        response = await self._probe(hello.address, link_limits.SURVEY_TIMEOUT_S)
+        # An error names the run too, if this node only lacks a Kerberos ticket for it.
+        if response.run != hello.run:
+            why = response.message if isinstance(response, PeerError) else "another node is there"
+            self._adoption_response = Rejection(
+                RejectionCause.WAITING,
+                f"the new node does not join until it can dial member {hello.member_id} at {hello.address}; correct "
+                f"that member's address in ensemble.members or peer.address, or DNS or the firewall ({why})",
+            )
+        elif on_adopted := self._on_adopted:
+            self._on_adopted = None
+            log.info("peer.adopted", cluster=hello.cluster_id.hex(), member=hello.to_member)
+            on_adopted(hello.cluster_id, hello.to_member)
 
     # Opening outgoing connections
 
