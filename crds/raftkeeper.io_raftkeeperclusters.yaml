@@ -442,6 +442,15 @@ spec:
                       Rounded to a whole number of heartbeats. This timeout covers silent node and network
                       failures; an exit of the leader process is detected immediately.
                     default: 1s
+                  outageTolerance:
+                    type: string
+                    pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
+                    maxLength: 24
+                    description: How long a member that is paused or cut off from the leader keeps its
+                      clients, like ZooKeeper's `syncLimit`. A session is kept for at most a third of
+                      its timeout, so that it has time to move. Neither limit shortens the wait for a
+                      failover, which is 4.5s with the default `electionTimeout`. Elections are not delayed.
+                    default: 10s
                 x-kubernetes-validations:
                 - rule: '(duration(self.heartbeatInterval.replace(''d'', ''h'')).getMilliseconds() + (self.heartbeatInterval.contains(''d'')
                     ? 23 * duration(self.heartbeatInterval.split(''d'')[0] + ''h'').getMilliseconds()
@@ -462,9 +471,17 @@ spec:
                   message: must be 4 to 100 times heartbeatInterval; with a shorter timeout, a single
                     late heartbeat could trigger an election
                   fieldPath: .electionTimeout
+                - rule: '(duration(self.outageTolerance.replace(''d'', ''h'')).getMilliseconds() + (self.outageTolerance.contains(''d'')
+                    ? 23 * duration(self.outageTolerance.split(''d'')[0] + ''h'').getMilliseconds() :
+                    0)) >= 1000 && (duration(self.outageTolerance.replace(''d'', ''h'')).getMilliseconds()
+                    + (self.outageTolerance.contains(''d'') ? 23 * duration(self.outageTolerance.split(''d'')[0]
+                    + ''h'').getMilliseconds() : 0)) <= 600000'
+                  message: must be between 1s and 10m
+                  fieldPath: .outageTolerance
                 default:
                   heartbeatInterval: 100ms
                   electionTimeout: 1s
+                  outageTolerance: 10s
               snapshots:
                 type: object
                 description: When members take snapshots, and how many they keep.
@@ -1962,6 +1979,7 @@ spec:
               raft:
                 heartbeatInterval: 100ms
                 electionTimeout: 1s
+                outageTolerance: 10s
               snapshots:
                 everyLogBytes: 256Mi
                 everyEntries: 1000000

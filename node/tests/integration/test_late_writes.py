@@ -14,7 +14,7 @@ from raftkeeper.protocol import wire
 pytestmark = pytest.mark.slow
 
 SESSION_MS = 40_000
-LEASE_S = 4.5
+LEASE_S = 10
 
 
 @pytest.fixture

@@ -28,6 +28,7 @@ SETTINGS: dict[str, tuple[object, object]] = {
     "auth_digest_algorithm": ("SHA1", "SHA-256"),
     "ensemble_tick_ms": (25, 50),
     "ensemble_election_ticks": (60, 80),
+    "ensemble_outage_tolerance_ms": (1_000, 20_000),
     "ensemble_preferred_zones": ("a", "b"),
 }
 """The low and the high value of each setting that affects what is replicated, or how."""

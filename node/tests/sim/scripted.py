@@ -32,6 +32,7 @@ class ScriptedWorld(World):
             window_count=64,
             apply_steps_max=600_000,
             log_stall_ms=int(limits.LOG_STALL_S * 1000),
+            outage_tolerances_ms=(limits.OUTAGE_TOLERANCE_MS,),
         )
         super().__init__(replace(quiet, **overrides), level="node")
         self.opened.append(self)

@@ -9,11 +9,11 @@ from harness.sim.options import ELECTION_US, TICK_US
 
 
 class LoadedWorld(ScriptedWorld):
-    """An ensemble whose members each have a client with a 4 s session that writes 100 KB per second."""
+    """An ensemble whose members each have a client that writes 100 KB per second."""
 
-    def __init__(self, **overrides: object) -> None:
+    def __init__(self, timeout_ms: int = 4_000, **overrides: object) -> None:
         super().__init__(batch_bytes_max=256_000, **overrides)
-        self.start_load(timeout_ms=4_000, interval_us=30_000, value_bytes=3_000)
+        self.start_load(timeout_ms=timeout_ms, interval_us=30_000, value_bytes=3_000)
         self.incidents = Incidents(self)
         self.incidents.recover()
 
@@ -36,6 +36,17 @@ def test_bare_quorum_elects_a_leader_after_a_follower_pauses(voters: int) -> Non
         world.incidents.recover()
     assert world.term > term, "no pause made the leader step down"
     assert [world.drops(machine) for machine in world.running()] == [0] * len(world.running())
+
+
+@pytest.mark.parametrize("role", ["follower", pytest.param("leader", marks=pytest.mark.slow)])
+def test_member_that_wakes_from_a_pause_keeps_a_session_that_it_would_release_if_isolated(
+    role: str,
+) -> None:
+    world = LoadedWorld(timeout_ms=9_000, snapshot_every=10_000)
+    paused = world.current_leader if role == "leader" else world.followers()[0]
+    world.incidents.pause(paused, 4 * SECOND_US)
+    world.incidents.recover()
+    assert [world.drops(machine) for machine in world.machines] == [0, 0, 0]
 
 
 @pytest.mark.parametrize("failure", ["killed", "hung"])

@@ -5,21 +5,24 @@ from collections.abc import Callable
 import pytest
 from tests.sim.scripted import SECOND_US, ScriptedWorld
 
-from harness.sim.checkers.late_writes import BOUND_US
+from harness.sim.checkers.late_writes import LEADER_PATIENCE_US, longest_lease_us
 from harness.sim.failure import SimFailure
 from harness.sim.faults.outages import Outages
 from harness.sim.full_node import FullNode
 from harness.sim.machine import Machine
 from harness.sim.mutations import late_writes  # noqa: F401 - registers the mutations
 from harness.sim.mutations.core import MUTATIONS, injected
+from harness.sim.options import SHORT_TOLERANCE_MS
 
-OUTAGE_US = BOUND_US + 4 * SECOND_US
+TOLERANCE_MS = 5_000
+"""Long enough to determine the lease. The default would only take longer to simulate."""
+OUTAGE_US = longest_lease_us(TOLERANCE_MS * 1000) + LEADER_PATIENCE_US + 4 * SECOND_US
 
 Fault = Callable[[ScriptedWorld, Outages], None]
 
 
 def run_outage(fault: Fault, *, gives_up: bool = True) -> None:
-    world = ScriptedWorld(clients=1)
+    world = ScriptedWorld(clients=1, outage_tolerances_ms=(TOLERANCE_MS,))
     world.calming = True
     world.clients.start()
     outages = Outages(world)
@@ -97,6 +100,20 @@ def test_write_that_waits_is_discarded(fault: Fault, gives_up: bool) -> None:
 def test_injected_bug_is_detected(bug: str, fault: Fault) -> None:
     with injected(MUTATIONS[bug]), pytest.raises(SimFailure, match="LateWrites"):
         run_outage(fault)
+
+
+@pytest.mark.slow
+def test_each_member_keeps_its_clients_and_their_writes_for_its_own_tolerance() -> None:
+    world = ScriptedWorld(clients=1, outage_tolerances_ms=(SHORT_TOLERANCE_MS, 10_000))
+    world.calming = True
+    world.clients.start()
+    outages = Outages(world)
+    world.require_recovery()
+    outages.cut(world.running(), 7 * SECOND_US)
+    outages.sit_out(7 * SECOND_US, gives_up=False)
+    for machine in world.machines:
+        is_tolerant = world.options.outage_tolerance_us(machine.number) > 7 * SECOND_US
+        assert world.trace.counts[f"load on {machine.name} lost"] == (0 if is_tolerant else 1)
 
 
 def count_links(machine: Machine) -> int:

@@ -93,6 +93,8 @@ def test_cel_agrees_with_the_shared_table() -> None:
         ("keeper", "minSessionTimeout", "0d40s", "0.001d", "must not exceed"),
         ("raft", "heartbeatInterval", "0d0.25s", "1d", "between 5ms and 1s"),
         ("raft", "electionTimeout", "0d5s", "0.001d", "4 to 100 times"),
+        ("raft", "outageTolerance", "10m", "10m1ms", "between 1s and 10m"),
+        ("raft", "outageTolerance", "1s", "999ms", "between 1s and 10m"),
         ("upgrade", "minHealthySeconds", "0.041d", "0.042d", "between 0 and 3600"),
         ("upgrade", "minHealthySeconds", 3600, 3601, "between 0 and 3600"),
     ],

@@ -18,7 +18,7 @@ EVERYTHING: dict[str, Any] = {
         "retention": {"whenDeleted": "Delete"},
     },
     "placement": {"zones": ["a", "b", "c"], "leaderZones": ["b"], "nodeAntiAffinity": "Preferred"},
-    "raft": {"heartbeatInterval": "30ms", "electionTimeout": "1s"},
+    "raft": {"heartbeatInterval": "30ms", "electionTimeout": "1s", "outageTolerance": "20s"},
     "snapshots": {"everyLogBytes": "1Gi"},
     "history": {"retention": "72h", "maxSize": "4Gi"},
     "keeper": {

@@ -180,6 +180,10 @@
   kind: RaftKeeperCluster
   spec: {raft: {heartbeatInterval: 2s, electionTimeout: 10s}}
   message: must be between 5ms and 1s
+- case: outage tolerance too short
+  kind: RaftKeeperCluster
+  spec: {raft: {outageTolerance: 500ms}}
+  message: must be between 1s and 10m
 - case: snapshot interval too small
   kind: RaftKeeperCluster
   spec: {snapshots: {everyLogBytes: 1Ki}}

@@ -274,6 +274,7 @@ class FullNode:
             settings=EnsembleSettings(
                 tick_s=TICK_US / 1_000_000,
                 election_ticks=ELECTION_TICKS,
+                outage_tolerance_us=self.world.options.outage_tolerance_us(self.machine.number),
                 catch_up_bytes_per_s=self.world.options.catch_up_bytes_per_s,
                 log_stall_s=self.world.options.log_stall_ms / 1000,
                 enforce_quotas=True,

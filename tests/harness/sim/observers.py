@@ -116,7 +116,7 @@ class ObservedEngine:
     def renew_leases(self, grant: bytes, now_us: int) -> bool:
         is_renewed = self._engine.renew_leases(grant, now_us)
         if is_renewed:
-            self._machine.world.checks.lease_renewed(self._origin)
+            self._machine.world.checks.lease_renewed(self._machine, self._origin)
         return is_renewed
 
     # These methods only forward to the engine. They exist so that mutation tests can patch them.

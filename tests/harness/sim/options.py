@@ -20,6 +20,8 @@ ELECTION_TICKS = 10
 ELECTION_US = ELECTION_TICKS * TICK_US
 SHORT_LOG_STALL_MS = 1_000
 """A stall threshold that the short random faults can reach."""
+SHORT_TOLERANCE_MS = 1_000
+"""An outage tolerance that adds nothing to the wait for a failover, so that an outage is quick to simulate."""
 WINDOW_BYTES = 4 * 1024 * 1024
 
 SEGMENT_BYTES = 8192
@@ -120,6 +122,8 @@ class Options:
     """Whether the continuous load starts before the random faults. Used only in simulations of full nodes."""
     log_stall_ms: int
     """The time after which a log counts as stalled. With `incidents`, it is the production value."""
+    outage_tolerances_ms: tuple[int, ...]
+    """The values of `ensemble.outage_tolerance_ms`, which the machines take in turn, as during a rolling change."""
     batch_bytes_max: int
     """The size of a batch, and of one client's writes in flight. With `incidents`, it does not hold back the load."""
     mixed_volumes: bool
@@ -148,6 +152,9 @@ class Options:
             write_depth_max=4 if self.disk.overlaps else 1,
             mark_ticks=self.mark_ticks,
         )
+
+    def outage_tolerance_us(self, machine_number: int) -> int:
+        return self.outage_tolerances_ms[machine_number % len(self.outage_tolerances_ms)] * 1000
 
     def lines(self) -> list[str]:
         """Format the options, one per line."""
@@ -213,11 +220,18 @@ def draw_options(seed: int) -> Options:
         outages=RandomStream(seed).stream("options of outages").happens(800),
         load_during_faults=availability.happens(150),
         log_stall_ms=int(limits.LOG_STALL_S * 1000) if incidents else SHORT_LOG_STALL_MS,
+        outage_tolerances_ms=_draw_tolerances(RandomStream(seed).stream("outage tolerances")),
         batch_bytes_max=256_000 if incidents else 2_000,
         unequal_segments=unequal_segments,
         mixed_volumes=RandomStream(seed).stream("sector sizes 1").happens(150),
         small_volumes=RandomStream(seed).stream("volume sizes 16").happens(200),
     )
+
+
+def _draw_tolerances(rng: RandomStream) -> tuple[int, ...]:
+    if not rng.happens(300):
+        return (SHORT_TOLERANCE_MS,)
+    return (limits.OUTAGE_TOLERANCE_MS, rng.pick([SHORT_TOLERANCE_MS, 6_000]))
 
 
 def _draw_comparing(rng: RandomStream) -> tuple[int, int]:

@@ -11,7 +11,7 @@ use pyo3::types::{PyBytes, PyDict};
 use raftkeeper_client_io::{LoopKey, RoutedEngine, SharedEngine};
 use raftkeeper_engine::front::limits::APPLY_STEPS_MAX;
 use raftkeeper_engine::front::{
-    BatchError, Config, DigestAlgorithm, Front, SaslStep, SuperuserToken,
+    BatchError, Config, DigestAlgorithm, Front, LeaseTiming, SaslStep, SuperuserToken,
 };
 use raftkeeper_engine::machine::Capacity;
 
@@ -352,8 +352,9 @@ impl Engine {
         self.with(|front| front.suspend_leases(suspended));
     }
 
-    fn check_leases(&mut self, now_us: i64, grace_us: i64) {
-        self.with(|front| front.check_leases(now_us, grace_us));
+    fn check_leases(&mut self, now_us: i64, grace_us: i64, tolerance_us: i64, stalled_us: i64) {
+        let timing = LeaseTiming { grace_us, tolerance_us };
+        self.with(|front| front.check_leases(now_us, timing, stalled_us));
     }
 
     fn have_all_leases_ended(&mut self, now_us: i64) -> bool {

@@ -16,7 +16,7 @@ class Service(IntEnum):
     """What a member offers to clients, from least to most."""
 
     NONE = 0
-    """No session can be opened or resumed, and connected clients are disconnected."""
+    """No session can be opened or resumed, and connected clients are disconnected when their leases end."""
     CONNECTED_CLIENTS = 1
     """No session can be opened or resumed now, but connected clients can still read."""
     READ_ONLY = 2

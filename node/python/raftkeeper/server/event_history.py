@@ -47,7 +47,7 @@ MESSAGES: dict[str, dict[str, str]] = {
     "network": {
         "peer.connected": "connected to member {member}",
         "peer.disconnected": "lost the connection to member {member}: {reason}",
-        "lease.expired": "disconnected the clients: {reason}",
+        "lease.expired": "stopped accepting clients: {reason}",
         "lease.renewed": "the leader renewed the lease, so clients are accepted again",
     },
     "health": {

@@ -286,11 +286,15 @@ LEASE_REPORT_EVERY_US: Final = 500_000
 A member reports sooner if a lease is about to expire. A report that lists sessions costs one round of heartbeats.
 """
 
+OUTAGE_TOLERANCE_MS: Final = 10_000
+"""The default of `ensemble.outage_tolerance_ms`. It equals ZooKeeper's usual `syncLimit`, five ticks of two seconds."""
+
 FORWARDING_PATIENCE_US: Final = 1_000_000
 """How long after the grace period of leases a leader still accepts a silent member's batches.
 
 A member echoes a grant only in its next report, so the limit must exceed two report intervals and the round trips. It
 is shorter than what the member adds for a session of more than 3 s, so the leader stops before the member disconnects.
+It does not depend on the outage tolerance, because a member that returns resends the batches that it still wants.
 """
 
 LEASE_REPORTS_DEFERRED_MAX: Final = 64

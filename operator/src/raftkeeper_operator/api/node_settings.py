@@ -46,6 +46,11 @@ class RaftSpec(ApiModel):
             "heartbeat could trigger an election",
             ".electionTimeout",
         ),
+        Rule(
+            f"{cel_ms('outageTolerance')} >= 1000 && {cel_ms('outageTolerance')} <= 600000",
+            "must be between 1s and 10m",
+            ".outageTolerance",
+        ),
     )
 
     heartbeat_interval_ms: Annotated[DurationMs, Field(alias="heartbeatInterval")] = 100
@@ -55,6 +60,12 @@ class RaftSpec(ApiModel):
 
     Rounded to a whole number of heartbeats. This timeout covers silent node and network failures;
     an exit of the leader process is detected immediately.
+    """
+    outage_tolerance_ms: Annotated[DurationMs, Field(alias="outageTolerance")] = 10_000
+    """How long a member that is paused or cut off from the leader keeps its clients, like ZooKeeper's `syncLimit`.
+
+    A session is kept for at most a third of its timeout, so that it has time to move. Neither limit shortens the wait
+    for a failover, which is 4.5s with the default `electionTimeout`. Elections are not delayed.
     """
 
 

@@ -99,6 +99,7 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
         "ensemble": {
             "tick_ms": raft.heartbeat_interval_ms,
             "election_ticks": round(raft.election_timeout_ms / raft.heartbeat_interval_ms),
+            "outage_tolerance_ms": raft.outage_tolerance_ms,
             "preferred_zones": list(spec.placement.leader_zones),
         },
         "peer": {

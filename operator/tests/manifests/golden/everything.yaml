@@ -23,7 +23,7 @@ imagePullSecrets:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-efff79fb16
+  name: zoo-config-77c83e437f
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -73,6 +73,7 @@ data:
     [ensemble]
     tick_ms = 30
     election_ticks = 33
+    outage_tolerance_ms = 20000
     preferred_zones = [
         "b",
     ]
@@ -891,7 +892,7 @@ spec:
         raftkeeper.io/zone: b
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: 3689e9fc62
+        raftkeeper.io/revision: 6f8db8d0b1
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -1093,7 +1094,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-efff79fb16
+          name: zoo-config-77c83e437f
           defaultMode: 292
       - name: admin
         secret:

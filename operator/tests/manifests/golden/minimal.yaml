@@ -21,7 +21,7 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-43ccefd085
+  name: zoo-config-886257ecb9
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -64,6 +64,7 @@ data:
     [ensemble]
     tick_ms = 100
     election_ticks = 10
+    outage_tolerance_ms = 10000
     preferred_zones = []
 
     [peer]
@@ -355,7 +356,7 @@ spec:
         raftkeeper.io/zone: default
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: cf32a6b12c
+        raftkeeper.io/revision: c805a430c9
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -535,7 +536,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-43ccefd085
+          name: zoo-config-886257ecb9
           defaultMode: 292
       - name: admin
         secret:

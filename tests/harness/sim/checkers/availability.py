@@ -21,7 +21,7 @@ room for two split votes.
 RECOVERY_TIMEOUTS = 4
 """The number of election timeouts that a recovery may take from the time for which a member keeps its clients."""
 UNRENEWED_US_MAX = 2_000_000
-"""How long a member keeps its clients without a lease, beyond the grace period. See `front/limits.rs`."""
+"""How long a member with any tolerance keeps its clients beyond the grace period. See `front/limits.rs`."""
 
 
 class Availability(Checker):

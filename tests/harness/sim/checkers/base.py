@@ -88,7 +88,7 @@ class Checker:
     def connection_closed(self, origin: int, conn: int) -> None:
         """Handle either side closing a client connection of the process `origin`."""
 
-    def lease_renewed(self, origin: int) -> None:
+    def lease_renewed(self, machine: "Machine", origin: int) -> None:
         """Handle the renewal of the lease of the process `origin`."""
 
     def health(self, available: "list[Machine]") -> None:

@@ -6,7 +6,7 @@ The random faults and the incidents are too short for that. Clients that have ha
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from harness.sim.checkers.late_writes import BOUND_US, LEASE_US
+from harness.sim.checkers.late_writes import LEADER_PATIENCE_US, longest_lease_us
 from harness.sim.faults.gray import GrayFaults
 
 if TYPE_CHECKING:
@@ -35,7 +35,8 @@ class Outages:
             return  # The member could fail at any time, when it notices the earlier fault.
         world.require_recovery()
         kinds: list[Callable[[Sequence[Machine], int], None]] = [self.cut, self.mute, self.pause]
-        duration_us = rng.between(LEASE_US // 2, BOUND_US + LEASE_US)
+        lease_us = longest_lease_us(max(world.options.outage_tolerances_ms) * 1000)
+        duration_us = rng.between(lease_us // 2, 2 * lease_us + LEADER_PATIENCE_US)
         rng.pick(kinds)(rng.sample(running, rng.between(1, len(running))), duration_us)
         self.sit_out(duration_us, gives_up=rng.happens(700))
 

@@ -8,7 +8,7 @@ use super::connection::{Connection, State};
 use super::limits::LEASE_CHECKS_MAX;
 use super::proposal::forwarding::BatchBytes;
 use super::proposal::queue::{BatchError, Proposal};
-use super::session::lease::LeaseCheck;
+use super::session::lease::{LeaseCheck, LeaseTiming};
 use super::{Action, Front};
 use crate::entry::{BatchBuilder, BatchId, Rules, begin_entry};
 use crate::jute::{Malformed, Writer};
@@ -388,10 +388,11 @@ impl Front {
 
     /// Closes connections whose lease has expired, and returns how many connections it examined.
     ///
-    /// `grace_us` is how long a member of a healthy ensemble may go without a lease renewal from the leader.
-    pub fn check_leases(&mut self, now_us: i64, grace_us: i64) -> usize {
+    /// `stalled_us` is for how long this member has not run since the previous call.
+    pub fn check_leases(&mut self, now_us: i64, timing: LeaseTiming, stalled_us: i64) -> usize {
         self.observe(now_us);
-        self.sessions.set_lease_grace(grace_us);
+        self.sessions.set_lease_timing(timing);
+        self.sessions.excuse_stall(stalled_us, now_us);
         let mut examined = 0;
         while examined < LEASE_CHECKS_MAX
             && let Some(id) = self.sessions.next_due_check(now_us)

@@ -71,14 +71,14 @@ pub const BUFFERED_SHARE: usize = 16;
 pub const OVERDUE_STEPS_MAX: u64 = 20_000_000;
 /// The work limit of one call to `apply`, in steps of about 10 ns: about 4 ms. A typical batch needs only one call.
 pub const APPLY_STEPS_MAX: usize = 400_000;
-/// An isolated member keeps serving a connection for the lease grace period plus `session timeout /
+/// An isolated member keeps serving a connection for at most the lease grace period plus `session timeout /
 /// UNRENEWED_PARTS`.
 ///
 /// This wait uses a third of the session timeout, and the client may already have been idle for another third. That
 /// leaves the client one third to move to a healthy member.
 pub const UNRENEWED_PARTS: i64 = 3;
-/// The upper bound of `session timeout / UNRENEWED_PARTS`. A long session timeout means that the client may pause, not
-/// that it wants to wait for a failed member. With the default timing, this leaves room for a second election.
+/// The most that a session's timeout adds to the grace period. With the default timing, this leaves room for a second
+/// election. Only the configured tolerance makes a member wait longer.
 pub const UNRENEWED_US_MAX: i64 = 2_000_000;
 /// A session lease ends early by `session timeout / LEASE_MARGIN_PARTS`, as a safety margin. Half of the margin
 /// covers a 1% difference in clock rates (NTP slews by 0.05%). The other half allows time for the disconnect to

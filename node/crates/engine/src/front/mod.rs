@@ -76,6 +76,7 @@ pub use inspect::{
 };
 pub use metrics::{ConnectionMetrics, LATENCY_BOUNDS_US};
 pub use proposal::queue::{BatchError, Proposal};
+pub use session::lease::LeaseTiming;
 pub use status::{ConnectionView, Cursor, Value};
 pub use throttle::{ThrottleInfo, ThrottleTarget, TooManyThrottles};
 

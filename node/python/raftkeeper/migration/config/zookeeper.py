@@ -155,8 +155,10 @@ def _put_tls(translation: Translation, reader: SettingReader, section: str, pref
 
 def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
     tick = reader.number("tickTime", TICK_MS)
-    if (sync_ticks := reader.peek("syncLimit")).isdecimal():
-        translation.sync_limit_ms = int(sync_ticks) * tick
+    if (sync_ticks := reader.number("syncLimit", 0)) > 0:
+        translation.sync_limit_ms = sync_ticks * tick
+        origin = "syncLimit times tickTime"
+        translation.put("ensemble.outage_tolerance_ms", translation.sync_limit_ms, origin)
     shortest = reader.number("minSessionTimeout", -1)
     longest = reader.number("maxSessionTimeout", -1)
     for setting, given, default, name, ticks in (

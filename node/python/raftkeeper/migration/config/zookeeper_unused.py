@@ -9,7 +9,7 @@ UNUSED: UnusedTable = (
     # Settings for quorum and leader election
     (
         (
-            "initLimit syncLimit connectToLearnerMasterLimit maxTimeToWaitForEpoch "
+            "initLimit connectToLearnerMasterLimit maxTimeToWaitForEpoch "
             "leader.maxTimeToWaitForEpoch cnxTimeout quorumCnxnTimeoutMs fastleader.*"
         ),
         (

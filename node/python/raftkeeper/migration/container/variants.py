@@ -28,7 +28,8 @@ OFFICIAL_SETTINGS = {
 }
 """The zoo.cfg key and default value for each environment variable of the official ZooKeeper image.
 
-Defaults that have no effect on RaftKeeper are left empty.
+Defaults that have no effect on RaftKeeper are left empty. So is `syncLimit`, whose default of 2 would only make a
+member less tolerant than RaftKeeper's own default.
 """
 
 BITNAMI_SETTINGS = {
@@ -37,7 +38,7 @@ BITNAMI_SETTINGS = {
     "ZOO_PORT_NUMBER": ("clientPort", "2181"),
     "ZOO_TICK_TIME": ("tickTime", "2000"),
     "ZOO_INIT_LIMIT": ("initLimit", ""),
-    "ZOO_SYNC_LIMIT": ("syncLimit", ""),
+    "ZOO_SYNC_LIMIT": ("syncLimit", "5"),
     "ZOO_PRE_ALLOC_SIZE": ("preAllocSize", ""),
     "ZOO_SNAPCOUNT": ("snapCount", "100000"),
     "ZOO_MAX_CNXNS": ("maxCnxns", ""),

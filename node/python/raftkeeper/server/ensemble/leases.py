@@ -55,6 +55,9 @@ class Leases:
         self._barriers = barriers
         self._health = health
         self._grace_us = settings.lease_grace_us
+        self._tolerance_us = settings.outage_tolerance_us
+        self._tick_us = round(settings.tick_s * 1_000_000)
+        self._ticked_us = clock.now_us()
         # Reports are sent on ticks. Choose the closest one, and not the first one that is late.
         self._report_every_us = limits.LEASE_REPORT_EVERY_US - round(settings.tick_s * 500_000)
         self._reported_term = 0
@@ -70,7 +73,10 @@ class Leases:
         Called on every Raft tick.
         """
         core, engine = self._core, self._engine
-        engine.check_leases(now_us, self._grace_us)
+        # While the process was paused or short of CPU time, it could neither ask for a grant nor read one.
+        stalled_us = max(0, now_us - self._ticked_us - self._tick_us)
+        self._ticked_us = now_us
+        engine.check_leases(now_us, self._grace_us, self._tolerance_us, stalled_us)
         while self._deferred and self._may_grant:
             self._acknowledge(*self._deferred.popleft())
         if not self._peering.has_others or core.leader_id == NO_MEMBER:
@@ -93,7 +99,8 @@ class Leases:
         lapsed = self._peering.may_serve and self._engine.read_only
         if lapsed and not self._lapsed:
             reason = self._health.behind or "the leader has not renewed the lease"
-            log.warning("lease.expired", reason=reason, effect="clients are disconnected")
+            # Connected clients have deadlines of their own, which a renewal may still meet.
+            log.warning("lease.expired", reason=reason, effect="new clients are rejected")
         elif self._lapsed and not self._engine.read_only:
             log.info("lease.renewed", effect="clients are accepted again")
         self._lapsed = lapsed

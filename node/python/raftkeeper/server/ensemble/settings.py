@@ -16,6 +16,9 @@ class EnsembleSettings:
     election_ticks: int = 10
     """Minimum election timeout in ticks. The default of 1 s exceeds typical pauses on a loaded machine."""
 
+    outage_tolerance_us: int = limits.OUTAGE_TOLERANCE_MS * 1000
+    """How long this member keeps the clients with long sessions without a lease renewal."""
+
     pending_bytes_max: int = 4 * 1024 * 1024
     """Maximum total size of this member's write batches in flight. At the limit, further client writes wait."""
 

@@ -7,6 +7,7 @@ from pydantic import Field, field_validator, model_validator
 
 from raftkeeper.protocol.addresses import is_address
 from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
+from raftkeeper.server.limits import OUTAGE_TOLERANCE_MS
 from raftkeeper.server.settings.section import MIB, Port, Section
 
 BOOTSTRAP_MEMBERS_MAX = 9
@@ -120,6 +121,16 @@ class Ensemble(Section):
         description="Minimum election timeout, in ticks (heartbeat intervals). Each timeout is "
         "chosen at random between this value and almost twice this value. Set the minimum "
         "above the longest pause expected under load to avoid unnecessary elections.",
+    )
+    outage_tolerance_ms: int = Field(
+        OUTAGE_TOLERANCE_MS,
+        ge=1_000,
+        le=600_000,
+        description="How long a member that is paused or cut off from the leader keeps its clients connected, like "
+        "ZooKeeper's syncLimit times tickTime. A session is kept for at most a third of its timeout, so that it has "
+        "time to move. Neither limit shortens the wait for a failover, which is 4.5 s with the default election "
+        "timeout. A higher value lets the clients of an isolated member read stale data for longer, and lets a write "
+        "without a response take effect later (docs/operating/connecting.md). It does not delay elections.",
     )
 
     @field_validator("zone")

@@ -85,6 +85,7 @@ def build_settings(config: Config) -> EnsembleSettings:
         pending_bytes_max=budget.window_bytes,
         tick_s=config.ensemble.tick_ms / 1000,
         election_ticks=config.ensemble.election_ticks,
+        outage_tolerance_us=config.ensemble.outage_tolerance_ms * 1000,
         catch_up_bytes_per_s=config.peer.catch_up_bytes_per_s,
         enforce_quotas=config.features.enforce_quotas,
         client_address=config.client.address,

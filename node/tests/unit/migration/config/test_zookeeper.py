@@ -63,6 +63,12 @@ def test_member_id_is_read_from_myid(server: ServerFiles) -> None:
     assert "raftkeeper secret create" in result.comment
 
 
+def test_sync_limit_becomes_the_outage_tolerance(server: ServerFiles) -> None:
+    result = server.translate(THREE.replace("syncLimit=2", "syncLimit=7"), own_number=2)
+    assert result["ensemble.outage_tolerance_ms"] == 14_000
+    assert "# - syncLimit" not in result.comment
+
+
 def test_missing_myid_is_reported(server: ServerFiles) -> None:
     assert "could not determine this node's member ID" in server.translate(THREE).comment
 

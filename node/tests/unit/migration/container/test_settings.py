@@ -72,11 +72,13 @@ def test_official_image_variables_and_jvm_flags_are_translated(container: Contai
         ZOO_CFG_EXTRA="maxSessionTimeout=9000 \n metricsProvider.className=PrometheusMetricsProvider oddity=1",
         JVMFLAGS="-Xmx1g -Djute.maxbuffer=4000000",
         ZOO_MAX_CLIENT_CNXNS="7",
+        ZOO_SYNC_LIMIT="8",
         RAFTKEEPER__CLIENT__CONNECTIONS_PER_ADDRESS_MAX="8",
     )
     assert config.open_addresses["client"] == "127.0.0.1:2182"
     assert (config.session.max_timeout_ms, config.http.metrics_port) == (9000, 7000)
     assert config.client.frame_bytes_max == 4_000_000
+    assert config.ensemble.outage_tolerance_ms == 16_000
     assert config.client.connections_per_address_max == 8
     assert sum("oddity" in note for note in container.notes) == 1
 

@@ -2,21 +2,26 @@
 //!
 //! A member may receive the leader's heartbeats even though its own reports of client activity are being lost. The
 //! leader therefore acknowledges each report with a lease grant (`touches.rs`). A connection is served only until
-//! the earlier of two deadlines:
+//! the earliest of three deadlines:
 //!
 //! ```text
 //! safety deadline       = latest acknowledged activity + session timeout - margin
-//! availability deadline = arrival of the latest grant + grace + min(session timeout / 3, 2 s)
+//! member deadline       = arrival of the latest grant + patience of the longest session
+//! availability deadline = arrival of the latest grant + patience + time for which this member has not run since
+//!
+//! patience = max(grace + min(session timeout / 3, 2 s), min(session timeout / 3, tolerance))
 //! ```
 //!
-//! The margin allows for clock drift between members, and the grace period for a leader election.
+//! The margin allows for clock drift between members, and the grace period for a leader election. The tolerance is
+//! `ensemble.outage_tolerance_ms`.
 //!
-//! The safety deadline guarantees that an expired session gets no response. The availability deadline disconnects
-//! the clients of an isolated member while they still have time to reconnect to another member.
+//! The safety deadline guarantees that an expired session gets no response, and the member deadline bounds late writes
+//! (ADR 37). Both are checked on every input and output of a connection, so they do not depend on a timer. They use
+//! this member's monotonic clock, which keeps running while the process is paused.
 //!
-//! Both deadlines are checked on every input and output of a connection, so they do not depend on a timer.
-//! `check_leases` closes idle connections. Deadlines use this member's monotonic clock, which keeps running while
-//! the process is paused. The clock for session timeouts does not.
+//! The availability deadline disconnects the clients of an isolated member while they still have time to reconnect to
+//! another member. A member that was paused or short of CPU time has had no chance to get a grant, so that time does
+//! not count. Only `check_leases` learns of it, and so input and output do not enforce this deadline.
 
 use std::collections::BTreeSet;
 
@@ -24,6 +29,31 @@ use super::Sessions;
 use crate::front::config::Config;
 use crate::front::connection::{Connection, Connections, State};
 use crate::front::limits::{LEASE_MARGIN_PARTS, UNRENEWED_PARTS, UNRENEWED_US_MAX};
+
+/// How long a member keeps its clients without a lease renewal.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LeaseTiming {
+    /// How long a member of a healthy ensemble may go without a lease renewal, for example during an election.
+    pub grace_us: i64,
+    /// How long a member keeps a session whose timeout is at least `UNRENEWED_PARTS` times as long.
+    pub tolerance_us: i64,
+}
+
+impl LeaseTiming {
+    /// Returns the patience that a failover needs. It applies however low the tolerance is.
+    fn least_patience_us(self, timeout_ms: i32) -> i64 {
+        self.grace_us + spare_us(timeout_ms).min(UNRENEWED_US_MAX)
+    }
+
+    fn patience_us(self, timeout_ms: i32) -> i64 {
+        self.least_patience_us(timeout_ms).max(spare_us(timeout_ms).min(self.tolerance_us))
+    }
+}
+
+/// Returns the part of a session timeout that may be spent waiting for a lease renewal.
+fn spare_us(timeout_ms: i32) -> i64 {
+    i64::from(timeout_ms) * 1000 / UNRENEWED_PARTS
+}
 
 /// The lease state that all connections of this member share.
 #[derive(Debug, Default)]
@@ -35,8 +65,9 @@ pub struct MemberLease {
     suspended: bool,
     /// When the leader last acknowledged a report of client activity from this member.
     renewed_us: i64,
-    /// How long a member of a healthy ensemble may go without a lease renewal, for example during an election.
-    grace_us: i64,
+    /// For how long this member has not run since `renewed_us`.
+    stalled_us: i64,
+    timing: LeaseTiming,
     /// The scheduled lease checks, as (time, connection ID). A renewal leaves this schedule unchanged. When a check
     /// finds that the lease is still valid, it schedules the next check.
     checks: BTreeSet<(i64, u64)>,
@@ -57,26 +88,36 @@ pub struct SessionLease {
 }
 
 impl MemberLease {
-    fn availability_deadline_us(&self, timeout_ms: i32) -> i64 {
-        if self.suspended {
-            return i64::MIN;
-        }
-        let patience_us = i64::from(timeout_ms) * 1000 / UNRENEWED_PARTS;
-        self.renewed_us + self.grace_us + patience_us.min(UNRENEWED_US_MAX)
+    /// Returns the time at which a wait of `wait_us` for the next renewal ends.
+    const fn after_renewal_us(&self, wait_us: i64) -> i64 {
+        if self.suspended { i64::MIN } else { self.renewed_us + wait_us }
     }
 
     /// Returns how long a renewal lets this member serve a session with the longest timeout.
-    pub(super) const fn longest_us(&self) -> i64 {
-        self.grace_us + UNRENEWED_US_MAX
+    pub(super) fn longest_us(&self) -> i64 {
+        self.timing.patience_us(i32::MAX)
     }
 
-    /// Returns the time at which the connection's session lease ends and this member must stop responding to
-    /// it. Returns `None` if the connection needs no lease.
-    fn deadline_us(&self, connection: &Connection) -> Option<i64> {
+    fn member_deadline_us(&self) -> i64 {
+        self.after_renewal_us(self.longest_us())
+    }
+
+    /// Returns the availability deadline, or the member deadline if that is earlier.
+    fn availability_deadline_us(&self, timeout_ms: i32) -> i64 {
+        let wait_us = self.timing.patience_us(timeout_ms) + self.stalled_us;
+        self.after_renewal_us(wait_us).min(self.member_deadline_us())
+    }
+
+    /// Returns the connection's safety deadline, or `None` if the connection needs no lease.
+    fn safety_deadline_us(&self, connection: &Connection) -> Option<i64> {
         let acknowledged_us = connection.lease.acknowledged_us.filter(|_| self.required)?;
         let timeout_us = connection.timeout_us();
-        let safe_until_us = acknowledged_us + timeout_us - timeout_us / LEASE_MARGIN_PARTS;
-        Some(safe_until_us.min(self.availability_deadline_us(connection.timeout_ms)))
+        Some(acknowledged_us + timeout_us - timeout_us / LEASE_MARGIN_PARTS)
+    }
+
+    const fn renew(&mut self, now_us: i64) {
+        self.renewed_us = now_us;
+        self.stalled_us = 0;
     }
 
     pub fn schedule_check(&mut self, connection: &mut Connection, check_us: i64) {
@@ -107,7 +148,7 @@ impl Sessions {
         if core::mem::replace(&mut self.lease.required, required) == required {
             return;
         }
-        self.lease.renewed_us = now_us;
+        self.lease.renew(now_us);
         if required {
             // Leases become required when a single-member ensemble grows. This member was the leader until now, so
             // treat all earlier client activity as acknowledged by the leader.
@@ -136,12 +177,18 @@ impl Sessions {
 
     /// Returns whether this member may no longer serve any session, however long its timeout is.
     pub fn have_all_leases_ended(&self, now_us: i64) -> bool {
-        self.lease.required && now_us >= self.lease.availability_deadline_us(i32::MAX)
+        self.lease.required && now_us >= self.lease.member_deadline_us()
     }
 
-    /// Sets how long a member of a healthy ensemble may go without a lease renewal from the leader.
-    pub const fn set_lease_grace(&mut self, grace_us: i64) {
-        self.lease.grace_us = grace_us;
+    pub const fn set_lease_timing(&mut self, timing: LeaseTiming) {
+        self.lease.timing = timing;
+    }
+
+    /// Postpones the availability deadlines, because this member has not run for `stalled_us` until `now_us`.
+    pub fn excuse_stall(&mut self, stalled_us: i64, now_us: i64) {
+        // A grant may have been read since the stall. The time before a renewal must not lengthen that renewal.
+        let unrenewed_us = now_us - self.lease.renewed_us;
+        self.lease.stalled_us = (self.lease.stalled_us + stalled_us).min(unrenewed_us).max(0);
     }
 
     /// Removes the earliest lease check that is due and returns its connection ID, or `None` if none is due.
@@ -150,8 +197,11 @@ impl Sessions {
         self.lease.checks.pop_first().map(|(_, id)| id)
     }
 
+    /// Returns whether this member must neither respond to a connection nor take its input.
     pub fn is_lease_expired(&self, connection: &Connection, now_us: i64) -> bool {
-        self.lease.deadline_us(connection).is_some_and(|deadline_us| deadline_us <= now_us)
+        self.lease
+            .safety_deadline_us(connection)
+            .is_some_and(|safe_us| safe_us.min(self.lease.member_deadline_us()) <= now_us)
     }
 
     /// Records that the leader has acknowledged an activity report, which renews this member's lease.
@@ -162,7 +212,7 @@ impl Sessions {
         now_us: i64,
     ) {
         let was_read_only = self.read_only(config, now_us);
-        self.lease.renewed_us = now_us;
+        self.lease.renew(now_us);
         if was_read_only && !self.read_only(config, now_us) && config.read_only_mode {
             self.check_all_leases(connections);
         }
@@ -181,16 +231,17 @@ impl Sessions {
         if !self.lease.required || matches!(connection.state, State::Handshake | State::Closed) {
             return LeaseCheck::Valid;
         }
-        let mut deadline_us = self
-            .lease
-            .deadline_us(connection)
-            .unwrap_or_else(|| self.admission_deadline_us(config));
+        let available_us = self.lease.availability_deadline_us(connection.timeout_ms);
+        let mut deadline_us = self.lease.safety_deadline_us(connection).map_or_else(
+            || self.admission_deadline_us(config),
+            |safe_us| safe_us.min(available_us),
+        );
         let is_silent = connection.lease.acknowledged_us >= Some(connection.lease.active_us);
         if deadline_us <= now_us && is_silent {
             // The lease expired only because the client is idle, so keep the connection open until the
             // session expires, as ZooKeeper does. An idle client receives no responses, so it cannot see
             // stale data.
-            deadline_us = self.lease.availability_deadline_us(connection.timeout_ms);
+            deadline_us = available_us;
         }
         if deadline_us <= now_us {
             return LeaseCheck::Expired;
@@ -199,8 +250,11 @@ impl Sessions {
         LeaseCheck::Valid
     }
 
+    /// Returns when this member stops accepting sessions. The tolerance does not apply, because a client that is still
+    /// connecting loses nothing by trying another member.
     fn admission_deadline_us(&self, config: &Config) -> i64 {
-        self.lease.availability_deadline_us(config.min_session_timeout_ms)
+        let wait_us = self.lease.timing.least_patience_us(config.min_session_timeout_ms);
+        self.lease.after_renewal_us(wait_us)
     }
 
     /// Schedules an immediate lease check for every connection. This takes linear time, so use it only for rare state

@@ -5,7 +5,9 @@ use super::touches::Pair;
 use super::*;
 
 /// A lease grace period that never runs out, so that only the session timeout can end a lease.
-const ENDLESS_GRACE_US: i64 = 1 << 50;
+const ENDLESS_GRACE: LeaseTiming = LeaseTiming { grace_us: 1 << 50, tolerance_us: 0 };
+/// The timing of a node with default settings.
+const USUAL: LeaseTiming = LeaseTiming { grace_us: 2_500_000, tolerance_us: 10_000_000 };
 
 /// Returns a leader, a follower, and a client of the follower.
 fn leased(timeout_ms: i32) -> (Node, Node, Client) {
@@ -14,7 +16,7 @@ fn leased(timeout_ms: i32) -> (Node, Node, Client) {
     (config.min_session_timeout_ms, config.max_session_timeout_ms) = (timeout_ms, timeout_ms);
     let client = pair.client(1, 0, [0; 16]);
     let [leader, mut follower] = pair.0;
-    follower.front.check_leases(follower.now_us, ENDLESS_GRACE_US);
+    follower.front.check_leases(follower.now_us, ENDLESS_GRACE, 0);
     (leader, follower, client)
 }
 
@@ -215,35 +217,93 @@ fn lease_checks_do_not_scan_idle_connections_on_every_tick() {
         let touches = follower.front.take_touches(follower.now_us);
         assert_eq!(touches.len(), 8 + 16);
         renew(follower, &leader.front.merge_touches(&touches, leader.now_us).unwrap_or_default());
-        examined += follower.front.check_leases(follower.now_us, 0);
+        examined += follower.front.check_leases(follower.now_us, LeaseTiming::default(), 0);
     }
     assert_eq!(examined, 2 * clients.len(), "once per UNRENEWED_US_MAX");
 }
 
-#[test]
-fn isolated_member_releases_long_sessions_as_soon_as_short_ones() {
-    for timeout_ms in [6_000, 30_000, 90_000] {
-        let (mut leader, mut follower, client) = leased(timeout_ms);
-        let grant = report(&mut follower, &mut leader);
-        renew(&mut follower, &grant);
-        follower.front.check_leases(follower.now_us, 2_500_000);
-        follower.now_us += 4_400_000;
-        assert!(responds(&mut follower, client));
+/// Returns the result of `leased` just after a renewal.
+fn renewed(timeout_ms: i32, timing: LeaseTiming) -> (Node, Node, Client) {
+    let (mut leader, mut follower, client) = leased(timeout_ms);
+    // Let the check that was scheduled under the endless grace period come due.
+    follower.front.suspend_leases(true);
+    follower.front.suspend_leases(false);
+    let grant = report(&mut follower, &mut leader);
+    renew(&mut follower, &grant);
+    follower.front.check_leases(follower.now_us, timing, 0);
+    (leader, follower, client)
+}
+
+/// Ticks every 100 ms without a renewal, and returns the milliseconds until the follower closes a connection.
+fn wait_for_release_ms(follower: &mut Node, timing: LeaseTiming) -> i64 {
+    let start_us = follower.now_us;
+    while follower.front.metrics.leases_expired == 0 {
         follower.now_us += 100_000;
-        assert!(!responds(&mut follower, client));
+        follower.front.check_leases(follower.now_us, timing, 0);
+    }
+    (follower.now_us - start_us) / 1000
+}
+
+#[test]
+fn isolated_member_keeps_a_session_for_the_tolerance_if_that_leaves_it_time_to_move() {
+    for (timeout_ms, tolerance_us, expected_ms) in [
+        (6_000, 10_000_000, 4_500),
+        (10_000, 10_000_000, 4_500),
+        (18_000, 10_000_000, 6_000),
+        (30_000, 10_000_000, 10_000),
+        (90_000, 10_000_000, 10_000),
+        (90_000, 20_000_000, 20_000),
+        (90_000, 1_000_000, 4_500),
+    ] {
+        let timing = LeaseTiming { tolerance_us, ..USUAL };
+        let (_, mut follower, _) = renewed(timeout_ms, timing);
+        assert_eq!(wait_for_release_ms(&mut follower, timing), expected_ms, "{timeout_ms} ms");
+    }
+}
+
+#[test]
+fn tolerance_does_not_delay_the_rejection_of_new_sessions() {
+    let (_, mut follower, client) = renewed(30_000, USUAL);
+    follower.now_us += 4_500_000;
+    assert!(responds(&mut follower, client));
+    assert!(follower.front.read_only());
+}
+
+#[test]
+fn pause_does_not_count_against_a_session_until_the_tolerance_ends() {
+    for (paused_us, expected_ms) in [(5_000_000, 4_500), (8_000_000, 2_000)] {
+        let (_, mut follower, client) = renewed(12_000, USUAL);
+        follower.now_us += paused_us;
+        assert!(responds(&mut follower, client), "the input may be read before the first tick");
+        follower.front.check_leases(follower.now_us, USUAL, paused_us);
+        assert_eq!(wait_for_release_ms(&mut follower, USUAL), expected_ms);
+    }
+}
+
+#[test]
+fn pause_before_a_renewal_does_not_lengthen_that_renewal() {
+    for is_grant_read_first in [false, true] {
+        let (mut leader, mut follower, _) = renewed(12_000, USUAL);
+        let grant = report(&mut follower, &mut leader);
+        follower.now_us += 3_000_000;
+        if is_grant_read_first {
+            renew(&mut follower, &grant);
+            follower.front.check_leases(follower.now_us, USUAL, 3_000_000);
+        } else {
+            follower.front.check_leases(follower.now_us, USUAL, 3_000_000);
+            renew(&mut follower, &grant);
+        }
+        assert_eq!(wait_for_release_ms(&mut follower, USUAL), 4_500);
     }
 }
 
 /// The follower is paused while a grant is on its way. After the pause, it reads the grant before its client sockets.
 #[test]
 fn grant_that_waited_for_longer_than_a_lease_renews_nothing() {
-    let (mut leader, mut follower, client) = leased(40_000);
-    follower.front.check_leases(follower.now_us, 2_500_000);
+    let (mut leader, mut follower, client) = renewed(40_000, USUAL);
     let grant = report(&mut follower, &mut leader);
-    renew(&mut follower, &grant);
-    let grant = report(&mut follower, &mut leader);
-    assert!(!follower.front.have_all_leases_ended(follower.now_us + 4_499_999));
-    follower.now_us += 4_500_000;
+    assert!(!follower.front.have_all_leases_ended(follower.now_us + 9_999_999));
+    follower.now_us += 10_000_000;
     assert_eq!(follower.front.renew_leases(&grant, follower.now_us), Ok(false));
     assert!(follower.front.have_all_leases_ended(follower.now_us));
     assert!(!responds(&mut follower, client));

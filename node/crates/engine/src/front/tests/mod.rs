@@ -40,7 +40,7 @@ use std::collections::BTreeMap;
 
 use super::connection::handshake::PASSWORD_BYTES;
 use super::limits::APPLY_STEPS_MAX;
-use super::{Action, Config, Cursor, DigestAlgorithm, Front};
+use super::{Action, Config, Cursor, DigestAlgorithm, Front, LeaseTiming};
 use crate::error::ErrorCode;
 use crate::jute::{Reader, Writer};
 use crate::ops;
@@ -145,7 +145,7 @@ impl Node {
         for _ in 0..count {
             self.now_us += 100_000;
             self.front.tick(self.now_us);
-            self.front.check_leases(self.now_us, 0);
+            self.front.check_leases(self.now_us, LeaseTiming::default(), 0);
         }
     }
 
@@ -154,7 +154,7 @@ impl Node {
         let report = self.front.take_touches(self.now_us);
         let grant = self.front.merge_touches(&report, self.now_us).unwrap_or_default();
         assert_eq!(self.front.renew_leases(&grant, self.now_us), Ok(true));
-        self.front.check_leases(self.now_us, 0);
+        self.front.check_leases(self.now_us, LeaseTiming::default(), 0);
     }
 
     fn apply(&mut self, payload: &[u8]) -> BTreeMap<u64, Vec<u8>> {
