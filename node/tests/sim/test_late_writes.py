@@ -126,5 +126,5 @@ def test_echoed_grants_keep_the_links_of_a_healthy_ensemble_open() -> None:
     world.calming = True
     world.start_load(timeout_ms=30_000, interval_us=200_000, value_bytes=10)
     before = count_links(world.current_leader)
-    world.wait(OUTAGE_US / SECOND_US)
+    world.wait(3 * LEADER_PATIENCE_US / SECOND_US)
     assert count_links(world.current_leader) == before
