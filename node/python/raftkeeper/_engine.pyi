@@ -569,11 +569,14 @@ class Engine:
         """
 
     # SASL authentication (requires `sasl_enabled`)
-    def take_sasl_events(self) -> list[tuple[int, str | None]]:
-        """Return (conn, remote address) for each new SASL token, and (conn, None) for each abandoned exchange."""
+    def take_sasl_events(self) -> list[int]:
+        """Return the connections that have closed during an exchange since the last call.
 
-    def take_sasl_token(self, conn: int) -> bytes | None:
-        """Return the client's pending token, or None if the connection has closed.
+        The caller must then call `take_sasl_token` until it returns None.
+        """
+
+    def take_sasl_token(self) -> tuple[int, bytes] | None:
+        """Return the token that is to be verified next as (conn, token), or None if none is waiting.
 
         Later requests on the connection wait for the SASL response.
         """

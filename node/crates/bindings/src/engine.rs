@@ -403,12 +403,12 @@ impl Engine {
 
     // SASL authentication
 
-    fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
+    fn take_sasl_events(&mut self) -> Vec<u64> {
         self.with(Front::take_sasl_events)
     }
 
-    fn take_sasl_token<'py>(&mut self, py: Python<'py>, conn: u64) -> Option<Bound<'py, PyBytes>> {
-        self.with(|front| front.take_sasl_token(conn)).map(|token| PyBytes::new(py, &token))
+    fn take_sasl_token<'py>(&mut self, py: Python<'py>) -> Option<(u64, Bound<'py, PyBytes>)> {
+        self.with(Front::take_sasl_token).map(|(conn, token)| (conn, PyBytes::new(py, &token)))
     }
 
     #[pyo3(signature = (conn, token, now_us, *, name = None, is_super = false))]

@@ -10,7 +10,6 @@ in flight. An access waits briefly for it, and otherwise gets the previous value
 
 import asyncio
 import ssl
-import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
@@ -67,8 +66,6 @@ class ReloadingFiles(Generic[T]):
         """The state of the files at the last attempt to load them."""
         self._retry_at_s = 0.0
         self._check: _Check[T] | None = None
-        self._lock = threading.RLock()
-        """Guards the state against the SASL thread. The thread that reads the files does not take it."""
         self.value = load()
         """The value from the latest valid files."""
         self.error = ""
@@ -107,13 +104,12 @@ class ReloadingFiles(Generic[T]):
 
     def _start_check(self) -> _Check[T]:
         """Return the check in flight, starting one if there is none."""
-        with self._lock:
-            if self._check is None:
-                now_s = time.monotonic()
-                is_retry_due = bool(self.error) and now_s >= self._retry_at_s
-                work = partial(self._load_if_changed, None if is_retry_due else self._fingerprint)
-                self._check = _Check(start_in_daemon_thread("files", work), now_s)
-            return self._check
+        if self._check is None:
+            now_s = time.monotonic()
+            is_retry_due = bool(self.error) and now_s >= self._retry_at_s
+            work = partial(self._load_if_changed, None if is_retry_due else self._fingerprint)
+            self._check = _Check(start_in_daemon_thread("files", work), now_s)
+        return self._check
 
     def _wait_for(self, check: _Check[T]) -> bool:
         """Wait for a check, apply its result, and return whether it has finished."""
@@ -138,18 +134,17 @@ class ReloadingFiles(Generic[T]):
 
     def _finish(self, check: _Check[T]) -> bool:
         """Apply the result of a check unless that has been done, and return whether the check has finished."""
-        with self._lock:
-            if not check.result.done():
-                return False
-            if self._check is check:
-                self._check = None
-                try:
-                    change = check.result.result()
-                except OSError as error:  # no thread could be started
-                    change = _Change(self._fingerprint, error=describe_unusable(error, self._paths))
-                if change is not None:
-                    self._apply(change)
-            return True
+        if not check.result.done():
+            return False
+        if self._check is check:
+            self._check = None
+            try:
+                change = check.result.result()
+            except OSError as error:  # no thread could be started
+                change = _Change(self._fingerprint, error=describe_unusable(error, self._paths))
+            if change is not None:
+                self._apply(change)
+        return True
 
     def _apply(self, change: _Change[T]) -> None:
         self._fingerprint = change.fingerprint
@@ -163,13 +158,12 @@ class ReloadingFiles(Generic[T]):
         self.on_change()
 
     def _report_hang(self, check: _Check[T]) -> None:
-        with self._lock:
-            if not check.result.done():
-                files = ", ".join(map(str, self._paths))
-                self._on_failure(
-                    f"cannot read {files}: no response within {limits.FILES_HUNG_S:g} s; "
-                    "check the file system"
-                )
+        if not check.result.done():
+            files = ", ".join(map(str, self._paths))
+            self._on_failure(
+                f"cannot read {files}: no response within {limits.FILES_HUNG_S:g} s; "
+                "check the file system"
+            )
 
     def _on_failure(self, reason: str) -> None:
         # The cause may go away without any change to the files, as EMFILE does. Pace the retries, because anyone who

@@ -276,20 +276,21 @@ impl Front {
         }
     }
 
-    /// Returns whether `take_sasl_events` has any events.
-    pub fn wants_sasl_events(&self) -> bool {
+    /// Returns whether a SASL token has arrived or an exchange has been aborted since the last call to
+    /// `take_sasl_events`.
+    pub const fn wants_sasl_events(&self) -> bool {
         self.auth.wants_sasl_events()
     }
 
-    /// Returns the SASL events since the last call, as (connection ID, remote address). The address is `Some` if
-    /// the client has sent a new token, and `None` if the connection closed during the exchange.
-    pub fn take_sasl_events(&mut self) -> Vec<(u64, Option<String>)> {
-        self.auth.take_sasl_events(&self.connections)
+    /// Returns the connections that have closed during a SASL exchange since the last call. The caller must then call
+    /// `take_sasl_token` until it returns `None`.
+    pub fn take_sasl_events(&mut self) -> Vec<u64> {
+        self.auth.take_sasl_events()
     }
 
-    /// Takes a connection's pending SASL token. Returns `None` if the connection has closed.
-    pub fn take_sasl_token(&mut self, id: u64) -> Option<Box<[u8]>> {
-        self.auth.take_sasl_token(id)
+    /// Takes the SASL token that is to be verified next, with its connection.
+    pub fn take_sasl_token(&mut self) -> Option<(u64, Box<[u8]>)> {
+        self.auth.take_sasl_token()
     }
 
     /// Enables the audit log and sets the timestamp for subsequent audit lines. `user` is the user that this process

@@ -476,9 +476,10 @@ impl Front {
         }
         let Some(connection) = self.connections.get_mut(id) else { return };
         connection.state = State::AwaitingDriver;
+        let address = self.config.hash_address(&connection.address);
         let kind = PendingKind::Driver;
         self.connections.enqueue(id, PendingRequest { xid, op: ops::SASL, start_us: now_us, kind });
-        self.auth.submit_sasl_token(id, token);
+        self.auth.submit_sasl_token(id, address, token);
     }
 
     /// Applies the result of verifying a connection's latest SASL token, and sends the response to the client.

@@ -8,6 +8,9 @@ pub const AUTH_IDS_MAX: usize = 64;
 pub const AUTH_BYTES_MAX: usize = 4096;
 /// Maximum size of a SASL token. Kerberos tickets from Active Directory can reach 65,535 bytes.
 pub const SASL_TOKEN_BYTES_MAX: usize = 64 * 1024;
+/// The number of SASL tokens that a login may send for one wait in the queue. DIGEST-MD5 needs two, and Kerberos three.
+/// An exchange that goes on waits again, so that it cannot keep other clients from starting theirs.
+pub const SASL_TOKENS_PER_TURN: usize = 3;
 /// Maximum total size of a connection's identities, including a certificate subject. This fits about a hundred
 /// typical identities. Identities must stay small, because they are replicated with the connection's writes and
 /// copied into every ACL that uses the `auth` scheme.

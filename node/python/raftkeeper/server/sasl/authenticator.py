@@ -1,16 +1,14 @@
 """Runs SASL exchanges: takes client tokens from the engine, verifies them and returns the responses.
 
-Mechanisms run in a daemon thread, because Kerberos reads files and must not block the event
-loop. A connection sends its next token only after the previous response, so no further ordering is
-needed.
+DIGEST-MD5 computes a few hashes, so it runs on the event loop. Kerberos reads files, so it runs in a daemon thread
+(ADR 38). A connection sends its next token only after the previous response, so no further ordering is needed.
 
-The thread verifies one token at a time, chosen by the scheduler. Other tokens stay in the engine, where
-they count against the client memory budget and are freed when their connection closes.
+One token is verified at a time, and the engine chooses which (`front/auth/sasl.rs`). Other tokens stay in the engine,
+where they count against the client memory budget and are freed when their connection closes.
 """
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -18,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from raftkeeper._engine import Engine
 from raftkeeper.daemon_threads import run_in_daemon_thread
 from raftkeeper.protocol.sasl import AuthenticationFailed
+from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.node_error import NodeError
@@ -65,11 +64,25 @@ def open_mechanisms(auth: "Auth") -> Mechanisms:
     return Mechanisms(password, kerberos)
 
 
-@dataclass(slots=True)
-class _PendingAuth:
-    exchange: Exchange | None = None
-    """The state of the exchange. Only the SASL thread accesses it."""
-    cancel: Cancel | None = None
+class _Login:
+    """One client's login. Its first token selects the mechanism: DIGEST-MD5 sends none, and Kerberos a ticket."""
+
+    def __init__(self, mechanisms: Mechanisms, first_token: bytes) -> None:
+        self.is_kerberos = bool(first_token)
+        self._mechanism = mechanisms.kerberos if self.is_kerberos else mechanisms.password
+        self._exchange: Exchange | None = None
+
+    def verify(self, token: bytes) -> StepResult:
+        """Process one token, or raise AuthenticationFailed. For Kerberos, this may block."""
+        if self._mechanism is None:
+            missing = "auth.kerberos_keytab" if self.is_kerberos else "auth.sasl_users_file"
+            kind = "Kerberos" if self.is_kerberos else "DIGEST-MD5"
+            raise AuthenticationFailed(
+                f"client requested {kind} authentication, but {missing} is not set"
+            )
+        if self._exchange is None:
+            self._exchange = self._mechanism.begin()
+        return self._exchange.step(token)
 
 
 class SaslAuthenticator:
@@ -92,77 +105,77 @@ class SaslAuthenticator:
         self._scheduler = scheduler
         self._super_user = super_user
         self._on_work = on_work
-        self._step: asyncio.Future[StepResult] | None = None
-        """The latest verification. The scheduler's lane is paused until it ends."""
-        self._open: dict[int, _PendingAuth] = {}
-        """Exchanges in progress, by connection."""
+        self._cancel_turn: Cancel | None = None
+        """Cancels the turn that waits in the scheduler, if there is one."""
+        self._in_thread: asyncio.Future[StepResult] | None = None
+        """The latest verification of a Kerberos token. The scheduler's lane is paused until it ends."""
+        self._logins: dict[int, _Login] = {}
+        """The logins in progress, by connection."""
 
     def take_events(self) -> None:
-        """Schedule new tokens for verification, and discard the exchanges of closed connections."""
-        for conn, address in self._engine.take_sasl_events():
-            if address is None:
-                self._discard(conn)
-            else:
-                pending = self._open.setdefault(conn, _PendingAuth())
-                step = partial(self._start_step, conn, pending)
-                pending.cancel = self._scheduler.submit(Lane.SASL, address, step)
+        """Discard the logins of closed connections, and schedule the verification of new tokens."""
+        for conn in self._engine.take_sasl_events():
+            self._logins.pop(conn, None)
+        self._request_turn()
 
     def close(self) -> None:
-        """Discard all exchanges in progress, without waiting for a keytab that may hang."""
-        for conn in tuple(self._open):
-            self._discard(conn)
-        if self._step is not None:
-            self._step.cancel()
+        """Stop verifying tokens, without waiting for a keytab that may hang."""
+        if self._cancel_turn is not None:
+            self._cancel_turn()
+        if self._in_thread is not None:
+            self._in_thread.cancel()
 
-    # Methods that run on the worker thread
+    def _request_turn(self) -> None:
+        if self._cancel_turn is None:
+            # The engine takes the addresses in turn, so the scheduler need not know them.
+            self._cancel_turn = self._scheduler.submit(Lane.SASL, "", self._run_turn)
 
-    def _verify(self, pending: _PendingAuth, token: bytes) -> StepResult:
-        """Process one token, or raise AuthenticationFailed."""
-        if pending.exchange is None:
-            pending.exchange = self._begin(token)
-        return pending.exchange.step(token)
+    def _run_turn(self) -> None:
+        """Verify tokens for one slice of the scheduler.
 
-    def _begin(self, token: bytes) -> Exchange:
-        """Select the mechanism from the first token, which is empty for DIGEST-MD5 and a ticket for Kerberos."""
-        mechanism = self._mechanisms.kerberos if token else self._mechanisms.password
-        if mechanism is None:
-            missing = "auth.kerberos_keytab" if token else "auth.sasl_users_file"
-            kind = "Kerberos" if token else "DIGEST-MD5"
-            raise AuthenticationFailed(
-                f"client requested {kind} authentication, but {missing} is not set"
-            )
-        return mechanism.begin()
-
-    # Methods that run on the event loop
-
-    def _start_step(self, conn: int, pending: _PendingAuth) -> None:
-        token = self._engine.take_sasl_token(conn)
-        if token is not None:
-            self._scheduler.pause(Lane.SASL)
-            self._step = run_in_daemon_thread("sasl", partial(self._verify, pending, token))
-            self._step.add_done_callback(partial(self._respond, conn))
-
-    def _discard(self, conn: int) -> None:
-        pending = self._open.pop(conn, None)
-        if pending is not None and pending.cancel is not None:
-            pending.cancel()
-
-    def _respond(self, conn: int, future: "asyncio.Future[StepResult]") -> None:
-        self._scheduler.resume(Lane.SASL)
-        if future.cancelled():
-            return
-        now_us = self._clock.now_us()
-        error = future.exception()
-        if error is not None or future.result().name is not None:
-            self._discard(conn)
-        if error is None:
-            token, name = future.result()
-            is_super = bool(name) and name == self._super_user
-            self._engine.send_sasl_response(conn, token, now_us, name=name, is_super=is_super)
-        else:
-            self._engine.fail_sasl(conn, now_us)
-            if not isinstance(error, AuthenticationFailed):
-                log.critical("sasl.internal_error", exc_info=error)
+        A busy event loop has few iterations per second, so one token per iteration would be far below the full rate.
+        """
+        self._cancel_turn = None
+        ends_us = self._clock.now_us() + limits.REMOTE_SLICE_US
+        while (taken := self._engine.take_sasl_token()) is not None:
+            conn, token = taken
+            if conn not in self._logins:
+                self._logins[conn] = _Login(self._mechanisms, token)
+            login = self._logins[conn]
+            if login.is_kerberos:
+                self._verify_in_thread(conn, partial(login.verify, token))
             else:
-                log.warning("sasl.auth_failed", reason=str(error))
+                self._respond(conn, partial(login.verify, token))
+            if login.is_kerberos or self._clock.now_us() >= ends_us:
+                self._request_turn()
+                break
         self._on_work()
+
+    def _verify_in_thread(self, conn: int, verify: Callable[[], StepResult]) -> None:
+        def on_done(result: asyncio.Future[StepResult]) -> None:
+            self._scheduler.resume(Lane.SASL)
+            if not result.cancelled():
+                self._respond(conn, result.result)
+                self._on_work()
+
+        self._scheduler.pause(Lane.SASL)
+        self._in_thread = run_in_daemon_thread("sasl", verify)
+        self._in_thread.add_done_callback(on_done)
+
+    def _respond(self, conn: int, verify: Callable[[], StepResult]) -> None:
+        """Send the client the result of `verify`, or a failure if it raises an exception."""
+        try:
+            token, name = verify()
+        except AuthenticationFailed as error:
+            log.warning("sasl.auth_failed", reason=str(error))
+        except Exception as error:  # a bug in a mechanism must fail only this login
+            log.critical("sasl.internal_error", exc_info=error)
+        else:
+            if name is not None:
+                self._logins.pop(conn, None)
+            is_super = bool(name) and name == self._super_user
+            now_us = self._clock.now_us()
+            self._engine.send_sasl_response(conn, token, now_us, name=name, is_super=is_super)
+            return
+        self._logins.pop(conn, None)
+        self._engine.fail_sasl(conn, self._clock.now_us())

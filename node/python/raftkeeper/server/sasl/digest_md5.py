@@ -32,10 +32,12 @@ class PasswordMechanism:
 
     def begin(self) -> "PasswordExchange":
         """Start an exchange."""
-        # Look the password up when the client responds, which it can delay until after a revocation.
-        return PasswordExchange(
-            lambda user: self._users.newest().get(user), secrets.token_urlsafe(NONCE_BYTES)
-        )
+        return PasswordExchange(self._password_of, secrets.token_urlsafe(NONCE_BYTES))
+
+    def _password_of(self, user: str) -> str | None:
+        """Look a password up when the client responds, which it can delay until after a revocation."""
+        # `watch_files` keeps the value current. Checking the file for each login would cost a thread each.
+        return self._users.value.get(user)
 
 
 class PasswordExchange:

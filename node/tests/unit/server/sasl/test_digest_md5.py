@@ -1,11 +1,13 @@
 """Tests of the server side of SASL DIGEST-MD5."""
 
 import re
+import threading
 from pathlib import Path
 
 import pytest
 
 from raftkeeper.protocol.sasl import AuthenticationFailed, parse_fields, prove
+from raftkeeper.server.reloading_files import watched
 from raftkeeper.server.sasl.digest_md5 import PasswordExchange, PasswordMechanism, read_users
 
 USERS = {"chris": "secret", "zoë": "œuf"}
@@ -105,8 +107,17 @@ def test_password_that_is_changed_during_an_exchange_is_rejected(tmp_path: Path)
     server = PasswordMechanism(users).begin()
     response = client_response(server, "chris", "leaked")
     users.write_text("chris:replacement\n")
+    watched["auth.sasl_users_file"].newest()  # as the periodic check does
     with pytest.raises(AuthenticationFailed, match="wrong password"):
         server.step(response)
+
+
+def test_login_starts_no_thread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    users = tmp_path / "users"
+    users.write_text("chris:secret\n")
+    server = PasswordMechanism(users).begin()
+    monkeypatch.delattr(threading, "Thread")
+    assert server.step(client_response(server, "chris", "secret")).name == "chris"
 
 
 def test_oversized_response_is_rejected_before_parsing() -> None:

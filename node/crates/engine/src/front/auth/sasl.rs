@@ -4,16 +4,20 @@
 //! The engine treats tokens as opaque. While the driver verifies a token, the connection accepts no further
 //! requests, so all later requests run with the new identity. Like any other identity, a SASL identity is
 //! replicated with each write, so all members make the same ACL decisions.
+//!
+//! A login waits only with its first token, in a `LoginQueue`. Its later tokens go before all first tokens, so an
+//! overloaded member finishes the logins that it has started.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::sets::{is_within_size_limit, super_id};
 use super::{Authenticator, own_ids};
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
+use crate::fairness::LoginQueue;
 use crate::front::config::Config;
 use crate::front::connection::{Connection, Connections, SaslResponse};
-use crate::front::limits::AUTH_IDS_MAX;
+use crate::front::limits::{AUTH_IDS_MAX, SASL_TOKENS_PER_TURN};
 
 const SCHEME: &str = "sasl";
 
@@ -38,46 +42,67 @@ pub enum SaslStep {
 /// freed if the connection closes first.
 #[derive(Debug, Default)]
 pub struct SaslExchanges {
-    /// The SASL exchanges in progress by connection, each with the token that is waiting to be verified.
-    open: BTreeMap<u64, Option<Box<[u8]>>>,
-    /// Connections that have sent a SASL token or have closed since the last call to `take_sasl_events`.
-    changed: BTreeSet<u64>,
+    open: BTreeMap<u64, Exchange>,
+    /// The connections whose first token is waiting, by the hash of their address.
+    starting: LoginQueue<u64>,
+    /// The connections whose later token is waiting.
+    continuing: LoginQueue<u64>,
+    /// The connections that have closed during an exchange since the last call to `take_sasl_events`.
+    closed: Vec<u64>,
+    /// Whether a token has arrived since that call.
+    has_new_token: bool,
+}
+
+#[derive(Debug, Default)]
+struct Exchange {
+    /// The token that is waiting to be verified.
+    token: Option<Box<[u8]>>,
+    tokens_taken: usize,
 }
 
 impl Authenticator {
-    /// Stores a client's SASL token until the server collects it for verification.
-    pub fn submit_sasl_token(&mut self, id: u64, token: &[u8]) {
-        self.exchanges.open.insert(id, Some(token.into()));
-        self.exchanges.changed.insert(id);
+    /// Stores a client's SASL token until the server collects it for verification. `address` is the hash of the
+    /// client's address.
+    pub fn submit_sasl_token(&mut self, id: u64, address: u64, token: &[u8]) {
+        let exchanges = &mut self.exchanges;
+        let exchange = exchanges.open.entry(id).or_default();
+        exchange.token = Some(token.into());
+        if exchange.tokens_taken.is_multiple_of(SASL_TOKENS_PER_TURN) {
+            exchanges.starting.push(address, id);
+        } else {
+            exchanges.continuing.push(address, id);
+        }
+        exchanges.has_new_token = true;
     }
 
     /// Aborts any SASL exchange in progress on a connection that is closing.
     pub fn abort_sasl(&mut self, id: u64) {
         if self.exchanges.open.remove(&id).is_some() {
-            self.exchanges.changed.insert(id);
+            self.exchanges.starting.remove(id);
+            self.exchanges.continuing.remove(id);
+            self.exchanges.closed.push(id);
         }
     }
 
-    /// Returns whether `take_sasl_events` has any events.
-    pub fn wants_sasl_events(&self) -> bool {
-        !self.exchanges.changed.is_empty()
+    /// Returns whether a token has arrived or an exchange has been aborted since the last call to `take_sasl_events`.
+    pub const fn wants_sasl_events(&self) -> bool {
+        self.exchanges.has_new_token || !self.exchanges.closed.is_empty()
     }
 
-    /// Returns the SASL events since the last call, as (connection ID, remote address). The address is `Some` if
-    /// the client has sent a new token, and `None` if the connection closed during the exchange.
-    pub fn take_sasl_events(&mut self, connections: &Connections) -> Vec<(u64, Option<String>)> {
-        let changed = core::mem::take(&mut self.exchanges.changed);
-        let address = |id| {
-            self.exchanges.open.get(&id)?;
-            Some(connections.get(id)?.address.to_string())
-        };
-        changed.into_iter().map(|id| (id, address(id))).collect()
+    /// Returns the connections that have closed during an exchange since the last call. The caller must then call
+    /// `take_sasl_token` until it returns `None`.
+    pub fn take_sasl_events(&mut self) -> Vec<u64> {
+        self.exchanges.has_new_token = false;
+        core::mem::take(&mut self.exchanges.closed)
     }
 
-    /// Takes a connection's pending SASL token. Returns `None` if there is none, for example because the connection has
-    /// closed.
-    pub fn take_sasl_token(&mut self, id: u64) -> Option<Box<[u8]>> {
-        self.exchanges.open.get_mut(&id)?.take()
+    /// Takes the token that is to be verified next, with its connection.
+    pub fn take_sasl_token(&mut self) -> Option<(u64, Box<[u8]>)> {
+        let exchanges = &mut self.exchanges;
+        let id = exchanges.continuing.pop().or_else(|| exchanges.starting.pop())?;
+        let exchange = exchanges.open.get_mut(&id)?;
+        exchange.tokens_taken += 1;
+        Some((id, exchange.token.take()?))
     }
 
     /// Applies the result of verifying a SASL token, and returns the response for the client.

@@ -1,7 +1,7 @@
 //! Tests for SASL authentication. Tokens are not actually verified: each test injects the verification result.
 
 use super::super::SaslStep;
-use super::super::limits::SASL_TOKEN_BYTES_MAX;
+use super::super::limits::{SASL_TOKEN_BYTES_MAX, SASL_TOKENS_PER_TURN};
 use super::*;
 
 fn open() -> Node {
@@ -22,6 +22,14 @@ fn done(name: &str, is_super: bool) -> SaslStep {
     SaslStep::Done { name: name.into(), is_super, token: Some(b"end".as_slice().into()) }
 }
 
+/// Takes the next token, responds with a challenge, and returns the connection.
+fn next_login(node: &mut Node) -> Option<u64> {
+    let (conn, _) = node.front.take_sasl_token()?;
+    node.front.send_sasl_response(conn, SaslStep::Challenge(Box::default()), node.now_us);
+    node.written();
+    Some(conn)
+}
+
 #[test]
 fn requests_after_sasl_authentication_use_the_new_identity() {
     let mut node = open();
@@ -29,7 +37,7 @@ fn requests_after_sasl_authentication_use_the_new_identity() {
     let mine = create_with(2, "/mine", b"x", 0, (31, "auth", ""));
     assert_eq!(node.feed(client.conn, &[sasl(1, b"hello"), mine, get(3, "/mine")].concat()), []);
     assert!(node.front.wants_sasl_events() && !node.front.wants_batch());
-    assert_eq!(node.front.take_sasl_token(client.conn), Some(b"hello"[..].into()));
+    assert_eq!(node.front.take_sasl_token(), Some((client.conn, b"hello"[..].into())));
     node.front.send_sasl_response(client.conn, done("bob", false), node.now_us);
     let responses = replies(&node.written()[&client.conn]);
     assert_eq!(statuses(&responses), [(1, OK)]);
@@ -139,7 +147,7 @@ fn oversized_sasl_token_closes_the_connection_without_being_queued() {
     let (largest, oversized) = (node.client().conn, node.client().conn);
     node.feed(largest, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX]));
     node.feed(oversized, &sasl(1, &vec![1; SASL_TOKEN_BYTES_MAX + 1]));
-    assert!(matches!(node.front.take_sasl_events()[..], [(id, Some(_))] if id == largest));
+    assert_eq!([(); 2].map(|()| next_login(&mut node)), [Some(largest), None]);
     assert!(node.actions().contains(&(oversized, Action::Close)));
 }
 
@@ -156,8 +164,51 @@ fn closing_a_connection_frees_its_queued_sasl_token() {
     node.front.take_sasl_events();
     node.front.disconnect(left);
     node.front.close(evicted, Action::Abort, "evicted");
-    assert_eq!(node.front.take_sasl_events(), [(left, None), (evicted, None)]);
-    assert_eq!([left, evicted].map(|conn| node.front.take_sasl_token(conn)), [None, None]);
+    assert_eq!(node.front.take_sasl_events(), [left, evicted]);
+    assert_eq!(node.front.take_sasl_token(), None);
     node.front.disconnect(evicted);
     assert!(node.front.admission().used_bytes() < 50_000);
+}
+
+#[test]
+fn login_in_progress_goes_first_until_it_has_used_its_turn() {
+    let mut node = open();
+    let started = node.client().conn;
+    node.feed(started, &sasl(1, b""));
+    assert_eq!(next_login(&mut node), Some(started));
+    for taken in 1..=SASL_TOKENS_PER_TURN {
+        let newer = node.client().conn;
+        node.feed(started, &sasl(1, b"more"));
+        node.feed(newer, &sasl(1, b""));
+        let expected = if taken < SASL_TOKENS_PER_TURN { started } else { newer };
+        assert_eq!(next_login(&mut node), Some(expected));
+    }
+}
+
+#[test]
+fn closed_connections_do_not_hide_the_tokens_of_others() {
+    let mut node = open();
+    let [waiting, starting, continuing] = [(); 3].map(|()| node.client().conn);
+    node.feed(continuing, &sasl(1, b""));
+    next_login(&mut node);
+    for conn in [waiting, starting, continuing] {
+        node.feed(conn, &sasl(2, b""));
+    }
+    node.front.disconnect(starting);
+    node.front.disconnect(continuing);
+    assert_eq!([(); 2].map(|()| next_login(&mut node)), [Some(waiting), None]);
+}
+
+#[test]
+fn sasl_logins_of_different_addresses_take_turns() {
+    let mut node = open();
+    let conns = ["10.0.0.1", "10.0.0.2", "10.0.0.2", "10.0.0.2"].map(|address| {
+        let conn = node.front.connect(address, node.now_us);
+        node.feed_raw(conn, &connect_request(0, [0; 16], 10_000));
+        let entry = node.front.take_entry(1).unwrap_or_default();
+        node.apply(&entry);
+        node.feed(conn, &sasl(1, b""));
+        conn
+    });
+    assert_eq!(conns.map(|_| next_login(&mut node)), [3, 0, 2, 1].map(|at| Some(conns[at])));
 }
