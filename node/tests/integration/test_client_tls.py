@@ -240,6 +240,9 @@ def test_stalled_handshakes_do_not_block_other_clients(
             stack.enter_context(socket.create_connection(address, 30, ("127.0.0.2", 0))).sendall(
                 sent
             )
+        if takes_slots:
+            # The newest socket goes first, so a client that came now could get a slot before they are all taken.
+            wait_until(lambda: node.metric("raftkeeper_connection_slots_evicted_total"))
         late = socket.create_connection(address, 30)
         with node.authority.client_context().wrap_socket(
             late, server_hostname="localhost"

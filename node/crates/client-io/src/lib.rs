@@ -9,7 +9,8 @@
 //! ```
 //!
 //! A read is served entirely by the thread that owns its socket. Writes accumulate in the engine, and the event loop is
-//! woken once per batch. `shared_engine.rs` explains how responses stay in order.
+//! woken once per batch. `shared_engine.rs` explains how responses stay in order, and `handshake_slots.rs` how a
+//! reconnect storm is admitted.
 //!
 //! This crate has no `unsafe` code, and makes no system calls while it holds the lock.
 

@@ -43,6 +43,9 @@ pub const ROUND_FULL_TURNS: usize = 3;
 /// Maximum connections accepted per iteration of the poll loop, so that a reconnect storm does not starve existing
 /// clients.
 pub const ACCEPTS_MAX: usize = 64;
+/// While events or new connections are waiting, a TLS handshake starts once in this many iterations of the poll loop.
+/// A thread then handles 256 events per signature, and handshakes still get about a third of its time.
+pub const BUSY_TURNS_PER_HANDSHAKE: u32 = 4;
 
 // Socket timeouts and buffer sizes
 

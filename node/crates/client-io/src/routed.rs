@@ -68,12 +68,13 @@ pub enum Broadcast {
 /// A request from an I/O thread to the engine.
 pub enum Request {
     /// Register a new client connection, whose first bytes are `data`. If `must_reconnect` is set, the client may
-    /// only resume an existing session.
+    /// only resume an existing session. If `has_eof` is set, it has already closed its end.
     Connect {
         socket: u32,
         peer: SocketAddr,
         identity: Option<Identity>,
         must_reconnect: bool,
+        has_eof: bool,
         data: Vec<u8>,
     },
     /// Process a range of the thread's input buffer. An empty range resumes input that the engine buffered.
@@ -168,7 +169,7 @@ impl RoutedEngine {
             Request::Feed { socket, conn, data } => {
                 return self.feed(*socket, *conn, &input[data.clone()], now_us, mail);
             }
-            Request::Connect { socket, peer, identity, must_reconnect, data } => {
+            Request::Connect { socket, peer, identity, must_reconnect, has_eof, data } => {
                 if !self.is_admitting || !self.is_reading {
                     mail.push(Mail::NotServed { socket: *socket });
                     return 0;
@@ -179,6 +180,9 @@ impl RoutedEngine {
                 }
                 if *must_reconnect {
                     self.front.require_reconnect(conn);
+                }
+                if *has_eof {
+                    self.front.note_eof(conn);
                 }
                 mail.push(Mail::Connected { socket: *socket, conn });
                 return self.feed(*socket, conn, data, now_us, mail);

@@ -66,6 +66,28 @@ pub struct Common {
 }
 
 impl Common {
+    pub fn new(
+        settings: Settings,
+        tls: Option<TlsConfig>,
+        threads: usize,
+        clock: (Instant, i64),
+        notice_wakeup: Wakeup,
+    ) -> Self {
+        let limits =
+            ConnectionLimits::new(settings.connections_max, settings.connections_per_address_max)
+                .with_reserve(settings.reconnect_reserve);
+        Self {
+            settings,
+            metrics: Metrics::default(),
+            open: (0..threads).map(|_| AtomicUsize::new(0)).collect(),
+            limits: Mutex::new(limits),
+            tls: Mutex::new(tls),
+            notices: Notices::default(),
+            notice_wakeup,
+            clock,
+        }
+    }
+
     /// Returns the current time on the event loop's monotonic clock.
     pub fn now_us(&self) -> i64 {
         let (then, us) = self.clock;
@@ -126,19 +148,7 @@ impl Server {
         clock: (Instant, i64),
         wakeups: LoopWakeups,
     ) -> io::Result<Self> {
-        let limits =
-            ConnectionLimits::new(settings.connections_max, settings.connections_per_address_max)
-                .with_reserve(settings.reconnect_reserve);
-        let common = Arc::new(Common {
-            settings,
-            metrics: Metrics::default(),
-            open: (0..threads).map(|_| AtomicUsize::new(0)).collect(),
-            limits: Mutex::new(limits),
-            tls: Mutex::new(tls),
-            notices: Notices::default(),
-            notice_wakeup: wakeups.notices,
-            clock,
-        });
+        let common = Arc::new(Common::new(settings, tls, threads, clock, wakeups.notices));
         let polls = (0..threads).map(|_| Poll::new()).collect::<io::Result<Vec<_>>>()?;
         let wakers = polls.iter().map(waker_for).collect::<io::Result<Vec<_>>>()?;
         let mut acceptor = Some(Acceptor::new(polls[0].registry(), FIRST_PORT, listeners)?);
@@ -200,7 +210,7 @@ impl Server {
     }
 }
 
-fn waker_for(poll: &Poll) -> io::Result<Wakeup> {
+pub fn waker_for(poll: &Poll) -> io::Result<Wakeup> {
     let waker = Waker::new(poll.registry(), Token(WAKER_TOKEN))?;
     Ok(Box::new(move || {
         // Ignore the error: `wake` fails only if a wakeup is already pending.

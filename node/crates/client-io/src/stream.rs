@@ -147,6 +147,11 @@ impl Stream {
             return read_once(&mut self.socket, into, limit);
         };
         let mut input = read_once(&mut self.socket, encrypted, limit)?;
+        // The version is unknown until the `ClientHello` has been processed, which costs a signature. The poll event
+        // that reports a closed socket may still be waiting behind others, so ask the socket itself.
+        if input.bytes > 0 && tls.protocol_version().is_none() && has_ended(&self.socket) {
+            return Ok(Input { bytes: 0, is_drained: true, is_closed: true });
+        }
         let mut rest = &encrypted[..input.bytes];
         let received = mem::take(&mut input.bytes);
         while !rest.is_empty() && !input.is_closed {
@@ -201,6 +206,14 @@ fn read_once(socket: &mut TcpStream, into: &mut [u8], limit: usize) -> io::Resul
         }
         Err(error) if error.kind() == ErrorKind::Interrupted => Ok(Input::default()),
         Err(error) => Err(error),
+    }
+}
+
+/// Returns whether the peer has closed or reset the connection, and left no unread data.
+fn has_ended(socket: &TcpStream) -> bool {
+    match socket.peek(&mut [0]) {
+        Ok(count) => count == 0,
+        Err(error) => error.kind() == ErrorKind::ConnectionReset,
     }
 }
 

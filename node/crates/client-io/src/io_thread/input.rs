@@ -4,12 +4,15 @@ use std::mem;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::IoThread;
-use crate::connection::{FIRST_BYTES, Stage, is_command};
-use crate::limits::READ_BYTES_MAX;
+use crate::connection::{Connection, FIRST_BYTES, Stage, is_command};
+use crate::handshake_slots::Grant;
+use crate::limits::{EVENTS_MAX, READ_BYTES_MAX};
 use crate::notices::{CommandId, Notice};
 use crate::routed::{Identity, Reason, Request};
 use crate::stream::Input;
 use crate::tls::subject_of_client;
+
+const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
 
 impl IoThread {
     /// Reads once from each readable socket, until the input buffer is full.
@@ -96,28 +99,33 @@ impl IoThread {
             && !connection.stream.awaits_first_record(&mut self.encrypted)
         {
             connection.stage = Stage::Hello { is_queued: true };
-            let must_wait = self.handshakes.is_full();
+            let must_wait = self.handshakes.request(connection.ticket, connection.peer.ip());
             self.common.metrics.handshakes_queued.fetch_add(must_wait.into(), Relaxed);
-            self.handshakes.request(connection.ticket, connection.peer.ip());
-            self.start_handshakes();
         }
     }
 
-    /// Starts the TLS handshakes of waiting sockets, up to the limit on concurrent handshakes.
-    pub(super) fn start_handshakes(&mut self) {
-        while let Some(ticket) = self.handshakes.grant(self.now_us) {
-            let Some(&socket) = self.by_ticket.get(&ticket) else {
-                self.handshakes.release(ticket);
-                continue;
-            };
-            match (self.sockets[socket as usize].as_deref_mut(), self.common.accept_tls()) {
-                (Some(connection), Some(session)) => {
-                    connection.stream.start_tls(session);
-                    (connection.stage, connection.since_us) = (Stage::Handshake, self.now_us);
-                    self.read_again(socket);
-                }
-                _ => self.remove(socket, "cannot start a TLS session".into()),
+    /// Starts the TLS handshake of the next waiting socket, if `HandshakeSlots` allows it.
+    pub(super) fn start_handshake(&mut self) {
+        if !self.handshakes.can_grant(self.now_us) {
+            return;
+        }
+        let is_busy = self.acceptor.is_ready() || self.events.iter().count() >= EVENTS_MAX;
+        let Some(Grant { ticket, evicted }) = self.handshakes.grant(self.now_us, is_busy) else {
+            return;
+        };
+        if let Some(evicted) = evicted {
+            self.evict(evicted, LOST_HANDSHAKE_SLOT);
+        }
+        let Some(&socket) = self.by_ticket.get(&ticket) else {
+            return self.handshakes.release(ticket);
+        };
+        match (self.sockets[socket as usize].as_deref_mut(), self.common.accept_tls()) {
+            (Some(connection), Some(session)) => {
+                connection.stream.start_tls(session);
+                (connection.stage, connection.since_us) = (Stage::Handshake, self.now_us);
+                self.read_again(socket);
             }
+            _ => self.remove(socket, "cannot start a TLS session".into()),
         }
     }
 
@@ -152,8 +160,10 @@ impl IoThread {
         if !is_command(&word) {
             let (peer, identity) = (connection.peer, connection.identity.take());
             connection.stage = Stage::Connecting;
-            let must_reconnect = connection.must_reconnect;
-            self.requests.push(Request::Connect { socket, peer, identity, must_reconnect, data });
+            let Connection { must_reconnect, has_eof, .. } = *connection;
+            let connect =
+                Request::Connect { socket, peer, identity, must_reconnect, has_eof, data };
+            self.requests.push(connect);
             return;
         }
         self.commands = self.commands.wrapping_add(1);

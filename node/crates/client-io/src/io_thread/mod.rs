@@ -135,23 +135,28 @@ impl IoThread {
     /// Runs until the thread receives `Quit`.
     pub fn run(mut self) {
         while !self.has_quit {
-            self.wait_for_events();
-            self.accept();
-            self.read_sockets();
-            let mut requests = mem::take(&mut self.requests);
-            let mut round = Round::default();
-            loop {
-                self.use_engine(&mut requests, &mut round);
-                round.defer_continuations(&mut requests, &mut self.requests);
-                self.handle_mail();
-                self.write_to_sockets();
-                if requests.is_empty() {
-                    break;
-                }
-            }
-            self.sweep();
-            self.start_handshakes();
+            self.turn();
         }
+    }
+
+    /// Runs one iteration of the poll loop.
+    pub fn turn(&mut self) {
+        self.wait_for_events();
+        self.accept();
+        self.read_sockets();
+        let mut requests = mem::take(&mut self.requests);
+        let mut round = Round::default();
+        loop {
+            self.use_engine(&mut requests, &mut round);
+            round.defer_continuations(&mut requests, &mut self.requests);
+            self.handle_mail();
+            self.write_to_sockets();
+            if requests.is_empty() {
+                break;
+            }
+        }
+        self.sweep();
+        self.start_handshake();
     }
 
     fn wait_for_events(&mut self) {
@@ -159,7 +164,8 @@ impl IoThread {
             || !self.requests.is_empty()
             || !self.reports.is_empty()
             || self.needs_resume
-            || self.acceptor.is_ready();
+            || self.acceptor.is_ready()
+            || self.handshakes.can_grant(self.now_us);
         if self.engine.needs_loop_wakeup() {
             // New writes are waiting for the event loop. Poll for more input a few times before waking it, so that
             // writes arriving now join the same batch.

@@ -17,7 +17,6 @@ use crate::routed::{Broadcast, Reason, Request};
 
 pub const LOST_CONNECTION_SLOT: &str =
     "closed to admit another client because a connection limit was reached";
-const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
 
 impl IoThread {
     /// Registers a newly accepted socket with this thread.
@@ -298,17 +297,12 @@ impl IoThread {
         }
     }
 
-    /// Runs the periodic timeout check: closes timed-out sockets and evicts stalled TLS handshakes.
+    /// Runs the periodic timeout check: closes timed-out sockets.
     pub(super) fn sweep(&mut self) {
         if self.watched.is_empty() || self.now_us < self.sweep_at_us {
             return;
         }
         self.sweep_at_us = self.now_us + SWEEP_EVERY_US;
-        self.handshakes.remove_closed(|ticket| self.by_ticket.contains_key(&ticket));
-        while let Some(ticket) = self.handshakes.evict(self.now_us) {
-            self.evict(ticket, LOST_HANDSHAKE_SLOT);
-            self.start_handshakes();
-        }
         let mut watched = mem::take(&mut self.watched);
         // Remove duplicates: a reused socket number can appear twice in the list.
         watched.sort_unstable();

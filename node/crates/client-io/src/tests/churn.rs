@@ -22,7 +22,7 @@ const CLIENTS: usize = 8;
 const SHORT_CONNECTIONS: usize = 12;
 /// Requests per pipelined burst.
 const PIPELINED: i32 = 50;
-const NAME: &str = "node";
+pub const NAME: &str = "node";
 /// The znode that the short-lived connections write and all connections watch.
 const SHARED: &str = "/shared";
 
@@ -49,7 +49,7 @@ impl Endpoints {
     }
 }
 
-fn trust(authority: &TestCertificate) -> Arc<ClientConfig> {
+pub fn trust(authority: &TestCertificate) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     assert!(roots.add(authority.read()).is_ok());
     let config = ClientConfig::builder_with_provider(Arc::new(provider()));
@@ -58,7 +58,7 @@ fn trust(authority: &TestCertificate) -> Arc<ClientConfig> {
     Arc::new(config.with_root_certificates(roots).with_no_client_auth())
 }
 
-fn certificate(authority: &TestCertificate) -> TlsConfig {
+pub fn certificate(authority: &TestCertificate) -> TlsConfig {
     let (certificate, key) =
         authority.sign("/CN=node", Some(&format!("subjectAltName=DNS:{NAME}\n"))).pem();
     let config = TlsConfig::new(&certificate, &key, None, ClientAuth::None);

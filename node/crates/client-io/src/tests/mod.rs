@@ -7,4 +7,5 @@ mod node;
 pub mod openssl;
 mod ordering;
 mod sockets;
+mod storm;
 mod wire;

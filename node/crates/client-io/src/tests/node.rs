@@ -73,7 +73,16 @@ fn config() -> Config {
     }
 }
 
-fn listen() -> (TcpListener, SocketAddr) {
+pub fn serving_engine() -> (SharedEngine<RoutedEngine>, LoopKey) {
+    let mut front = Front::new(config());
+    let first = front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1, false);
+    assert_eq!(front.apply(1, &first, 1), Ok(true));
+    let mut front = RoutedEngine::new(front);
+    front.is_admitting = true;
+    SharedEngine::new(front)
+}
+
+pub fn listen() -> (TcpListener, SocketAddr) {
     let bound = TcpListener::bind("127.0.0.1:0").and_then(|listener| {
         let address = listener.local_addr()?;
         Ok((listener, address))
@@ -100,12 +109,7 @@ fn drive(engine: &SharedEngine<RoutedEngine>, mut key: LoopKey, tasks: &Receiver
 
 impl Node {
     pub fn start(threads: usize, bug: Option<Bug>, settings: Settings) -> Self {
-        let mut front = Front::new(config());
-        let first = front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1, false);
-        assert_eq!(front.apply(1, &first, 1), Ok(true));
-        let mut front = RoutedEngine::new(front);
-        front.is_admitting = true;
-        let (mut engine, key) = SharedEngine::new(front);
+        let (mut engine, key) = serving_engine();
         engine.bug = bug;
         let engine = Arc::new(engine);
         let (tasks, received) = channel();

@@ -75,12 +75,7 @@ impl Client {
 
     fn begin(transport: Box<dyn Transport>) -> io::Result<Self> {
         let mut client = Self(transport);
-        let mut request = Vec::new();
-        request.extend([0; 4 + 8]);
-        request.extend(30_000_i32.to_be_bytes());
-        request.extend([0; 8]);
-        put_buffer(&mut request, &[0; 16]);
-        client.send(&framed(&request))?;
+        client.send(&connect_request())?;
         client.read_frame()?;
         Ok(client)
     }
@@ -112,7 +107,17 @@ impl Client {
     }
 }
 
-fn open(address: SocketAddr) -> io::Result<TcpStream> {
+/// Encodes the handshake that requests a new session.
+pub fn connect_request() -> Vec<u8> {
+    let mut request = Vec::new();
+    request.extend([0; 4 + 8]);
+    request.extend(30_000_i32.to_be_bytes());
+    request.extend([0; 8]);
+    put_buffer(&mut request, &[0; 16]);
+    framed(&request)
+}
+
+pub fn open(address: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpStream::connect(address)?;
     socket.set_read_timeout(Some(DEADLINE))?;
     socket.set_nodelay(true)?;

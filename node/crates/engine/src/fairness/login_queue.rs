@@ -53,8 +53,8 @@ impl<A: Ord + Copy> LoginQueue<A> {
         self.nominate(address);
     }
 
-    /// Removes the connection whose turn it is, and returns it.
-    pub fn pop(&mut self) -> Option<u64> {
+    /// Removes the connection whose turn it is, and returns it with its address.
+    pub fn pop(&mut self) -> Option<(u64, A)> {
         if self.candidates.is_empty() || self.served.len() >= ROUND_TURNS_MAX {
             for address in core::mem::take(&mut self.served) {
                 self.nominate(address);
@@ -64,7 +64,7 @@ impl<A: Ord + Copy> LoginQueue<A> {
         let &(address, _) = self.places.get(&conn)?;
         self.served.insert(address);
         self.remove(conn);
-        Some(conn)
+        Some((conn, address))
     }
 
     /// Removes a connection, if it is waiting. Its address keeps its turn.
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     fn drain<A: Ord + Copy>(queue: &mut LoginQueue<A>) -> Vec<u64> {
-        core::iter::from_fn(|| queue.pop()).collect()
+        core::iter::from_fn(|| Some(queue.pop()?.0)).collect()
     }
 
     #[test]
@@ -125,7 +125,7 @@ mod tests {
             queue.push('b', conn);
             queue.pop()
         });
-        assert_eq!(started, [Some(1), Some(0)]);
+        assert_eq!(started, [Some((1, 'b')), Some((0, 'a'))]);
     }
 
     #[test]
@@ -135,7 +135,7 @@ mod tests {
         for step in 1..=3 * ROUND_TURNS_MAX as u64 {
             queue.push(step, 2 * step);
             queue.push(0, 2 * step + 1);
-            turns += usize::from(queue.pop().is_some_and(|conn| conn % 2 == 1));
+            turns += usize::from(queue.pop().is_some_and(|(_, address)| address == 0));
         }
         assert_eq!(turns, 3);
     }
@@ -156,7 +156,7 @@ mod tests {
                     queue.remove(client);
                     queue.push(client * addresses / CLIENTS, client);
                 }
-                if let Some(client) = queue.pop()
+                if let Some((client, _)) = queue.pop()
                     && (step + PATIENCE - client % PATIENCE) % PATIENCE + LOGIN < PATIENCE
                 {
                     waiting.remove(&client);

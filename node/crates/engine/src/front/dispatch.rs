@@ -80,6 +80,12 @@ impl Front {
             let reason = "the ensemble is near its session limit, and this client address has too many sessions";
             return self.close(id, Action::Close, reason);
         }
+        // The client gave up while it waited to be accepted. A new session would be of no use to it, and attaching
+        // its session would disconnect it from the member that it has moved to.
+        let has_given_up = self.connections.get(id).is_some_and(|c| c.has_eof);
+        if has_given_up && (request.session == 0 || is_owner) {
+            return self.close(id, Action::Close, "");
+        }
         if request.session == 0 {
             return self.request_new_session(id, self.granted_timeout_ms(&request), now_us);
         }

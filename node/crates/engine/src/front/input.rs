@@ -50,6 +50,13 @@ impl Front {
         }
     }
 
+    /// Records that the client has already closed its end of the socket. Call it right after `connect`.
+    pub fn note_eof(&mut self, id: u64) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.has_eof = true;
+        }
+    }
+
     /// Processes bytes read from a socket. Any immediate responses are then available from `take_output`.
     ///
     /// If the responses are large or slow to produce, the remaining input is deferred and one `Action::StopReading`

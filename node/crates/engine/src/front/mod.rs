@@ -32,7 +32,7 @@
 //! | request and response buffers | large requests wait | the largest consumer is closed; stalled bytes weigh more |
 //! | watches | the largest consumers get THROTTLEDOP | the largest consumer is closed |
 //! | log bandwidth | fair queuing by connection, and by member on the leader | only connections with few pending writes are read |
-//! | TLS handshake slots | fair queuing by address | stalled handshakes from the largest addresses are closed |
+//! | TLS handshake slots | addresses take turns, the newest socket first | stalled handshakes from the largest addresses are closed |
 //! | sessions | addresses with many sessions get no more | no new sessions are created |
 //! | connection slots | a connection without a session, or from a much larger address, is closed | if there is none, only clients that resume a session are accepted, into a reserve |
 

@@ -99,7 +99,7 @@ impl Authenticator {
     /// Takes the token that is to be verified next, with its connection.
     pub fn take_sasl_token(&mut self) -> Option<(u64, Box<[u8]>)> {
         let exchanges = &mut self.exchanges;
-        let id = exchanges.continuing.pop().or_else(|| exchanges.starting.pop())?;
+        let (id, _) = exchanges.continuing.pop().or_else(|| exchanges.starting.pop())?;
         let exchange = exchanges.open.get_mut(&id)?;
         exchange.tokens_taken += 1;
         Some((id, exchange.token.take()?))

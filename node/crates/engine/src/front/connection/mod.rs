@@ -176,6 +176,8 @@ pub struct Connection {
     pub xid_width: XidWidth,
     /// Whether the connection exceeds the connection limit, and may therefore only resume an existing session.
     pub must_reconnect: bool,
+    /// Whether the client had closed its end of the socket before its handshake was read.
+    pub has_eof: bool,
     /// Whether the client has identified itself as ClickHouse. See `read::clickhouse`.
     pub is_clickhouse_client: bool,
     pub resumption: Resumption,

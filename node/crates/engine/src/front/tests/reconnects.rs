@@ -73,6 +73,20 @@ fn reconnect_with_a_wrong_password_does_not_extend_the_session() {
 }
 
 #[test]
+fn handshake_of_a_closed_socket_extends_its_session_but_proposes_nothing() {
+    let (mut pair, client) = pair_with_disconnected_client();
+    let follower = &mut pair.0[FOLLOWER];
+    for (session, password) in [(client.session, client.password), (0, [0; 16])] {
+        let conn = follower.front.connect("::1", follower.now_us);
+        follower.front.note_eof(conn);
+        follower.feed_raw(conn, &connect_request(session, password, 10_000));
+        assert_eq!(follower.actions(), [(conn, Action::Close)]);
+        assert!(!follower.front.wants_batch());
+    }
+    assert!(survives(&mut pair, client, 95));
+}
+
+#[test]
 fn reconnect_is_not_reported_to_the_leader_before_bootstrap() {
     let mut node = Node { front: Front::new(config()), index: 0, now_us: 1 };
     node.front.set_leader(false, 1);

@@ -1,0 +1,132 @@
+//! Tests of the work that an I/O thread spends on a crowd of connecting clients. They run its poll loop turn by turn.
+
+use std::error::Error;
+use std::io::{self, Write};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::time::Instant;
+
+use mio::Poll;
+use rustls::ClientConnection;
+use rustls::pki_types::ServerName;
+
+use super::churn::{NAME, certificate, trust};
+use super::node::{listen, serving_engine, settings, wait_until};
+use super::openssl::TestCertificate;
+use super::wire::{connect_request, open};
+use crate::accept::Acceptor;
+use crate::io_thread::{FIRST_PORT, IoThread};
+use crate::limits::{ACCEPTS_MAX, EVENTS_MAX};
+use crate::routed::Mail;
+use crate::server::{Common, waker_for};
+use crate::shared_engine::LoopKey;
+
+type Outcome<T = ()> = Result<T, Box<dyn Error>>;
+
+/// An I/O thread that runs only when the test gives it a turn.
+struct Member {
+    thread: IoThread,
+    key: LoopKey,
+    address: SocketAddr,
+    tls_address: SocketAddr,
+    hello: Vec<u8>,
+}
+
+impl Member {
+    fn new() -> Outcome<Self> {
+        let authority = TestCertificate::root("/CN=root");
+        let mut hello = Vec::new();
+        ClientConnection::new(trust(&authority), ServerName::try_from(NAME)?)?
+            .write_tls(&mut hello)?;
+        let tls = Some(certificate(&authority));
+        let common = Common::new(settings(), tls, 1, (Instant::now(), 1), Box::new(|| ()));
+        let ((plain, address), (secure, tls_address)) = (listen(), listen());
+        let poll = Poll::new()?;
+        let listeners = vec![(plain, false), (secure, true)];
+        let acceptor = Acceptor::new(poll.registry(), FIRST_PORT, listeners)?;
+        let (engine, key) = serving_engine();
+        let mut keys = engine.add_threads(vec![waker_for(&poll)?], Box::new(|| ()));
+        let thread =
+            IoThread::new(Arc::new(common), Arc::new(engine), keys.remove(0), poll, acceptor);
+        Ok(Self { thread, key, address, tls_address, hello })
+    }
+
+    fn turn(&mut self) {
+        // The mail has no effect, but it keeps an idle thread from waiting for events.
+        self.thread.engine.send(0, Mail::Evict { ticket: 0 });
+        self.thread.turn();
+    }
+
+    /// Opens `count` connections that have each sent a `ClientHello`.
+    fn crowd(&self, count: usize) -> io::Result<Vec<TcpStream>> {
+        let connect = |_| {
+            let mut socket = open(self.tls_address)?;
+            socket.write_all(&self.hello)?;
+            socket.set_nonblocking(true)?;
+            Ok(socket)
+        };
+        (0..count).map(connect).collect()
+    }
+
+    /// Runs turns until `count` sockets have been answered, and returns their indexes in the order of the answers.
+    fn serve(&mut self, crowd: &[TcpStream], count: usize) -> Vec<usize> {
+        let mut order = Vec::new();
+        for turn in 1..=count + 20 {
+            self.turn();
+            let new: Vec<_> = answered(crowd).filter(|index| !order.contains(index)).collect();
+            order.extend(new);
+            assert!(order.len() < turn, "other clients wait for at most one signature per turn");
+        }
+        order
+    }
+}
+
+/// Returns the indexes of the sockets that have received a `ServerHello`, and so have cost a signature.
+fn answered(crowd: &[TcpStream]) -> impl Iterator<Item = usize> {
+    (0..crowd.len()).filter(|&index| crowd[index].peek(&mut [0]).is_ok_and(|count| count > 0))
+}
+
+#[test]
+fn each_turn_signs_for_the_newest_socket_that_is_still_open() -> Outcome {
+    let mut member = Member::new()?;
+    let crowd = member.crowd(ACCEPTS_MAX + 36)?;
+    for socket in crowd.iter().skip(1).step_by(2) {
+        socket.shutdown(Shutdown::Write)?;
+    }
+    let newest_first: Vec<_> = (0..crowd.len()).step_by(2).rev().collect();
+    assert_eq!(member.serve(&crowd, newest_first.len()), newest_first);
+    Ok(())
+}
+
+#[test]
+fn socket_costs_no_signature_if_the_event_of_its_close_is_still_waiting() -> Outcome {
+    let mut member = Member::new()?;
+    let others = (0..EVENTS_MAX).map(|_| open(member.address)).collect::<io::Result<Vec<_>>>()?;
+    (0..5).for_each(|_| member.turn());
+    let crowd = member.crowd(1)?;
+    // The first turn accepts the socket, and the second gives it a slot.
+    (0..2).for_each(|_| member.turn());
+    for mut socket in &others {
+        socket.write_all(&[0])?;
+    }
+    crowd[0].shutdown(Shutdown::Write)?;
+    assert_eq!(member.serve(&crowd, 0), []);
+    assert_eq!(wait_until(|| crowd[0].peek(&mut [0]).ok()), Some(0));
+    Ok(())
+}
+
+#[test]
+fn handshake_is_not_proposed_if_its_client_left_the_accept_backlog() -> Outcome {
+    let mut member = Member::new()?;
+    for has_left in [true, false] {
+        let mut socket = open(member.address)?;
+        socket.write_all(&connect_request())?;
+        if has_left {
+            socket.shutdown(Shutdown::Write)?;
+        }
+        (0..5).for_each(|_| member.turn());
+        let engine = &member.thread.engine;
+        assert_eq!(engine.call(&mut member.key, |routed| routed.front.wants_batch()), !has_left);
+    }
+    Ok(())
+}
