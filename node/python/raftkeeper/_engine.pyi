@@ -377,6 +377,9 @@ class Engine:
     def suspend_leases(self, suspended: bool) -> None:
         """Stop or resume serving sessions, even if the leader still renews their leases."""
 
+    def note_login_backlog(self, now_us: int) -> None:
+        """Record that logins are waiting, as the I/O threads do, so that the leader postpones expiries (ADR 13)."""
+
     def extend_sessions(self, now_us: int) -> None:
         """Restart the timeout of every session."""
 

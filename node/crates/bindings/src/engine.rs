@@ -361,6 +361,10 @@ impl Engine {
         self.with(|front| front.have_all_leases_ended(now_us))
     }
 
+    fn note_login_backlog(&mut self, now_us: i64) {
+        self.with(|front| front.note_login_backlog(now_us));
+    }
+
     fn extend_sessions(&mut self, now_us: i64) {
         self.with(|front| front.extend_sessions(now_us));
     }

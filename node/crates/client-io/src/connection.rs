@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use raftkeeper_engine::front::SocketReport;
+use raftkeeper_engine::front::limits::LOGIN_BACKLOG_US;
 
 use crate::accept::Accepted;
 use crate::limits::{
@@ -215,6 +216,12 @@ impl Connection {
     /// Returns whether the socket can time out, and must therefore be included in the periodic timeout check.
     pub const fn has_deadline(&self) -> bool {
         self.is_slow || self.is_closing || !matches!(self.stage, Stage::Client(_))
+    }
+
+    /// Returns whether the socket has long been waiting for this node to start its TLS handshake.
+    pub const fn is_in_backlog(&self, now_us: i64) -> bool {
+        matches!(self.stage, Stage::Hello { is_queued: true })
+            && now_us - self.since_us >= LOGIN_BACKLOG_US
     }
 
     /// Returns the reason for closing the socket if it has timed out. The reason is empty for timeouts that are not

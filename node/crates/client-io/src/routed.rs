@@ -81,6 +81,8 @@ pub enum Request {
     Feed { socket: u32, conn: u64, data: Range<usize> },
     /// Record activity of the connection's client, to keep its session alive.
     Touch { conn: u64 },
+    /// A TLS handshake has waited `LOGIN_BACKLOG_US` for its turn.
+    LoginBacklog,
     /// The socket was closed.
     Disconnect { conn: u64 },
 }
@@ -188,6 +190,7 @@ impl RoutedEngine {
                 return self.feed(*socket, conn, data, now_us, mail);
             }
             Request::Touch { conn } => self.front.touch(*conn),
+            Request::LoginBacklog => self.front.note_login_backlog(now_us),
             Request::Disconnect { conn } => {
                 self.front.disconnect(*conn);
                 self.connected -= 1;

@@ -264,6 +264,11 @@ _OWN = (
         "session_leases_expired", COUNTER, "Client connections closed because their lease expired"
     ),
     _own(
+        "login_backlogs",
+        COUNTER,
+        "Checks that found logins waiting for 500 ms or more, which postpones session expiries",
+    ),
+    _own(
         "snapshot_backlog_bytes",
         GAUGE,
         "Memory used by copy-on-write records of the snapshot in progress",

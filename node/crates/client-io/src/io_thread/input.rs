@@ -98,7 +98,8 @@ impl IoThread {
         if connection.stage == (Stage::Hello { is_queued: false })
             && !connection.stream.awaits_first_record(&mut self.encrypted)
         {
-            connection.stage = Stage::Hello { is_queued: true };
+            (connection.stage, connection.since_us) =
+                (Stage::Hello { is_queued: true }, self.now_us);
             let must_wait = self.handshakes.request(connection.ticket, connection.peer.ip());
             self.common.metrics.handshakes_queued.fetch_add(must_wait.into(), Relaxed);
         }

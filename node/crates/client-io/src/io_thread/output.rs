@@ -297,7 +297,7 @@ impl IoThread {
         }
     }
 
-    /// Runs the periodic timeout check: closes timed-out sockets.
+    /// Runs the periodic timeout check: closes timed-out sockets, and reports a backlog of TLS handshakes.
     pub(super) fn sweep(&mut self) {
         if self.watched.is_empty() || self.now_us < self.sweep_at_us {
             return;
@@ -313,9 +313,11 @@ impl IoThread {
             self.mark_dirty(socket);
         }
         self.write_to_sockets();
+        let mut has_backlog = false;
         for socket in watched {
             let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { continue };
             connection.is_watched = false;
+            has_backlog |= connection.is_in_backlog(self.now_us);
             let stall_us = self.common.settings.unsent_stall_us;
             if let Some(reason) = connection.overdue(self.now_us, stall_us) {
                 if reason.is_empty() {
@@ -332,6 +334,9 @@ impl IoThread {
                 self.requests.push(Request::Touch { conn });
             }
             self.watch(socket);
+        }
+        if has_backlog {
+            self.requests.push(Request::LoginBacklog);
         }
     }
 }

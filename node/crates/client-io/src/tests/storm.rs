@@ -4,9 +4,11 @@ use std::error::Error;
 use std::io::{self, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::time::Instant;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use mio::Poll;
+use raftkeeper_engine::front::Value;
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 
@@ -16,7 +18,7 @@ use super::openssl::TestCertificate;
 use super::wire::{connect_request, open};
 use crate::accept::Acceptor;
 use crate::io_thread::{FIRST_PORT, IoThread};
-use crate::limits::{ACCEPTS_MAX, EVENTS_MAX};
+use crate::limits::{ACCEPTS_MAX, EVENTS_MAX, SWEEP_EVERY_US};
 use crate::routed::Mail;
 use crate::server::{Common, waker_for};
 use crate::shared_engine::LoopKey;
@@ -128,5 +130,23 @@ fn handshake_is_not_proposed_if_its_client_left_the_accept_backlog() -> Outcome 
         let engine = &member.thread.engine;
         assert_eq!(engine.call(&mut member.key, |routed| routed.front.wants_batch()), !has_left);
     }
+    Ok(())
+}
+
+#[test]
+fn only_sockets_that_wait_for_the_member_are_reported_as_a_backlog() -> Outcome {
+    let mut members = [Member::new()?, Member::new()?];
+    let _silent = open(members[0].tls_address)?;
+    let _waiting = members[1].crowd(20)?;
+    for member in &mut members {
+        (0..3).for_each(|_| member.turn());
+    }
+    sleep(Duration::from_micros(SWEEP_EVERY_US.cast_unsigned()));
+    let has_reported = members.map(|mut member| {
+        (0..2).for_each(|_| member.turn());
+        let metrics = member.thread.engine.call(&mut member.key, |routed| routed.front.metrics());
+        metrics.iter().any(|metric| matches!(metric, ("login_backlogs", Value::Count(1..))))
+    });
+    assert_eq!(has_reported, [false, true]);
     Ok(())
 }

@@ -42,7 +42,18 @@ impl Front {
             self.close(id, Action::Close, "timed out waiting for the handshake");
         }
         self.close_abandoned_sessions();
+        if self.auth.has_sasl_backlog(now_us) {
+            self.note_login_backlog(now_us);
+        }
         self.expire_sessions();
+    }
+
+    /// Records that a login has waited `LOGIN_BACKLOG_US` for its turn, so that the leader postpones expiries. Call it
+    /// again at least once a second while that is so.
+    pub fn note_login_backlog(&mut self, now_us: i64) {
+        self.observe(now_us);
+        self.metrics.login_backlogs += 1;
+        self.sessions.note_login_backlog(now_us, self.proposals.is_leading());
     }
 
     /// On the leader: proposes the next round of session expiries.

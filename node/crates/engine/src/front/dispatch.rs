@@ -485,7 +485,7 @@ impl Front {
         let address = self.config.hash_address(&connection.address);
         let kind = PendingKind::Driver;
         self.connections.enqueue(id, PendingRequest { xid, op: ops::SASL, start_us: now_us, kind });
-        self.auth.submit_sasl_token(id, address, token);
+        self.auth.submit_sasl_token(id, address, token, now_us);
     }
 
     /// Applies the result of verifying a connection's latest SASL token, and sends the response to the client.

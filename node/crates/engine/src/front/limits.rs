@@ -100,6 +100,15 @@ pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
 /// Maximum number of reconnecting or recently disconnected sessions that are queued for the next activity report
 /// (about 10 MiB of memory). When the queue is full, further sessions do not have their timeouts extended.
 pub const UNATTACHED_TOUCHES_MAX: usize = 1 << 18;
+/// A member has a login backlog if a TLS handshake or a SASL token has waited this long for its turn. Clients wait
+/// for a second or more before they give up.
+pub const LOGIN_BACKLOG_US: i64 = 500_000;
+/// How long a login backlog postpones expiries after it was last seen. A client that gave up just before then needs
+/// this time for its backoff and an attempt at a failed member.
+pub const POSTPONE_US: i64 = 5_000_000;
+/// The most that login backlogs can add to the life of a session. Anyone who can connect can cause a backlog, so this
+/// is also how much longer an attacker can keep the locks of a dead client.
+pub const POSTPONED_US_MAX: i64 = 30_000_000;
 /// Maximum number of session creation requests that a member has in flight. This bounds how long a reconnect waits
 /// behind them, since this many are applied in a few milliseconds. Even with a 200 ms round trip, a member can
 /// still open 2,500 sessions per second.

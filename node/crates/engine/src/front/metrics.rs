@@ -92,6 +92,8 @@ pub struct Metrics {
     pub clients_ahead: u64,
     /// Connections closed because their lease expired.
     pub leases_expired: u64,
+    /// Times that this member found a login backlog, which postpones session expiries.
+    pub login_backlogs: u64,
     /// Requests rejected because there was no memory for their watches.
     pub throttled: u64,
     /// Connections closed because of memory pressure, or because one write would have sent them too many

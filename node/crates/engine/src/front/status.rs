@@ -87,6 +87,7 @@ impl Front {
             ("large_requests_rejected", all.large_requests_rejected),
             ("clients_ahead_count", all.clients_ahead),
             ("session_leases_expired", all.leases_expired),
+            ("login_backlogs", all.login_backlogs),
             ("throttled_ops", all.throttled),
             ("connections_shed", all.connections_shed),
             ("client_memory_waits", all.memory_waits),

@@ -17,7 +17,7 @@ use crate::error::ErrorCode;
 use crate::fairness::LoginQueue;
 use crate::front::config::Config;
 use crate::front::connection::{Connection, Connections, SaslResponse};
-use crate::front::limits::{AUTH_IDS_MAX, SASL_TOKENS_PER_TURN};
+use crate::front::limits::{AUTH_IDS_MAX, LOGIN_BACKLOG_US, SASL_TOKENS_PER_TURN};
 
 const SCHEME: &str = "sasl";
 
@@ -57,22 +57,30 @@ pub struct SaslExchanges {
 struct Exchange {
     /// The token that is waiting to be verified.
     token: Option<Box<[u8]>>,
+    /// When the latest token arrived.
+    arrived_us: i64,
     tokens_taken: usize,
 }
 
 impl Authenticator {
     /// Stores a client's SASL token until the server collects it for verification. `address` is the hash of the
     /// client's address.
-    pub fn submit_sasl_token(&mut self, id: u64, address: u64, token: &[u8]) {
+    pub fn submit_sasl_token(&mut self, id: u64, address: u64, token: &[u8], now_us: i64) {
         let exchanges = &mut self.exchanges;
         let exchange = exchanges.open.entry(id).or_default();
-        exchange.token = Some(token.into());
+        (exchange.token, exchange.arrived_us) = (Some(token.into()), now_us);
         if exchange.tokens_taken.is_multiple_of(SASL_TOKENS_PER_TURN) {
             exchanges.starting.push(address, id);
         } else {
             exchanges.continuing.push(address, id);
         }
         exchanges.has_new_token = true;
+    }
+
+    /// Returns whether a token has waited `LOGIN_BACKLOG_US` for its turn.
+    pub fn has_sasl_backlog(&self, now_us: i64) -> bool {
+        let mut waiting = self.exchanges.open.values().filter(|exchange| exchange.token.is_some());
+        waiting.any(|exchange| now_us - exchange.arrived_us >= LOGIN_BACKLOG_US)
     }
 
     /// Aborts any SASL exchange in progress on a connection that is closing.

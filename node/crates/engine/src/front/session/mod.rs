@@ -11,6 +11,7 @@
 //! - A late tick advances the session clock by only one interval.
 //! - A restart or a new leader resets every session's timeout.
 //! - A reconnect with a valid password counts as activity when it arrives, and takes priority over new sessions.
+//! - While logins wait for any member, expiries are postponed for a bounded time (`tracker.rs`).
 //! - A client under backpressure counts as active while it waits for the log, reads responses or sends more data. A
 //!   throttled client counts as active only when it sends.
 //! - No session expires while the leader's log is stalled (`write_path/storage_health.py`), or while a migration holds

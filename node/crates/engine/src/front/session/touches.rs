@@ -11,7 +11,8 @@
 //! them to itself.
 //!
 //! A session without a connection is reported with a timeout of 0 if its client has just disconnected, and -1 if its
-//! client is reconnecting. Such a record extends the session but renews no lease.
+//! client is reconnecting. Such a record extends the session but renews no lease. A record with a
+//! timeout of -2 and a session ID of 0 reports a login backlog, which postpones expiries (`tracker.rs`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -27,6 +28,8 @@ use crate::machine::Machine;
 /// Why a reported session has no connection to this member. The enum's value is sent in the report's timeout field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Unattached {
+    /// Its client may be waiting to log in. The member cannot tell which sessions are.
+    LoginBacklog = -2,
     Reconnecting = -1,
     Disconnected = 0,
 }
@@ -41,7 +44,7 @@ pub struct Touches {
     /// activity has used up half of its session lease.
     urgent_us: Option<i64>,
     /// Unreported activity of sessions whose client is reconnecting or has just disconnected. Maps (kind, session
-    /// ID) to the time of the latest activity. Reconnecting sessions sort first.
+    /// ID) to the time of the latest activity. The urgent kinds sort first.
     unattached: BTreeMap<(Unattached, i64), i64>,
     /// Reports of client activity that the leader has not acknowledged yet, oldest first.
     in_flight: VecDeque<Report>,
@@ -62,7 +65,8 @@ struct Report {
 
 impl Touches {
     fn queue_unattached(&mut self, key: (Unattached, i64), active_us: i64) {
-        if self.unattached.len() < UNATTACHED_TOUCHES_MAX {
+        // A login backlog has only one key, and matters most when the queue is full.
+        if self.unattached.len() < UNATTACHED_TOUCHES_MAX || key.0 == Unattached::LoginBacklog {
             let latest_us = self.unattached.entry(key).or_insert(active_us);
             *latest_us = active_us.max(*latest_us);
         }
@@ -103,6 +107,14 @@ impl Sessions {
         }
     }
 
+    /// Records that logins are waiting for this member, so that the leader postpones expiries.
+    pub fn note_login_backlog(&mut self, now_us: i64, leading: bool) {
+        self.tracker.record_login_backlog(0);
+        if !leading {
+            self.touches.queue_unattached((Unattached::LoginBacklog, 0), now_us);
+        }
+    }
+
     /// Includes the last activity of a closed connection in the next activity report to the leader.
     pub(super) fn report_disconnect(&mut self, session: i64, active_us: i64, leading: bool) {
         if !leading && session != 0 {
@@ -114,9 +126,9 @@ impl Sessions {
     /// client is reconnecting.
     pub fn has_urgent_touches(&self, now_us: i64) -> bool {
         // A reconnect is always urgent. This member does not know how long the session has been idle, so it may be
-        // about to expire.
+        // about to expire. The same holds for the clients in a login backlog.
         let first = self.touches.unattached.keys().next();
-        first.is_some_and(|&(kind, _)| kind == Unattached::Reconnecting)
+        first.is_some_and(|&(kind, _)| kind != Unattached::Disconnected)
             || self.touches.urgent_us.is_some_and(|urgent_us| urgent_us <= now_us)
     }
 
@@ -179,6 +191,10 @@ impl Sessions {
             let mut reader = Reader::new(record);
             let (session, age_us) = (reader.i64()?, i64::from(reader.u32()?) * 1000);
             let timeout_ms = reader.i32()?;
+            if timeout_ms == Unattached::LoginBacklog as i32 {
+                self.tracker.record_login_backlog(age_us);
+                continue;
+            }
             if timeout_ms == Unattached::Reconnecting as i32 {
                 self.tracker.record_reconnect(session, age_us);
                 continue;

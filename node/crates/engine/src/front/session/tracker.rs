@@ -8,13 +8,20 @@
 //!
 //! The others are overdue, and are expired in bounded rounds. They wait in a fair queue with one flow for each group
 //! of similar sessions, so that the owner of a lock does not wait behind a mass expiry that it is not part of.
+//!
+//! A login backlog postpones expiries, because any session's client may be waiting in it (ADR 13). Two invariants hold:
+//!
+//! 1. It only delays an expiry, so no lease outlasts its session.
+//! 2. It delays an expiry by at most `POSTPONED_US_MAX`. That counts from the session's own deadline, which no backlog
+//!    changes, so repeated backlogs do not add up.
 
 use std::collections::BTreeMap;
 
 use crate::fairness::FairQueue;
 use crate::front::keyed_hash::{KeyedMap, KeyedState};
 use crate::front::limits::{
-    BUCKET_US, EXPIRED_ZNODES_PER_ROUND, EXPIRIES_PER_ROUND_MAX, TICK_INTERVAL_MAX_US,
+    BUCKET_US, EXPIRED_ZNODES_PER_ROUND, EXPIRIES_PER_ROUND_MAX, POSTPONE_US, POSTPONED_US_MAX,
+    TICK_INTERVAL_MAX_US,
 };
 
 /// The value of `Entry::bucket` for a session that is in `SessionTracker::overdue`.
@@ -50,12 +57,24 @@ impl Entry {
         former_lease_us.max(alive_us + self.lifetime_us)
     }
 
-    /// Takes over the latest activity of the session's connection, and returns the resulting deadline.
-    fn refresh(&mut self, touched: impl Fn(u64) -> Option<i64>, extended_us: i64) -> i64 {
+    /// Takes over the latest activity of the session's connection, and returns when the session expires.
+    fn refresh(&mut self, touched: impl Fn(u64) -> Option<i64>, reprieve: Reprieve) -> i64 {
+        let Reprieve { extended_us, postponed_until_us } = reprieve;
         let by_conn_us = self.conn.and_then(touched).unwrap_or(extended_us);
         self.touched_us = self.touched_us.max(by_conn_us).max(extended_us);
-        self.deadline_us(extended_us)
+        let deadline_us = self.deadline_us(extended_us);
+        // The lower limit is invariant 1, and the upper limit is invariant 2.
+        postponed_until_us.clamp(deadline_us, deadline_us + POSTPONED_US_MAX)
     }
+}
+
+/// The extra time that applies to all sessions.
+#[derive(Clone, Copy, Debug, Default)]
+struct Reprieve {
+    /// The time at which all timeouts were last restarted.
+    extended_us: i64,
+    /// The time until which the latest login backlog postpones expiries.
+    postponed_until_us: i64,
 }
 
 /// The deadlines of all sessions.
@@ -64,8 +83,7 @@ pub struct SessionTracker {
     now_us: i64,
     /// The readings of the monotonic clock and of the session expiry clock at the last tick.
     last_tick_us: Option<(i64, i64)>,
-    /// The time at which all timeouts were last restarted.
-    extended_us: i64,
+    reprieve: Reprieve,
     sessions: KeyedMap<i64, Entry>,
     wheel: BTreeMap<i64, Vec<i64>>,
     overdue: FairQueue<Group, i64>,
@@ -76,7 +94,7 @@ impl SessionTracker {
         Self {
             now_us: 0,
             last_tick_us: None,
-            extended_us: 0,
+            reprieve: Reprieve::default(),
             sessions: KeyedMap::with_hasher(hash),
             wheel: BTreeMap::new(),
             overdue: FairQueue::default(),
@@ -155,7 +173,13 @@ impl SessionTracker {
 
     /// Restarts the timeout of every session.
     pub const fn extend_all(&mut self) {
-        self.extended_us = self.now_us;
+        self.reprieve.extended_us = self.now_us;
+    }
+
+    /// Records that some member had a login backlog `age_us` ago.
+    pub fn record_login_backlog(&mut self, age_us: i64) {
+        let until_us = &mut self.reprieve.postponed_until_us;
+        *until_us = (self.now_us - age_us + POSTPONE_US).max(*until_us);
     }
 
     /// Binds a session to a local connection, which tracks its activity from now on.
@@ -232,7 +256,7 @@ impl SessionTracker {
             let entry = self.sessions.get_mut(&session).filter(|entry| entry.bucket == OVERDUE);
             let Some(entry) = entry else { continue };
             // The client may have been active while its session was in the queue.
-            let mut deadline_us = entry.refresh(&touched, self.extended_us);
+            let mut deadline_us = entry.refresh(&touched, self.reprieve);
             if deadline_us <= self.now_us {
                 out.push(session);
                 deleted += znodes(session);
@@ -276,7 +300,7 @@ impl SessionTracker {
             for session in sessions {
                 let entry = self.sessions.get_mut(&session).filter(|entry| entry.bucket == key);
                 let Some(entry) = entry else { continue };
-                let deadline_us = entry.refresh(&touched, self.extended_us);
+                let deadline_us = entry.refresh(&touched, self.reprieve);
                 if deadline_us <= self.now_us {
                     entry.bucket = OVERDUE;
                     let count = znodes(session);
@@ -293,7 +317,7 @@ impl SessionTracker {
     /// Returns the time until a session expires if its client stays idle.
     pub fn left_us(&self, session: i64, touched: impl Fn(u64) -> Option<i64>) -> Option<i64> {
         let mut entry = *self.sessions.get(&session)?;
-        Some((entry.refresh(touched, self.extended_us) - self.now_us).max(0))
+        Some((entry.refresh(touched, self.reprieve) - self.now_us).max(0))
     }
 }
 

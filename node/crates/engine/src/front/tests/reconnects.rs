@@ -120,6 +120,28 @@ fn failing_reconnects_extend_a_session_by_at_most_one_timeout() {
 }
 
 #[test]
+fn login_backlog_postpones_an_expiry_even_if_its_first_report_is_lost() {
+    for at in [LEADER, FOLLOWER] {
+        let (mut pair, client) = pair_with_disconnected_client();
+        pair.0[at].front.note_login_backlog(pair.0[at].now_us);
+        assert_eq!(pair.0[at].front.has_urgent_touches(), at == FOLLOWER);
+        pair.tick(2, false);
+        assert!(survives(&mut pair, client, 47));
+        assert!(!survives(&mut pair, client, 3));
+    }
+}
+
+#[test]
+fn login_backlogs_postpone_an_expiry_by_at_most_30_s() {
+    let (mut pair, client) = pair_with_disconnected_client();
+    for second in 10..=41 {
+        pair.0[FOLLOWER].front.note_login_backlog(pair.0[FOLLOWER].now_us);
+        let exists = survives(&mut pair, client, 10);
+        assert!(second == 40 || exists == (second < 40), "after {second} s");
+    }
+}
+
+#[test]
 fn reconnect_is_reported_again_if_its_report_is_lost() {
     let (mut pair, client) = pair_with_disconnected_client();
     pair.0[FOLLOWER].front.drain(0);

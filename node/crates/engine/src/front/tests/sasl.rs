@@ -212,3 +212,17 @@ fn sasl_logins_of_different_addresses_take_turns() {
     });
     assert_eq!(conns.map(|_| next_login(&mut node)), [3, 0, 2, 1].map(|at| Some(conns[at])));
 }
+
+#[test]
+fn only_a_token_that_waits_for_its_turn_is_a_login_backlog() {
+    let mut node = open();
+    let conn = node.client().conn;
+    node.feed(conn, &sasl(1, b""));
+    next_login(&mut node);
+    node.tick(10);
+    node.feed(conn, &sasl(2, b"more"));
+    node.tick(4);
+    assert_eq!(node.front.metrics.login_backlogs, 0);
+    node.tick(1);
+    assert_eq!(node.front.metrics.login_backlogs, 1);
+}
