@@ -8,23 +8,26 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Ensemble, Node
+from harness.cluster.ports import HOST
 from harness.fleet import Fleet, FleetPlan
 from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
 
 CLIENTS = 400
+LOGIN = "ann:secret"
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs many loopback addresses")
 
 
 @contextmanager
-def start_fleet(*servers: Node, first: int = 0) -> Iterator[Fleet]:
-    """Open `CLIENTS` sessions, each with an ephemeral znode below /fleet."""
+def start_fleet(*servers: Node, first: int = 0, is_secure: bool = False) -> Iterator[Fleet]:
+    """Open `CLIENTS` sessions, each with an ephemeral znode below /fleet. Secure clients use TLS and SASL."""
     with RawClient(servers[first].port) as client:
         client.handshake().create("/fleet")
     plan = FleetPlan(
-        servers=",".join(server.address for server in servers),
+        servers=",".join(f"{HOST}:{one.tls_port if is_secure else one.port}" for one in servers),
+        tls_ca=str(servers[0].authority.file) if is_secure else "",
         first_server=first,
         # Derive the source address from the server's port, so that concurrent tests use different addresses and do
         # not compete for local ports.
@@ -35,21 +38,26 @@ def start_fleet(*servers: Node, first: int = 0) -> Iterator[Fleet]:
         watches=2,
         seed=1,
     )
-    with Fleet(plan) as fleet:
+    with Fleet(plan, login=LOGIN if is_secure else "") as fleet:
         wait_until(lambda: fleet.status()["opened"] == CLIENTS)
         yield fleet
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("role", "fault"), [("leader", "kill"), ("follower", "kill"), ("leader", "stop")]
+    ("role", "fault", "is_secure"),
+    [("leader", "kill", False), ("follower", "kill", True), ("leader", "stop", False)],
 )
 def test_clients_resume_their_sessions_on_the_remaining_members(
-    tmp_path: Path, role: str, fault: str
+    tmp_path: Path, role: str, fault: str, *, is_secure: bool
 ) -> None:
-    with Ensemble[Node](tmp_path) as ensemble, ExitStack() as stack:
+    (users := tmp_path / "users").write_text(f"{LOGIN}\n")
+    ensemble = Ensemble[Node](tmp_path, tls=is_secure, auth_sasl_users_file=users)
+    with ensemble, ExitStack() as stack:
         index = (ensemble.leader() - (role == "leader")) % 3
-        fleet = stack.enter_context(start_fleet(*ensemble.members, first=index))
+        fleet = stack.enter_context(
+            start_fleet(*ensemble.members, first=index, is_secure=is_secure)
+        )
         # Count the clients on the member that is about to fail. Every client tries that member first, but a client
         # whose attempt failed has connected to another one.
         moving = CLIENTS - fleet.status()["failed_attempts"]

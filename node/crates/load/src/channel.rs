@@ -64,13 +64,21 @@ impl Channel {
     }
 
     /// Switches to non-blocking mode and returns the descriptor to poll.
-    pub(crate) fn make_nonblocking(&self) -> io::Result<RawFd> {
+    ///
+    /// # Errors
+    ///
+    /// Fails on a socket error.
+    pub fn make_nonblocking(&self) -> io::Result<RawFd> {
         self.socket.set_nonblocking(true)?;
         Ok(self.socket.as_raw_fd())
     }
 
     /// Writes as much of `outgoing` as the socket accepts, and removes the written bytes from `outgoing`.
-    pub(crate) fn send(&mut self, outgoing: &mut Vec<u8>) -> io::Result<()> {
+    ///
+    /// # Errors
+    ///
+    /// Fails on a socket error or a TLS error.
+    pub fn send(&mut self, outgoing: &mut Vec<u8>) -> io::Result<()> {
         let mut taken = 0;
         let outcome = self.send_until_blocked(outgoing, &mut taken);
         outgoing.drain(..taken);
@@ -78,7 +86,11 @@ impl Channel {
     }
 
     /// Reads all available data into `buffer`, and passes each part to `on_data`.
-    pub(crate) fn receive(
+    ///
+    /// # Errors
+    ///
+    /// Fails on a socket error or a TLS error, or if the server closed the connection.
+    pub fn receive(
         &mut self,
         buffer: &mut [u8],
         mut on_data: impl FnMut(&[u8]) -> io::Result<()>,

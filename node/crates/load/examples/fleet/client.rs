@@ -4,16 +4,19 @@
 //! - Before each attempt to reconnect, it waits a random time of up to a second. It tries the servers in its own random
 //!   order, and waits another second after it has tried them all.
 //! - An attempt may take the session timeout divided by the number of servers.
+//! - With SASL, it logs in on each connection, and sends nothing else meanwhile.
 //! - It considers its session expired after four thirds of the timeout without a response.
 
-use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::fd::AsRawFd as _;
+use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
+use raftkeeper_load::Channel;
 use raftkeeper_load::wire::{self, CreateMode, Op, Reply};
 use socket2::{Domain, Socket, Type};
 
-use super::messages::{Credentials, XID_SET_WATCHES, put_exists_watch, put_set_watches};
+use super::messages::{
+    Credentials, XID_SET_WATCHES, decode_sasl, put_exists_watch, put_sasl, put_set_watches,
+};
 use super::{Context, FleetPlan, FleetStatus};
 
 const BACKOFF_MS: u64 = 1000;
@@ -32,6 +35,10 @@ enum State {
     Connecting,
     /// Waiting for the response to the handshake.
     Handshake,
+    /// Waiting for the DIGEST-MD5 challenge.
+    Challenge,
+    /// Waiting for the server to accept the response to its challenge.
+    Proof,
     /// Waiting for the ephemeral znode and the watches to be created or restored.
     Preparing,
     Connected,
@@ -41,7 +48,7 @@ enum State {
 pub struct Client {
     index: usize,
     state: State,
-    socket: Option<Socket>,
+    socket: Option<Channel>,
     /// The start of a frame that has not fully arrived.
     incoming: Vec<u8>,
     /// The indexes of the servers in the order in which this client tries them, starting with the current one.
@@ -98,7 +105,7 @@ impl Client {
                 self.set_timer(timeout / 3, context);
                 let mut ping = Vec::new();
                 put(&mut ping, wire::XID_PING, Op::Ping);
-                self.send(&ping)
+                self.send(ping)
             }
             _ => Err(ErrorKind::TimedOut.into()),
         };
@@ -126,7 +133,26 @@ impl Client {
                 return Ok(());
             };
             (self.credentials, self.last_received) = (credentials, Instant::now());
-            outcome = outcome.and_then(|()| self.prepare(context));
+            outcome = outcome.and_then(|()| {
+                if context.prover.is_some() {
+                    self.send_token(State::Challenge, b"", context)
+                } else {
+                    self.prepare(context)
+                }
+            });
+        }
+        if matches!(self.state, State::Challenge | State::Proof)
+            && let Some(prover) = &mut context.prover
+            && let Some(frame) = wire::take_frame(&mut rest)?
+        {
+            let token = decode_sasl(frame)?;
+            self.last_received = Instant::now();
+            outcome = if self.state == State::Challenge {
+                let proof = prover.respond(token)?;
+                outcome.and_then(|()| self.send_token(State::Proof, &proof, context))
+            } else {
+                outcome.and_then(|()| self.prepare(context))
+            };
         }
         while matches!(self.state, State::Preparing | State::Connected)
             && let Some(reply) = Reply::take(&mut rest)?
@@ -150,7 +176,6 @@ impl Client {
         self.state = State::Connecting;
         self.set_timer(session_timeout / shares, context);
         socket.set_nonblocking(true)?;
-        socket.set_tcp_nodelay(true)?;
         // Make closing the socket send a TCP reset. This avoids TIME_WAIT, so the local port can be reused
         // immediately.
         socket.set_linger(Some(Duration::ZERO))?;
@@ -161,8 +186,11 @@ impl Client {
         // Ignore the result. The socket is non-blocking, so the poller reports later whether the connection
         // succeeded.
         let _ = socket.connect(&server.into());
-        context.poller.register(socket.as_raw_fd(), self.index)?;
-        self.socket = Some(socket);
+        let host = server.ip().to_string();
+        let tls = context.tls.as_ref().map(|tls| (tls, host.as_str()));
+        let channel = Channel::new(socket.into(), tls, session_timeout)?;
+        context.poller.register(channel.make_nonblocking()?, self.index)?;
+        self.socket = Some(channel);
         Ok(())
     }
 
@@ -170,7 +198,16 @@ impl Client {
         let mut request = Vec::new();
         self.credentials.put_handshake(&mut request, self.last_zxid, plan.session_timeout);
         self.state = State::Handshake;
-        self.send(&request)
+        self.send(request)
+    }
+
+    /// Sends a SASL token, and waits for the response in the state `next`.
+    fn send_token(&mut self, next: State, token: &[u8], context: &mut Context) -> io::Result<()> {
+        self.state = next;
+        self.set_timer(context.plan.session_timeout * 2 / 3, context);
+        let mut request = Vec::new();
+        put_sasl(&mut request, XID_OTHER, token);
+        self.send(request)
     }
 
     /// Creates the ephemeral znode and the watches of a new session, or restores the watches of a resumed one.
@@ -190,7 +227,7 @@ impl Client {
             let own = format!("{parent}/client-{:x}", self.credentials.session);
             put(&mut requests, XID_READY, Op::Create(&own, b"", CreateMode::Ephemeral));
         }
-        self.send(&requests)
+        self.send(requests)
     }
 
     fn on_reply(&mut self, reply: &Reply<'_>, status: &mut FleetStatus) -> io::Result<()> {
@@ -226,18 +263,23 @@ impl Client {
         // The poller reports only one event if data and EOF arrive together. Read until the socket would block, so
         // that the EOF is not missed.
         loop {
-            match socket.read(buffer) {
-                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-                Ok(count) => self.incoming.extend_from_slice(&buffer[..count]),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
-                Err(error) => return Err(error),
+            let before = self.incoming.len();
+            socket.receive(buffer, |data| {
+                self.incoming.extend_from_slice(data);
+                Ok(())
+            })?;
+            if self.incoming.len() == before {
+                break;
             }
         }
+        // The TLS handshake may have a message to send in return.
+        if self.state == State::Handshake { self.send(Vec::new()) } else { Ok(()) }
     }
 
     /// Sends requests, which are small enough to always fit into the buffer of a healthy socket.
-    fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.socket.as_mut().ok_or(ErrorKind::NotConnected)?.write_all(bytes)
+    fn send(&mut self, mut bytes: Vec<u8>) -> io::Result<()> {
+        self.socket.as_mut().ok_or(ErrorKind::NotConnected)?.send(&mut bytes)?;
+        if bytes.is_empty() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
     }
 
     /// Closes the socket, and schedules an attempt to connect to the next server.

@@ -9,6 +9,7 @@
 
 mod client;
 mod messages;
+mod prover;
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -16,12 +17,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-use std::{env, io, process, thread};
+use std::{env, fs, io, process, thread};
 
 use client::Client;
-use raftkeeper_load::Histogram;
+use prover::Prover;
 use raftkeeper_load::poller::{EVENTS_PER_TURN, Poller};
 use raftkeeper_load::random::Random;
+use raftkeeper_load::{Histogram, Tls};
 
 /// The precision of timers. A longer tick sends more pings per wakeup.
 const TICK: Duration = Duration::from_millis(50);
@@ -49,6 +51,10 @@ pub struct FleetPlan {
     /// The number of missing znodes that each client watches.
     pub watches: usize,
     pub seed: u64,
+    /// The file of the CA that the clients trust, if they use TLS. An empty argument means that they do not.
+    pub tls_ca: Option<String>,
+    /// The Unix socket of a [`Prover`], if the clients log in with DIGEST-MD5.
+    pub prover: Option<String>,
 }
 
 /// The counters of a fleet since it started.
@@ -95,6 +101,8 @@ fn parse_arguments() -> Result<FleetPlan, Box<dyn Error>> {
         parent: next()?,
         watches: next()?.parse()?,
         seed: next()?.parse()?,
+        tls_ca: Some(next()?).filter(|path| !path.is_empty()),
+        prover: Some(next()?).filter(|path| !path.is_empty()),
     };
     let (index, count) = (plan.first_server, plan.servers.len());
     if index >= count {
@@ -128,6 +136,8 @@ fn print_status(status: &FleetStatus) {
 /// The resources that all clients of a fleet use.
 struct Context {
     plan: FleetPlan,
+    tls: Option<Tls>,
+    prover: Option<Prover>,
     poller: Poller,
     random: Random,
     /// The next deadline of each client, with the client's index.
@@ -147,7 +157,10 @@ impl Context {
 }
 
 fn run(plan: FleetPlan) -> io::Result<()> {
+    let authorities = plan.tls_ca.as_ref().map(fs::read).transpose()?;
     let mut context = Context {
+        tls: authorities.map(|pem| Tls::new(&pem, None)).transpose().map_err(io::Error::other)?,
+        prover: plan.prover.as_deref().map(Prover::connect).transpose()?,
         random: Random::new(plan.seed, 0),
         plan,
         poller: Poller::new()?,

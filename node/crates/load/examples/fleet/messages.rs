@@ -1,4 +1,4 @@
-//! The messages that only a fleet sends: the handshake, and watches on missing znodes.
+//! The messages that only a fleet sends: the handshake, SASL tokens, and watches on missing znodes.
 
 use std::io;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use raftkeeper_load::wire::{
 const PROTOCOL_VERSION: i32 = 0;
 const OP_EXISTS: i32 = 3;
 const OP_SET_WATCHES: i32 = 101;
+const OP_SASL: i32 = 102;
 pub const XID_SET_WATCHES: i32 = -8;
 
 /// The ID and password of a session. The default value requests a new session.
@@ -37,6 +38,19 @@ impl Credentials {
         let session = take_i64(&mut frame)?;
         let password = take_buffer(&mut frame)?.try_into().map_err(|_| malformed())?;
         Ok((timeout_ms > 0).then_some(Self { session, password }))
+    }
+}
+
+pub fn put_sasl(out: &mut Vec<u8>, xid: i32, token: &[u8]) {
+    put_request(out, xid, OP_SASL, |out| put_buffer(out, token));
+}
+
+/// Returns the token in the response to a SASL request. Fails if the server rejected the login.
+pub fn decode_sasl(mut frame: &[u8]) -> io::Result<&[u8]> {
+    let (_xid, _zxid) = (take_i32(&mut frame)?, take_i64(&mut frame)?);
+    match take_i32(&mut frame)? {
+        0 => take_buffer(&mut frame),
+        error => Err(io::Error::other(format!("the SASL login failed with error code {error}"))),
     }
 }
 
