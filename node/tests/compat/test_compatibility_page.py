@@ -9,6 +9,7 @@ NOT_ABOUT_SOFTWARE = {
     "test_audit_log.py",
     "test_bench.py",
     "test_translation.py",
+    "takeover/test_logins.py",
     "test_compatibility_page.py",
 }
 """Test files that need no row on the compatibility page."""

@@ -203,8 +203,10 @@ class Run:
                 self.force(self._choose_survivor(number), accepts_older_copy=number % 8 == 0)
             case "isolate":
                 self.isolate()
-            case "old request" if world.requests:
-                self._apply_old_request(world.requests[number % len(world.requests)])
+            case "old request" if world.recovery_requests:
+                self._apply_old_request(
+                    world.recovery_requests[number % len(world.recovery_requests)]
+                )
             case "slow pod" if pods:
                 world.kube.slow_pods ^= {pods[number % len(pods)].name}
             case "delete claim":
@@ -379,14 +381,14 @@ class Run:
 
     def _request(self, request: RecoveryRequest) -> None:
         world = self.world
-        world.request = world.consent = request.text
-        world.requests.append(request.text)
+        world.recovery_request = world.consent = request.text
+        world.recovery_requests.append(request.text)
 
     def _apply_old_request(self, request: str) -> None:
         """Apply a manifest that has an earlier request. One that the operator has never read still has its consent."""
         world = self.world
-        if not world.request:
-            world.request = request
+        if not world.recovery_request:
+            world.recovery_request = request
             is_unread = request not in world.answered | world.carried_out and world.uid in request
             world.consent = request if is_unread else ""
 
@@ -394,7 +396,7 @@ class Run:
         """Request the recovery that the status offers, from the most recent copy."""
         world = self.world
         best = next((copy for copy in world.offer.copies if copy.can_survive), None)
-        if best is not None and not world.request and not world.offer.waiting_for:
+        if best is not None and not world.recovery_request and not world.offer.waiting_for:
             self.force(best.pod, accepts_older_copy=bool(best.warning))
 
     # Checking that the cluster converges

@@ -58,7 +58,7 @@ def observe(world: "World") -> ObservedState:
         drifted=world.drifted,
         ensemble=_ensemble_with_levels(world) if responds else None,
         live_zones=frozenset({"", *ZONES} - kube.zones_down),
-        recovery_request=world.request,
+        recovery_request=world.recovery_request,
         previous=world.previous,
     )
 

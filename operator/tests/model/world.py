@@ -88,9 +88,9 @@ class World:
         self.replaced: list[ModelEnsemble] = []
         """Old ensembles replaced by a forced recovery. None of them may elect a leader again."""
         self.uid = "uid-x"
-        self.request = ""
+        self.recovery_request = ""
         """The value of the recover annotation."""
-        self.requests: list[str] = []
+        self.recovery_requests: list[str] = []
         """Every request that was ever made. A manifest in Git, or a backup, can bring any of them back."""
         self.consent = ""
         """The request that the administrator has just made, until it is carried out, refused or replaced."""
@@ -571,11 +571,11 @@ class World:
             case acts.IsolateMembers():
                 self._isolate(action, fresh=fresh)
             case acts.RemoveRecoveryRequest(request):
-                if request != self.request:
+                if request != self.recovery_request:
                     raise Rejected("Conflict: annotation")
                 if fresh and request != self.previous.answered_request:
                     raise InvariantViolation("a request was removed without an answer")
-                self.request = ""
+                self.recovery_request = ""
             case acts.StartRecovery():
                 self._start_recovery(action, fresh=fresh)
             case acts.CreateStatefulSet(name, zone, replicas, revision, size, log_size):

@@ -32,7 +32,11 @@ class Cluster(Resources):
     def get(self, plural: str, name: str) -> Object:
         world = self.world
         if answer := answer_to_request(Facts(world.observe())):
-            row = {"token": world.request, "result": answer.result, "outcome": answer.message}
+            row = {
+                "token": world.recovery_request,
+                "result": answer.result,
+                "outcome": answer.message,
+            }
             self.answers = [{"name": "recover", **row}]
         plan = self.model.step()
         if not self.model.acted:
@@ -50,8 +54,8 @@ class Cluster(Resources):
         }
 
     def annotate(self, plural: str, name: str, annotations: dict[str, str]) -> None:
-        self.world.request = self.world.consent = annotations[RECOVER]
-        self.world.requests.append(self.world.request)
+        self.world.recovery_request = self.world.consent = annotations[RECOVER]
+        self.world.recovery_requests.append(self.world.recovery_request)
 
     def recover(self, *flags: str, typed: tuple[str | Callable[[], str], ...] = ()) -> None:
         """Run the command, and answer its questions with `typed`."""
@@ -99,14 +103,14 @@ def test_nothing_is_requested_unless_the_name_is_typed(answer: str) -> None:
     cluster = without_majority()
     with pytest.raises(RequestFailed, match="canceled"):
         cluster.recover(typed=(answer,))
-    assert not cluster.world.requests
+    assert not cluster.world.recovery_requests
 
 
 def test_healthy_cluster_is_not_recovered() -> None:
     cluster = Cluster()
     with pytest.raises(RequestFailed, match="has a leader"):
         cluster.recover("--yes")
-    assert not cluster.world.requests
+    assert not cluster.world.recovery_requests
 
 
 def test_older_survivor_takes_a_confirmation_that_yes_does_not_give() -> None:
