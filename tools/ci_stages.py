@@ -80,6 +80,8 @@ FOR_KUBERNETES = (
 )
 INSTALL_WHEEL = tuple(f"tests/wheel/run {python}" for python in PYTHONS)
 UNIT_TESTS = "node/tests/unit node/tests/scenarios operator/tests"
+WITHOUT_LIFECYCLE_TESTS = "--ignore=tests/flow --ignore=tests/model"
+"""Leaves out the operator's longest quick tests. `test` has run them, and `slow` runs their code with the wheel."""
 SEEDS = 10_000
 
 EVERY_CHANGE = (
@@ -95,7 +97,7 @@ EVERY_CHANGE = (
         "wheel",
         f"The wheel: installation, and the unit tests on Python {OLDEST}",
         (
-            f"{WHEEL} test T='{UNIT_TESTS}'",
+            f"{WHEEL} test T='{UNIT_TESTS}' ARGS='{WITHOUT_LIFECYCLE_TESTS}'",
             *(f"{command} dist/wheels/node" for command in INSTALL_WHEEL),
         ),
         FOR_TESTS,

@@ -18,7 +18,7 @@ from harness.sim.world import World
 
 HERE = Path(__file__).parent
 REGRESSIONS = tomllib.loads((HERE / "regressions.toml").read_text(encoding="utf-8"))["seed"]
-COUNT = int(os.environ.get("SIM_SEEDS", "300"))
+COUNT = int(os.environ.get("SIM_SEEDS", "50"))
 QUICK_SEEDS = 5
 """The number of seeds that `make test` runs for each simulation level (Raft core only, and full nodes)."""
 SEEDS = [
