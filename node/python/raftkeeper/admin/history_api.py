@@ -17,6 +17,7 @@ from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
 from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.state.history_bases import last_timestamp_ms
 from raftkeeper.server.view import NodeParts
+from raftkeeper.server.write_path.storage_health import describe_disk_lag
 from raftkeeper.storage import StorageError
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.log_page import read_page
@@ -50,7 +51,7 @@ class HistoryApi:
             last_time_ms: int | None = view.clock.wall_ms()
             if not is_serving:
                 entries = parts.writer.indexes_until(last_index)
-                last_time_ms = last_timestamp_ms(parts.writer.read, entries)
+                last_time_ms = last_timestamp_ms(parts.driver.stall_buffer.read, entries)
         except (OSError, StorageError) as error:
             raise _unreadable(error) from error
         identity, client = view.identity, view.config.client
@@ -79,8 +80,7 @@ class HistoryApi:
 
     async def _download(self, call: Call[LogQuery]) -> web.StreamResponse:
         first, last, parts = call.params.first, call.params.last, self._trusted_parts()
-        # Serve only applied entries, which are committed and durable. A new leader could still
-        # overwrite later entries.
+        # Serve only applied entries, which are committed. A new leader could still overwrite later entries.
         applied = parts.engine.applied_index
         if not first <= last <= applied:
             raise bad_request(
@@ -88,6 +88,8 @@ class HistoryApi:
                 "applied index)"
             )
         with self._downloads:
+            if parts.core.persisted_index < last:
+                await _wait_until_durable(parts, last)
             extents = parts.writer.wal.locate(first, last, PAGE_BYTES)
             if not extents:
                 raise _not_retained(first)
@@ -114,6 +116,18 @@ class HistoryApi:
                 "use another member",
             )
         return parts
+
+
+async def _wait_until_durable(parts: NodeParts, index: int) -> None:
+    """Wait for an entry that was applied from memory (ADR 41). Raise AdminApiError if the disk stays stalled."""
+    try:
+        await parts.operations.wait(lambda: parts.core.persisted_index >= index, limits.LOG_STALL_S)
+    except TimeoutError:
+        raise AdminApiError(
+            Code.NOT_SERVING,
+            f"this member cannot provide history: {describe_disk_lag(parts.core)}",
+            "use another member",
+        ) from None
 
 
 def _not_retained(index: int) -> AdminApiError:

@@ -160,7 +160,7 @@ _OWN = (
     _own("log_fsync_seconds", HISTOGRAM, "Duration of fdatasync calls on the log"),
     _own("log_lines_dropped", COUNTER, "Log lines that standard error did not accept"),
     _own("log_lines_suppressed", COUNTER, "Log lines dropped by the rate limit"),
-    _own("log_stalled", GAUGE, "1 while a log entry has stayed unapplied for five seconds"),
+    _own("log_stalled", GAUGE, "1 while this member's disk or the whole log is stalled"),
     _own(
         "log_write_depth",
         GAUGE,

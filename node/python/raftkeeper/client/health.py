@@ -37,6 +37,7 @@ _STATE_RUNBOOKS = {
     ServingState.ELECTING: Runbook.NO_LEADER,
     ServingState.NO_QUORUM: Runbook.NO_LEADER,
     ServingState.DISK_FULL: Runbook.WRITES_REJECTED,
+    ServingState.BUFFERING: Runbook.STORAGE_STALL,
     ServingState.LOG_STALLED: Runbook.STORAGE_STALL,
     ServingState.DISK_STALLED: Runbook.STORAGE_STALL,
     ServingState.CATCHING_UP: Runbook.MEMBER_LAGGING,

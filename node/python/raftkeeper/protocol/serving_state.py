@@ -39,6 +39,7 @@ class ServingState(StrEnum):
 
     SERVING = "serving", Service.FULL, ""
     LINKING = "linking", Service.FULL, "has no link to another voter yet"
+    BUFFERING = "buffering", Service.FULL, "has a stalled disk, and serves from memory"
     READ_ONLY = "read_only", Service.READ_ONLY, "serves only read-only clients"
     DRAINING = "draining", Service.CONNECTED_CLIENTS, ""
     ELECTING = "electing", Service.CONNECTED_CLIENTS, NO_LEADER

@@ -27,6 +27,8 @@ To drive a core:
     `compact`.
 9.  Call `change` and `transfer` on an administrator's request. On the leader, call
     `mark_ineligible` for followers that should not receive leadership.
+10. Optionally, call `buffer_entries` while the disk is stalled, and `stop_buffering` afterward. A
+    snapshot of the applied state must then wait until `persisted_index` has reached it.
 
 This package must not import clocks, randomness, asyncio, sockets, logging or the engine, so that
 the simulator can run it unmodified.
@@ -84,6 +86,7 @@ from raftkeeper.raft.messages import (
     ReadGrant,
     ReadReply,
     ReadRequest,
+    Receipt,
     Removed,
     Role,
     SnapshotFetch,
@@ -137,6 +140,7 @@ __all__ = [
     "ReadReply",
     "ReadRequest",
     "Ready",
+    "Receipt",
     "RecordAddresses",
     "Remove",
     "Removed",

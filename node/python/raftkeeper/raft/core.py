@@ -32,6 +32,7 @@ from raftkeeper.raft.messages import (
     PreVoteRequest,
     ReadReply,
     ReadRequest,
+    Receipt,
     Removed,
     Role,
     SnapshotOffer,
@@ -50,12 +51,12 @@ class RaftCore(Elections):
     """The Raft state machine of one member. Treat its attributes as read-only. `raftkeeper.raft` explains its use."""
 
     __slots__ = (
-        "_persisted_number",
-        "_ready_number",
         "_reported_hard_state",
         "_reported_membership",
         "_reported_soft_state",
         "may_have_ready",
+        "persisted_number",
+        "ready_number",
     )
 
     def __init__(self, config: RaftConfig, initial: InitialState) -> None:
@@ -70,9 +71,10 @@ class RaftCore(Elections):
         self._reported_hard_state = initial.hard_state
         self._reported_soft_state = SoftState(self.role, self.leader_id)
         self._reported_membership = self.membership
-        self._ready_number = 0
+        self.ready_number = 0
         """The number of the latest Ready that contained something to persist."""
-        self._persisted_number = 0
+        self.persisted_number = 0
+        """The number of the latest Ready that is durable."""
 
     @property
     def transferee(self) -> MemberId:
@@ -223,6 +225,9 @@ class RaftCore(Elections):
             case HeartbeatReply():
                 if self.leader is not None:
                     self.leader.on_heartbeat_reply(message)
+            case Receipt():
+                if self.leader is not None:
+                    self.leader.on_receipt(message)
             case ReadRequest():
                 if self.leader is not None:
                     self.leader.reads.on_request(message)
@@ -408,11 +413,11 @@ class RaftCore(Elections):
 
     def persisted(self, number: int) -> None:
         """Report that the hard state and entries of Ready `number`, and of all earlier ones, are durable."""
-        if number > self._ready_number:
+        if number > self.ready_number:
             raise_violation(f"Ready {number} must be issued before it is reported as persisted")
-        if number <= self._persisted_number:
+        if number <= self.persisted_number:
             return
-        self._persisted_number = number
+        self.persisted_number = number
         was_behind = self.candidate is not None and not self.is_log_durable
         hard_state, persisted_before = None, self.persisted_index
         while self._persisting and self._persisting[0][0] <= number:
@@ -440,6 +445,30 @@ class RaftCore(Elections):
             self.may_have_ready = True
         if self.applying_index < self.commit_index:
             self.may_have_ready = True
+        if (
+            self.applying_index > persisted_before
+            and self.log.cached_bytes > self.config.cache_bytes_max
+        ):
+            # These entries were applied from memory, and `ready` had to keep them.
+            self.log.evict(min(self.applying_index, self.persisted_index))
+
+    def buffer_entries(self) -> None:
+        """Stop waiting for the local disk with the entries of all Readys so far (ADR 41).
+
+        They are applied as soon as they are committed, and the leader is told to send more. They are still
+        acknowledged, and count toward a quorum, only once they are durable.
+
+        Call this while the disk is stalled: after each Ready with entries, and on each tick, because a receipt may be
+        lost. The entries stay cached, so stop calling it to limit the memory.
+        """
+        self.may_have_ready = True
+        self.buffered_index = self.persisting_index
+        if self.leader is None:
+            self.follower.send_receipt()
+
+    def stop_buffering(self) -> None:
+        """Make the entries that are not applied yet wait for the local disk again."""
+        self.buffered_index = 0
 
     def applied(self, index: Index) -> None:
         """Report that the state machine has applied all entries up to `index`."""
@@ -452,6 +481,7 @@ class RaftCore(Elections):
     def compact(self, index: Index) -> None:
         """Report that the log on disk was purged up to `index`. A durable snapshot must cover the purged entries."""
         invariant(index <= self.applied_index, f"compaction index {index} must already be applied")
+        invariant(index <= self.persisted_index, f"compaction index {index} must be durable")
         self.log.compact(index)
         self.memberships.compact(index)
 
@@ -484,23 +514,24 @@ class RaftCore(Elections):
             ready.entries = log.entries(self.persisting_index + 1, log.last_index)
             self.persisting_index = log.last_index
         if ready.entries or ready.hard_state or ready.snapshot:
-            self._ready_number += 1
-            self._persisting.append((self._ready_number, ready.hard_state, log.last_index))
-        ready.number = self._ready_number
+            self.ready_number += 1
+            self._persisting.append((self.ready_number, ready.hard_state, log.last_index))
+        ready.number = self.ready_number
         if self.messages:
             ready.messages = tuple(self.messages)
             self.messages.clear()
         if self.messages_after_persist:
             held = tuple(self.messages_after_persist)
             self.messages_after_persist.clear()
-            if self._persisted_number == self._ready_number:
+            if self.persisted_number == self.ready_number:
                 ready.messages += held
             else:
                 ready.messages_after_persist = held
-        if self.applying_index < self.commit_index and self.applying_index < self.persisted_index:
-            # Apply only committed entries that are also on this member's disk. Otherwise a snapshot of the applied
-            # state could be ahead of the durable log.
-            last = min(self.commit_index, self.persisted_index)
+        if self.applying_index < self.commit_index and (
+            self.applying_index < self.persisted_index or self.applying_index < self.buffered_index
+        ):
+            # A committed entry is durable on a quorum. It also waits for this member's disk, unless it is buffered.
+            last = min(self.commit_index, max(self.persisted_index, self.buffered_index))
             first, self.applying_index = self.applying_index + 1, last
             if first < log.first_cached:
                 ready.committed_on_disk = (first, min(last, log.first_cached - 1))
@@ -508,7 +539,8 @@ class RaftCore(Elections):
             if first <= last:
                 ready.committed = log.entries(first, last)
             if log.cached_bytes > self.config.cache_bytes_max:
-                log.evict(last)
+                # The cache has this member's only readable copy of an entry that is not durable.
+                log.evict(min(last, self.persisted_index))
         reported = self._reported_soft_state
         if (
             reported.role is not self.role

@@ -195,6 +195,7 @@ class Elections(RaftState):
         self.term, self.vote = term, vote
         self._yields = 0
         self.follower.offered_index = 0
+        self.follower.match_index = 0
 
     def _become_follower(self, term: Term, leader_id: MemberId) -> None:
         """Become a follower of `leader_id`, which may be NO_MEMBER. Entering a newer term clears the vote."""

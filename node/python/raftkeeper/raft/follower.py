@@ -1,6 +1,6 @@
 """The follower role: appends and commits the leader's entries, resolves conflicts and forwards reads.
 
-Append replies are queued in `messages_after_persist`, so they are sent only once the entries they
+Acknowledgements are queued in `messages_after_persist`, so they are sent only once the entries they
 acknowledge are durable. A committed entry is never removed.
 
 A follower acknowledges an append only as far as it has compared the two logs. Raft guarantees that a
@@ -23,6 +23,7 @@ from raftkeeper.raft.messages import (
     Heartbeat,
     HeartbeatReply,
     Index,
+    Receipt,
     SnapshotFetch,
     SnapshotOffer,
     Term,
@@ -40,6 +41,7 @@ class Follower:
         "_state",
         "fetch",
         "fetch_due",
+        "match_index",
         "offered_index",
         "reads",
         "timer",
@@ -55,6 +57,8 @@ class Follower:
         """Whether the next Ready must tell the caller to start the snapshot fetch in `fetch`."""
         self.offered_index: Index = 0
         """The highest index covered by a commit offer from the current leader, or 0 if there has been no offer."""
+        self.match_index: Index = 0
+        """The last index at which the log, durable or not, is known to match that of this term's leader."""
         self._acknowledged_commit: Index = 0
         """The highest commit index received in a heartbeat.
 
@@ -83,6 +87,8 @@ class Follower:
         if entries:
             self._append_entries(entries)
         match_index = prev_index + len(entries)
+        if match_index > self.match_index:
+            self.match_index = match_index
         if append.commit > state.commit_index:
             state.commit(min(append.commit, match_index))
         self._acknowledge(append.prev_index, match_index, append.sequence)
@@ -120,6 +126,14 @@ class Follower:
             return False
         state.commit(index)
         return True
+
+    def send_receipt(self) -> None:
+        """Tell the leader which of its entries are buffered, so that it keeps sending without an acknowledgement."""
+        state = self._state
+        up_to = min(self.match_index, state.buffered_index)
+        if up_to and state.leader_id != NO_MEMBER:
+            me = state.config.member_id
+            state.messages.append(Receipt(me, state.leader_id, state.term, up_to))
 
     def on_snapshot_offer(self, offer: SnapshotOffer) -> None:
         """Start fetching the leader's snapshot if it is needed.
@@ -205,7 +219,7 @@ class Follower:
         state = self._state
         me, to, index = state.config.member_id, state.leader_id, state.commit_index
         term = state.log.term_at(index) or 0
-        state.messages_after_persist.append(
+        self._send_rejection(
             AppendReply(me, to, state.term, prev_index, False, index, term, sequence)
         )
 
@@ -215,9 +229,19 @@ class Follower:
         self._check_not_acknowledged(append.prev_index)
         match_index, term = state.log.find_conflict_by_term(append.prev_index, append.prev_term)
         me, to, prev_index = state.config.member_id, append.sender, append.prev_index
-        state.messages_after_persist.append(
+        self._send_rejection(
             AppendReply(me, to, state.term, prev_index, False, match_index, term, append.sequence)
         )
+
+    def _send_rejection(self, rejection: AppendReply) -> None:
+        state = self._state
+        if state.buffered_index:
+            # The leader must learn of a gap although the disk is stalled. A rejection promises nothing about the log,
+            # and confirms leadership no more than a heartbeat reply does.
+            state.messages.append(rejection)
+        else:
+            # Stay behind the earlier acknowledgements, which may spare the leader a probe.
+            state.messages_after_persist.append(rejection)
 
     def _acknowledge(self, prev_index: Index, match_index: Index, sequence: int = 0) -> None:
         """Queue an acknowledgement of all entries up to `match_index`, to be sent once they are durable."""

@@ -158,14 +158,14 @@ class RaftLog:
         self.first_cached = index + 1
         self.cached_bytes = 0
 
-    def evict(self, applying_index: Index) -> None:
-        """Evict the oldest cached payloads, but none after `applying_index`.
+    def evict(self, last: Index) -> None:
+        """Evict the oldest cached payloads, but none after entry `last`.
 
         The cache is reduced to half of its size limit, so that eviction is rarely needed.
         """
         # After a restart, the entries being applied may be older than the first cached entry. The count would then
         # be negative, so clamp it at 0.
-        evictable = max(applying_index + 1 - self.first_cached, 0)
+        evictable = max(last + 1 - self.first_cached, 0)
         count = 0
         for entry in self._cached[:evictable]:
             if self.cached_bytes <= self._cache_bytes_max // 2:

@@ -241,6 +241,18 @@ class CommitOffer(NamedTuple):
     up_to: Index
 
 
+class Receipt(NamedTuple):
+    """A follower's report that it has the leader's entries up to `up_to` in memory, while its disk is stalled.
+
+    It lets the leader send more entries. It is no acknowledgement, and counts toward no quorum. See ADR 41.
+    """
+
+    sender: MemberId
+    to: MemberId
+    term: Term
+    up_to: Index
+
+
 Message: TypeAlias = (
     PreVoteRequest
     | PreVoteReply
@@ -256,6 +268,7 @@ Message: TypeAlias = (
     | ReadReply
     | Removed
     | CommitOffer
+    | Receipt
 )
 """Any Raft message. A type's position in this union is its tag on the wire, so only append to it."""
 

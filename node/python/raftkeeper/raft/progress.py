@@ -131,6 +131,8 @@ class Progress:
         "pending_index",
         "probe_due",
         "probe_sent",
+        "probed_commit",
+        "received_index",
         "sent_commit",
         "state",
         "ticks_silent",
@@ -140,6 +142,10 @@ class Progress:
         self.state = PROBE
         self.match_index: Index = 0
         self.next_index = next_index
+        self.received_index: Index = 0
+        """The index in the follower's latest `Receipt`. While it exceeds `match_index`, its disk is stalled."""
+        self.probed_commit: Index = 0
+        """The highest commit index that was sent in an append because of such a stall."""
         self.sent_commit: Index = 0
         """The highest commit index sent or offered to the follower."""
         self.first_awaited: Index = 0
@@ -205,16 +211,22 @@ class Progress:
 
     def accepted(self, match_index: Index) -> bool:
         """Record an acknowledgement up to `match_index`, and return whether it advanced the match index."""
-        window = self._window
-        while window and window[0][0] <= match_index:
-            self.free_count += 1
-            self.available_bytes += window.popleft()[1]
+        self._release_window(match_index)
         if match_index <= self.match_index:
             return False
         self.match_index = match_index
         if match_index >= self.next_index:
             self.next_index = match_index + 1
         return True
+
+    def received(self, index: Index) -> None:
+        """Record that the follower has the entries up to `index` in memory. This never changes the match index."""
+        if self.state is PROBE and index >= self.next_index - 1:
+            self._become(REPLICATE)
+            self.next_index = max(index, self.match_index) + 1
+        if self.state is REPLICATE:
+            self._release_window(index)
+            self.received_index = index
 
     def become_probe(self, next_index: Index) -> None:
         self._become(PROBE)
@@ -253,8 +265,15 @@ class Progress:
         ticks = max(self._round_ticks, self.ticks_silent)
         return rounds >= CAUGHT_UP_ROUNDS and ticks <= catch_up_ticks
 
+    def _release_window(self, index: Index) -> None:
+        window = self._window
+        while window and window[0][0] <= index:
+            self.free_count += 1
+            self.available_bytes += window.popleft()[1]
+
     def _become(self, state: FollowerState) -> None:
         self.state = state
+        self.received_index = 0
         self.paused = self.probe_due = self.probe_sent = False
         self.disk_read = None
         self.free_count += len(self._window)

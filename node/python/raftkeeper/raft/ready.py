@@ -38,7 +38,7 @@ class Ready:
     3.  Once this Ready and all earlier ones are durable, call `persisted(number)` and send
         `messages_after_persist`. One fsync may cover many Readys.
     4.  Without waiting for step 3, apply `committed_on_disk` and then `committed`, which are
-        already durable. Call `applied(index)`, and serve each read once its index is applied.
+        durable on a quorum. Call `applied(index)`, and serve each read once its index is applied.
 
     The defaults are class attributes, so that constructing a Ready is cheap. This matters because each batch
     creates two Readys. Treat a Ready as immutable.

@@ -34,8 +34,14 @@ that is durable on the leader:
 A partner can therefore respond to a client's write before the leader knows that the write is committed.
 Linearizable reads take this into account (see reads.py), and ADR 27 explains why it is safe.
 
-See Raft, section 5.3, where appends and heartbeats carry the commit index. Deferred notices and
-commit offers are our additions.
+Receipts
+--------
+A follower whose disk is stalled acknowledges nothing, so its window would fill, and neither a notice
+nor an offer would let it commit. It sends *receipts* for what it holds in memory. They serve only
+flow control. The leader then sends it each commit index in an append, which compares the logs.
+
+See Raft, section 5.3, where appends and heartbeats carry the commit index. Deferred notices, commit
+offers and receipts are our additions.
 """
 
 from collections.abc import Iterable
@@ -51,6 +57,7 @@ from raftkeeper.raft.messages import (
     Heartbeat,
     Index,
     MemberId,
+    Receipt,
     SnapshotOffer,
 )
 from raftkeeper.raft.progress import (
@@ -126,6 +133,8 @@ class Replication:
         commit_index = state.commit_index
         for member, progress in self.followers.items():
             if progress.state is REPLICATE:
+                if progress.received_index > progress.match_index:
+                    self._probe_with_commit(progress)
                 if progress.next_index <= last_index or progress.probe_due:
                     self._replicate(member, progress)
             elif progress.state is PROBE:
@@ -145,6 +154,13 @@ class Replication:
         """Stop deferring commit index updates to followers."""
         self.holds_notices = False
         self.appends_due = True
+
+    def _probe_with_commit(self, progress: Progress) -> None:
+        """Make an append due, even an empty one, if a follower with a stalled disk could commit more entries."""
+        commit = min(self._state.commit_index, progress.next_index - 1)
+        if commit > progress.probed_commit:
+            progress.probed_commit = commit
+            progress.probe_due = True
 
     def _offer_commit(self, member: MemberId, progress: Progress) -> None:
         """Send a commit offer if the follower could then commit more entries that its clients are waiting for."""
@@ -171,7 +187,7 @@ class Replication:
         """
         state, match_index = self._state, reply.match_index
         if match_index > state.log.last_index:
-            self._raise_ahead(reply)
+            self._raise_ahead(reply.sender, reply.match_index)
         advanced = progress.accepted(match_index)
         self.match[reply.sender] = progress.match_index
         if progress.state is REPLICATE:
@@ -186,6 +202,20 @@ class Replication:
                 progress.become_replicate()
             self.appends_due = True
         return advanced
+
+    def on_receipt(self, receipt: Receipt) -> None:
+        """Continue to replicate to a follower whose disk is stalled.
+
+        If the follower has lost the entries in a crash since, it rejects the next append, and is probed as usual.
+
+        Raises:
+            InvalidMessage: The follower reports an entry that this leader does not have.
+        """
+        if receipt.up_to > self._state.log.last_index:
+            self._raise_ahead(receipt.sender, receipt.up_to)
+        if progress := self.followers.get(receipt.sender):
+            progress.received(receipt.up_to)
+            self.appends_due = True
 
     def on_rejected(self, progress: Progress, reply: AppendReply) -> None:
         """Handle a rejected append by probing at an earlier index, skipping whole terms. Ignore stale rejections."""
@@ -214,14 +244,14 @@ class Replication:
         """
         log = self._state.log
         if reply.match_index > log.last_index and log.term_at(reply.prev_index) == self._state.term:
-            self._raise_ahead(reply)
+            self._raise_ahead(reply.sender, reply.match_index)
         if reply.match_index > progress.match_index:  # otherwise the reply is stale
             progress.become_probe(min(reply.match_index, log.last_index) + 1)
             self.appends_due = True
 
-    def _raise_ahead(self, reply: AppendReply) -> NoReturn:
+    def _raise_ahead(self, member: MemberId, index: Index) -> NoReturn:
         raise InvalidMessage(
-            f"member {reply.sender} claims to have entry {reply.match_index}, but the leader's log ends at "
+            f"member {member} claims to have entry {index}, but the leader's log ends at "
             f"entry {self._state.log.last_index}. If its data was restored from another moment than that "
             "of the other members, replace it: see docs/runbook/data-corruption.md"
         )

@@ -35,8 +35,10 @@ from raftkeeper.raft.ready import SnapshotMeta
 class RaftState:
     """The state that all roles of a member share. Its indexes always satisfy the following inequalities.
 
-    `applied_index <= applying_index <= commit_index <= log.last_index`, and `applying_index <= persisted_index <=
-    persisting_index <= log.last_index`.
+        applied_index <= applying_index <= commit_index <= log.last_index
+        max(applying_index, buffered_index, persisted_index) <= persisting_index <= log.last_index
+
+    `applying_index` exceeds `persisted_index` only by entries that were buffered (ADR 41).
     """
 
     # Use slots, because CPython falls back to slower attribute lookups for objects with more than
@@ -45,6 +47,7 @@ class RaftState:
         "_persisting",
         "applied_index",
         "applying_index",
+        "buffered_index",
         "commit_index",
         "config",
         "disk_reads",
@@ -88,6 +91,8 @@ class RaftState:
         """The index of the last entry that is durable locally."""
         self.persisting_index: Index = initial.last_index
         """The index of the last entry that was passed in a Ready to be persisted."""
+        self.buffered_index: Index = 0
+        """While the disk is stalled, the index of the last entry that need not wait for it. Otherwise 0."""
         self._persisting: deque[tuple[int, HardState | None, Index]] = deque()
         """The number, hard state and last log index of each Ready that is not yet durable."""
         self.commit_index: Index = initial.snapshot_index
@@ -149,6 +154,11 @@ class RaftState:
     @property
     def is_log_durable(self) -> bool:
         return self.persisted_index >= self.log.last_index
+
+    @property
+    def is_ahead_of_disk(self) -> bool:
+        """Whether entries that are not durable locally have been applied, or may be."""
+        return max(self.applying_index, self.buffered_index) > self.persisted_index
 
     @property
     def is_vote_durable(self) -> bool:
@@ -233,6 +243,7 @@ class RaftState:
         """
         self.persisted_index = min(self.persisted_index, index)
         self.persisting_index = min(self.persisting_index, index)
+        self.buffered_index = min(self.buffered_index, index)
         self._persisting = deque(
             (number, hard_state, min(last, index)) for number, hard_state, last in self._persisting
         )

@@ -129,7 +129,10 @@ HOUSEKEEPING_EVERY_S: Final = 1.0
 """Interval between checks for a due snapshot or a renewed certificate."""
 
 FSYNC_WARNING_MS: Final = 1000.0
-"""An fsync slower than this is logged, as in ZooKeeper (fsync.warningthresholdms)."""
+"""An fsync slower than this is logged, as in ZooKeeper (fsync.warningthresholdms).
+
+A disk that is this far behind the committed log is reported as stalled.
+"""
 
 REPLAY_SLICE_US: Final = 5_000
 """Time spent applying log entries per event loop iteration, so that heartbeats are not delayed.
@@ -262,10 +265,11 @@ If the entry is committed, clients are also disconnected, which bounds how stale
 limit allows for several one-second fsyncs; ZooKeeper's usual syncLimit is ten seconds.
 """
 
-DISK_DEAD_STALLS: Final = 4
-"""The liveness check fails when a log write hangs for `DISK_DEAD_STALLS * LOG_STALL_S` seconds.
+DISK_DEAD_STALLS: Final = 6
+"""A member serves from memory until its disk is `DISK_DEAD_STALLS * LOG_STALL_S` seconds behind the committed log.
 
-The check fails only if the other members are healthy.
+That is Linux's default timeout for a block device. If one write hangs for so long, the liveness check fails too,
+provided that the other members are healthy.
 """
 
 HELD_RESPONSES_MAX: Final = 4096

@@ -67,6 +67,9 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
         return Serving(ServingState.DRAINING, DRAINING)
     if parts.engine.held:
         return Serving(ServingState.HELD, HELD)
+    if health.disk_fault:
+        # This state promises full service, so every state that rejects sessions comes first.
+        return Serving(ServingState.BUFFERING, health.reported)
     if awaited := driver.peering.voter_links.awaited(driver.clock.now_us()):
         reason = f"waiting for a link to member {min(awaited)}, without which the two could not elect a leader"
         return Serving(ServingState.LINKING, reason)

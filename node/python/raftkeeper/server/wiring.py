@@ -26,6 +26,7 @@ from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.server.write_path.interfaces import Clients, Loop, PeerLinks, RandInt, Snapshots
 from raftkeeper.server.write_path.serving_gate import ServingGate
+from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.server.write_path.storage_health import StorageHealth
 from raftkeeper.storage import Writer
@@ -95,12 +96,13 @@ def build_driver(
         driver.non_voter_memory.check()
         driver.advance()
 
+    stall_buffer = StallBuffer(core, writer, settings.log_bytes_max)
     applier = Applier(
         engine,
         loop,
         clock,
         runner.guarded,
-        read=writer.read,
+        read=stall_buffer.read,
         consistency=consistency,
         metrics=metrics,
         clients=clients,
@@ -175,6 +177,7 @@ def build_driver(
         runner=runner,
         peering=peering,
         applier=applier,
+        stall_buffer=stall_buffer,
         metrics=metrics,
         settings=settings,
         barriers=barriers,

@@ -67,3 +67,8 @@ class StorageOptions:
                 f"segment_bytes ({self.segment_bytes}) must be a multiple of 4096 and at least four"
                 f" times the largest batch ({self.record_bytes_max})"
             )
+
+    @property
+    def block_bytes_max(self) -> int:
+        """The size limit of a log block that has several records."""
+        return min(BLOCK_BYTES_MAX, self.segment_bytes // 4)

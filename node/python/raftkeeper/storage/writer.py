@@ -24,7 +24,7 @@ from raftkeeper.storage.layout import LOG
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import Segment, SegmentAllocator, remove_segments
 from raftkeeper.storage.storage_errors import StorageFailed
-from raftkeeper.storage.storage_options import BLOCK_BYTES_MAX, StorageOptions
+from raftkeeper.storage.storage_options import StorageOptions
 from raftkeeper.storage.wal import Record, Wal, read_extents
 from raftkeeper.storage.write_depth import Fsync, WriteDepth
 from raftkeeper.storage.zero_fill import ZeroFill
@@ -105,7 +105,7 @@ class Writer(LogWriter):
             log.last_crc,
             log.segments[-1],
             segment_bytes=options.segment_bytes,
-            block_bytes_max=min(BLOCK_BYTES_MAX, options.segment_bytes // 4),
+            block_bytes_max=options.block_bytes_max,
             reserve_bytes=max(
                 options.segment_bytes // 4,
                 options.record_bytes_max
@@ -136,6 +136,7 @@ class Writer(LogWriter):
         self._executor = executor
         self._wakeup = wakeup
         self._tail_entries, self._tail_bytes = options.tail_entries, options.tail_bytes
+        self._block_bytes_max = options.block_bytes_max
         self._mark_ticks = options.mark_ticks
         self._write_depth = WriteDepth(options.write_depth_max)
         self._ticks = self._shortage_tick = self._freeing_until_tick = 0
@@ -190,6 +191,12 @@ class Writer(LogWriter):
         """
         extents = self.wal.locate(first, last, bytes_max)
         return self._executor.submit(read_extents, self._files, extents)
+
+    @property
+    def has_room_for_queue(self) -> bool:
+        """Whether the records that are queued now will be written without another segment, unless one is released."""
+        # Later records can join their last block, which is written as a whole.
+        return self.available_bytes >= self._block_bytes_max
 
     @property
     def is_removing(self) -> bool:

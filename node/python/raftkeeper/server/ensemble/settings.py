@@ -23,7 +23,7 @@ class EnsembleSettings:
     """Maximum total size of this member's write batches in flight. At the limit, further client writes wait."""
 
     log_bytes_max: int = 16 * 1024 * 1024
-    """The leader stops proposing entries while its in-memory log is larger than this.
+    """The limit of the in-memory log. Beyond it, a leader proposes no entries, and no member buffers any.
 
     It must exceed the size of the Raft core's log cache.
     """

@@ -24,16 +24,13 @@ WINDOW_BYTES_MAX: Final = 4 * MIB
 """Maximum size of the replication window: about 10 ms of traffic on a 2.5 Gbit/s link."""
 
 UNAPPLIED_WINDOWS: Final = 4
-"""The leader's in-memory log may grow to this many replication windows.
+"""The in-memory log may grow to at least this many replication windows."""
 
-A leader whose disk lags behind stops proposing at this size.
-"""
+LOG_BYTES_MAX: Final = 64 * MIB
+"""Upper bound on the in-memory log. More entries would not fit in a preallocated segment of the default size."""
 
-REPLICATION_WINDOWS: Final = 2 * UNAPPLIED_WINDOWS + 4
-"""Memory reserved for replication, as a multiple of the replication window size.
-
-It covers the in-memory log, the log writer's copy of it, peer queues and forwarded batches.
-"""
+QUEUE_WINDOWS: Final = 4
+"""Memory reserved for peer queues and forwarded batches, as a multiple of the replication window size."""
 
 STATE_PERCENT: Final = 75
 """Percentage of memory that the replicated state may use, after subtracting the runtime and all buffers.
@@ -80,8 +77,15 @@ class MemoryBudget:
 
     @property
     def log_bytes(self) -> int:
-        """The maximum size of the in-memory log. A leader stops proposing entries at this size."""
-        return UNAPPLIED_WINDOWS * self.window_bytes
+        """The maximum size of the in-memory log, which holds the entries that wait for a quorum or a stalled disk."""
+        return min(
+            max(self.limit_bytes // 64, UNAPPLIED_WINDOWS * self.window_bytes), LOG_BYTES_MAX
+        )
+
+    @property
+    def replication_bytes(self) -> int:
+        """The memory for the in-memory log, the log writer's copy of it, peer queues and forwarded batches."""
+        return 2 * self.log_bytes + QUEUE_WINDOWS * self.window_bytes
 
     @property
     def state_bytes(self) -> int:
@@ -100,7 +104,7 @@ class MemoryBudget:
 
     @property
     def _available_bytes(self) -> int:
-        buffers = self.clients_bytes + REPLICATION_WINDOWS * self.window_bytes + self.snapshot_bytes
+        buffers = self.clients_bytes + self.replication_bytes + self.snapshot_bytes
         return (self.limit_bytes - RUNTIME_BYTES - buffers) * STATE_PERCENT // 100
 
 

@@ -246,7 +246,8 @@ class Retention:
         entries = self._writer.indexes_until(applied_index)
         if entries.start == 1 and self._bootstrap_ms is None:
             # The log is complete, so it can also be replayed from the empty state.
-            self._bootstrap_ms = first_timestamp_ms(self._writer.read(1, applied_index))
+            records = self._driver.stall_buffer.read(1, applied_index)
+            self._bootstrap_ms = first_timestamp_ms(records)
         return find_bases(headers, entries, self._bootstrap_ms)
 
     # Deleting files
@@ -358,6 +359,9 @@ class Retention:
             # It would gain nothing, and every check would take another one.
             return
         if self._log_volume.free_bytes < self.reserved_bytes():
+            if self._core.is_ahead_of_disk:
+                # Buffered entries may need the spare segment, and the snapshot would wait for them (ADR 41).
+                return
             # Something else has taken the snapshot's room. If the spare segment can make up for it, wait for that.
             is_room_coming = self._writer.release_spare()
             if is_room_coming:
@@ -428,8 +432,8 @@ class Retention:
         return marked
 
     async def _mark_committed(self) -> None:
-        """Record the applied index, which is committed."""
-        index = self._core.applied_index
+        """Record the last applied entry that is durable. A marker beyond the log would be ignored."""
+        index = min(self._core.applied_index, self._core.persisted_index)
         if index <= self._marked.index:
             # After a restart, the log is applied again from the snapshot. The marker must not go back meanwhile.
             return

@@ -244,7 +244,8 @@ class SnapshotInstaller:
         """Continue the repair of a diverged state, if the Raft core is ready for the next step.
 
         The repair waits until the core has delivered every entry that the snapshot covers. Otherwise the core would
-        later deliver entries that the engine already has.
+        later deliver entries that the engine already has. Those entries must be durable too, because the log continues,
+        and the only snapshot must not be ahead of it.
 
         A snapshot beyond the commit index is offered to the core instead. The core then installs it or advances its
         commit index.
@@ -253,7 +254,7 @@ class SnapshotInstaller:
         if meta is None or self._step not in {InstallStage.WAITING, InstallStage.CLEARED}:
             return
         is_ahead = meta.index > core.commit_index
-        if not is_ahead and meta.index > core.applying_index:
+        if not is_ahead and meta.index > min(core.applying_index, core.persisted_index):
             return
         if meta.index < self._min_snapshot_index:
             log.error(

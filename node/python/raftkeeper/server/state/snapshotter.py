@@ -228,6 +228,10 @@ class Snapshotter:
             self._job = job = await asyncio.wrap_future(begun)
             while chunk := self._next_chunk():
                 await loop.run_in_executor(self._thread, job.add, chunk)
+            # The state may include buffered entries (ADR 41), and recovery rejects a snapshot that is ahead of the log.
+            # The log has room for them, so this waits only for the disk, as the writes above do.
+            while core.persisted_index < index:  # noqa: ASYNC110  an event would cost every write a call
+                await asyncio.sleep(limits.SLOW_TICK_S)
             await loop.run_in_executor(self._thread, job.finish)
             finished = True
         finally:

@@ -30,6 +30,8 @@ It responds in step 9 without waiting for step 10, so the write takes one round 
 (`node/tests/unit/server/test_message_delays.py`). Its commit index can therefore be ahead of the leader's. The other
 followers learn of a commit with the next append, or within 2 ms.
 
+Stalls (ADR 41). Step 11 also waits for the member's own disk, unless that is stalled (`stall_buffer`).
+
 The cost of a write depends mostly on the number of Python functions on this path.
 `python bench/write_path.py --nodes 3 --calls` lists them.
 """

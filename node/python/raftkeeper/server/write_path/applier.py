@@ -8,7 +8,7 @@ A slice may last as long as it had to wait for its turn. On a machine that is sh
 receives many entries, and a slice of fixed length may be spent waiting for the CPU. The queue would then grow until
 the member disconnects its clients, whose reconnects overload the next member.
 
-The queue holds index ranges and reads the entries from disk when needed, so a long backlog costs no
+The queue holds index ranges and reads the entries from the log when needed, so a long backlog costs no
 memory. Only a partly applied entry and those committed with it stay in memory.
 """
 
@@ -126,7 +126,7 @@ class Applier:
         self.add(first, last)
 
     def add(self, first: Index, last: Index) -> None:
-        """Add a range of durable entries to the back of the queue."""
+        """Add a range of committed entries to the back of the queue."""
         newest = self._waiting[-1] if self._waiting else None
         if newest is not None and newest.records is None and newest.last + 1 == first:
             newest.last = last
@@ -135,7 +135,7 @@ class Applier:
         self._work_soon()
 
     def put_first(self, first: Index, last: Index) -> None:
-        """Add a range of durable entries to the front of the queue."""
+        """Add a range of committed entries to the front of the queue."""
         self._waiting.appendleft(_Range(first, last))
         self._work_soon()
 

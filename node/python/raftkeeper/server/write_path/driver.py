@@ -49,6 +49,7 @@ from raftkeeper.server.write_path.interfaces import (
     PeerLinks,
 )
 from raftkeeper.server.write_path.serving_gate import ServingGate
+from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.server.write_path.storage_health import StorageHealth
 from raftkeeper.storage import Writer
@@ -77,6 +78,7 @@ class Driver:
     peering: Peering
     """The component that tracks this member's Raft role and selects how write batches are submitted in that role."""
     applier: Applier
+    stall_buffer: StallBuffer
     metrics: DriverMetrics
 
     # Components outside the write path.
@@ -140,6 +142,8 @@ class Driver:
                 restart = self.installer.install(ready.snapshot) if ready.snapshot else None
                 self.metrics.block.begin(ready.number, self.clock.now_us())
                 self.writer.write(ready.number, ready.hard_state, ready.entries, restart=restart)
+                if self.stall_buffer.is_active:
+                    self.stall_buffer.extend()
             if ready.messages_after_persist:
                 self._messages_after_persist.append((ready.number, ready.messages_after_persist))
             if ready.committed_on_disk is not None:
@@ -258,15 +262,19 @@ class Driver:
 
     def members(self) -> tuple[MemberStatus, ...]:
         """Return the status of every member, as known to this one."""
-        ineligible = self.leader_placement.report("", draining=self.draining)
         return list_members(
             self.core,
             self.links,
             self.settings.tick_s,
-            ineligible,
+            self.why_ineligible(),
             self.peering.voter_links.reported,
             restart_blockers=self.peering.restart_check.blockers(),
         )
+
+    def why_ineligible(self, not_serving: str = "") -> str:
+        """Return why this member should not become the leader, or ''. A stop verdict judges its health by this."""
+        fault = not_serving or self.storage_health.disk_fault
+        return self.leader_placement.report(fault, draining=self.draining)
 
     def propose_collection(self) -> bool:
         """Queue a batch of empty containers and expired TTL znodes for deletion.

@@ -1,15 +1,17 @@
 """Detects when the log stops making progress, and whether the fault lies with this member or with all of them.
 
     condition      meaning                                          effect
+    disk_fault     a committed entry is not on this disk for 1 s    readiness and stop verdicts fail
     why_not_lead   a write hangs while other members commit         leadership is transferred
     stalled        an entry stays unapplied                         readiness fails
-    reported       stalled, and not merely for lack of a quorum     metric and event
+    reported       disk_fault, or stalled despite a quorum          metric and event
     halted         stalled, and no entry at all is applied          the leader expires no session
-    behind         a committed entry stays unapplied                clients are disconnected too
+    behind         a committed entry stays unapplied,               clients are disconnected too
+                   or is not on this disk for 30 s
     why_restart    behind, a write hangs, the leader is healthy     liveness fails
 
 Durations are counted in samples rather than clock time, so that a paused process does not mistake
-the pause for a disk stall. See ADR 13.
+the pause for a disk stall. See ADRs 13 and 41.
 """
 
 import math
@@ -23,6 +25,8 @@ from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.interfaces import LeaseGrant
 
 log = get_logger(__name__)
+
+STALLED_DISK = "a disk write is stalled"
 
 
 class LogPositions(Protocol):
@@ -43,6 +47,7 @@ class StorageHealth:
     """
 
     def __init__(self, settings: EnsembleSettings) -> None:
+        self.disk_fault = ""
         self.stalled = ""
         self.behind = ""
         self.reported = ""
@@ -53,10 +58,15 @@ class StorageHealth:
         self._hung_samples = max(2, math.ceil(hung_s / self._sample_s))
         self._history = deque([(0, 0)] * self._stall_samples, maxlen=self._stall_samples)
         """(last index, commit index) of recent samples, oldest first."""
+        self._fault_samples = math.ceil(limits.FSYNC_WARNING_MS / 1000 / self._sample_s)
+        self._dead_samples = limits.DISK_DEAD_STALLS * self._stall_samples
+        self._unpersisted: deque[Index] = deque(maxlen=self._dead_samples + 1)
+        """The commit indexes of the recent samples that the disk has not reached, oldest first."""
         self._leader_commit: Index = 0
         self._samples_since_healthy_leader = self._stall_samples
         self._applied: Index = 0
         self._samples_since_apply = 0
+        self._persisted: Index = 0
         self._write: int | None = None
         self._write_samples = 0
         self._previous_write_samples = 0
@@ -80,15 +90,17 @@ class StorageHealth:
         """
         patience = max(self._hung_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
         if self._outrun_samples >= patience:
-            return "a disk write is stalled"
+            return STALLED_DISK
         # A member that is behind is normally ineligible, unless its previous disk write was also very slow. With
         # disks that slow, every member falls behind at times, so leave it to `DiskLatency` to compare the members.
-        return self.behind if patience < self._stall_samples else ""
+        if patience >= self._stall_samples:
+            return ""
+        return self.behind or (STALLED_DISK if self._lag_samples >= self._stall_samples else "")
 
     @property
     def why_restart(self) -> str:
         """Why this process should be restarted, or '' if it is healthy or a restart would not help."""
-        is_dead = self._write_samples >= limits.DISK_DEAD_STALLS * self._stall_samples
+        is_dead = self._write_samples >= self._dead_samples
         if is_dead and self.behind and self._samples_since_healthy_leader < self._stall_samples:
             return (
                 f"a write to the log has been in progress for {self._write_samples * self._sample_s:.0f} s "
@@ -112,12 +124,31 @@ class StorageHealth:
             self._write_samples += 1
             self._outrun_samples += committed > core.persisted_index
         else:
-            if self._write is not None:
+            # A write that began and ended between two samples counts too. Otherwise one stall of a lightly loaded
+            # disk would excuse the next.
+            if self._write is not None or core.persisted_index != self._persisted:
                 self._previous_write_samples = self._write_samples
             self._write, self._write_samples, self._outrun_samples = write, 0, 0
         self._samples_with_leader = self._samples_with_leader + 1 if has_leader else 0
+        self._persisted = core.persisted_index
+        self._check_disk(core)
         self._check_progress(core)
         self._history.append((core.last_index, committed))
+
+    @property
+    def _lag_samples(self) -> int:
+        """For how many samples the oldest committed entry that is not on this disk has been committed."""
+        return max(0, len(self._unpersisted) - 1)
+
+    def _check_disk(self, core: LogPositions) -> None:
+        # Not the leader's commit index: the disk is not to blame for entries that have not arrived.
+        self._unpersisted.append(core.commit_index)
+        while self._unpersisted and self._unpersisted[0] <= core.persisted_index:
+            self._unpersisted.popleft()
+        # If all disks are slow, the last of them trails the quorum by about one write.
+        patience = max(self._fault_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
+        is_stalled = self._lag_samples >= min(patience, self._stall_samples)
+        self.disk_fault = STALLED_DISK if is_stalled else ""
 
     def _check_progress(self, core: LogPositions) -> None:
         applied, was_reported = core.applied_index, self.reported
@@ -127,12 +158,15 @@ class StorageHealth:
         # reach the commit index from a sample half as old, so that its status does not flap.
         _, committed = self._history[self._stall_samples // 2 if self.behind else 0]
         appended = min(self._history[0][0], core.last_index)  # the log may have been truncated
+        lag_samples_max = self._dead_samples // 2 if self.behind else self._dead_samples
         self.stalled = self.behind = ""
         if applied < committed:
             self.stalled = self.behind = (
                 f"entry {committed} is committed, but this member has applied entries only up to {applied}: "
                 "check its disk and its connection to the leader"
             )
+        elif self._lag_samples >= lag_samples_max:
+            self.stalled = self.behind = describe_disk_lag(core)
         elif applied < appended:
             self.stalled = (
                 f"the log is stalled at entry {applied} of {appended}: "
@@ -143,7 +177,17 @@ class StorageHealth:
         is_unexplained = self._samples_with_leader >= self._stall_samples
         is_late = self._write is not None and core.persisted_index < appended
         self.reported = self.stalled if was_reported or is_unexplained or is_late else ""
+        if self.disk_fault:
+            self.reported = self.stalled or describe_disk_lag(core)
         if self.reported and not was_reported:
-            log.warning("storage.stalled", reason=self.stalled, effect="this member is not ready")
+            log.warning("storage.stalled", reason=self.reported, effect="this member is not ready")
         elif was_reported and not self.reported:
             log.info("storage.resumed", applied_index=applied)
+
+
+def describe_disk_lag(core: LogPositions) -> str:
+    """Return how far this member's disk is behind the committed log, and what to check."""
+    return (
+        f"entry {core.commit_index} is committed, but this member has stored entries only up to "
+        f"{core.persisted_index}: check its disk"
+    )

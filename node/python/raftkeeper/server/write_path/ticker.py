@@ -53,6 +53,7 @@ class Ticker:
         driver = self._driver
         driver.leases.tick(now_us)  # first, so that this tick's heartbeats confirm the leases
         driver.peering.deadlines.check(now_us)
+        driver.stall_buffer.tick(serves_clients=driver.peering.may_serve and not driver.engine.held)
         driver.core.tick()
         driver.peering.tick()
         driver.serving_gate.check_removal()
@@ -86,13 +87,18 @@ class Ticker:
                 driver.writer.full
                 or driver.installer.diverged
                 or driver.storage_health.why_not_lead
+                or self._why_buffer_full()
                 or self._why_replaying()
             )
             placement.tick(ineligible=ineligible, slow_disk=driver.disk_latency.is_slow)
             driver.advance()
         catching_up = "" if driver.peering.may_serve else self._why_not_serving()
-        report = placement.report(catching_up, draining=driver.draining)
-        driver.peering.send_eligibility(report)
+        driver.peering.send_eligibility(driver.why_ineligible(catching_up))
+
+    def _why_buffer_full(self) -> str:
+        """Return the disk's fault if it can no longer be hidden, or ''. Such a leader soon delays everyone's writes."""
+        fault = self._driver.storage_health.disk_fault
+        return fault if fault and self._driver.stall_buffer.is_full else ""
 
     def _why_not_serving(self) -> str:
         closed = self._driver.serving_gate.why_closed()
