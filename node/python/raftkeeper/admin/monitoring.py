@@ -4,11 +4,9 @@ The values use ZooKeeper's terms, which monitoring tools expect: a learner is an
 """
 
 import json
-import os
 import platform
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -100,13 +98,15 @@ def configuration(view: NodeView) -> dict[str, Value]:
     """Return the configuration under ZooKeeper's names, without secrets."""
     config = view.config
     data = config.storage.data_dir.absolute()
+    # Use the last measurement, because listing a directory on a stalled volume would block the event loop.
+    retention = view.parts.retention if view.parts else None
     return {
         "clientPort": config.client.port if config.client.plaintext else -1,
         "secureClientPort": config.client.tls_port or -1,
         "dataDir": str(data / "snapshots"),
-        "dataDirSize": directory_bytes(data / "snapshots"),
+        "dataDirSize": retention.snapshots_directory_bytes if retention else 0,
         "dataLogDir": str(data / "log"),
-        "dataLogSize": directory_bytes(data / "log"),
+        "dataLogSize": retention.log_directory_bytes if retention else 0,
         "tickTime": config.session.min_timeout_ms // 2,
         "maxClientCnxns": view.connection_limit.per_address,
         "minSessionTimeout": config.session.min_timeout_ms,
@@ -159,13 +159,3 @@ def _server_lines(view: NodeView, parts: NodeParts) -> list[str]:
         ):
             lines[position] = f"{line};{endpoint}"
     return lines
-
-
-def directory_bytes(path: Path) -> int:
-    """Return the total size of the files in a directory, ignoring concurrently deleted ones."""
-    total = 0
-    with suppress(FileNotFoundError), os.scandir(path) as entries:
-        for entry in entries:
-            with suppress(FileNotFoundError):
-                total += entry.stat(follow_symlinks=False).st_size
-    return total

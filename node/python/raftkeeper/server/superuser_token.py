@@ -13,6 +13,7 @@ import json
 import os
 import secrets
 from collections.abc import Iterable
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -48,7 +49,10 @@ class SuperuserToken:
         self._path = data_dir.absolute() / SUPERUSER_TOKEN
         self._listeners = list(listeners)
         self._replacement: asyncio.TimerHandle | None = None
-        self._replace()
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="superuser-token")
+        self._saving: Future[None] | None = None
+        self._issue()
+        self._save()
 
     def disclose(self) -> bytes:
         """Return the token for a remote caller, and schedule its replacement."""
@@ -64,15 +68,25 @@ class SuperuserToken:
             self._replace()
 
     def close(self) -> None:
-        """Cancel the scheduled replacement, so that the file is not written after the node has stopped."""
+        """Cancel the next replacement and finish the last, so that nothing is written after the node has stopped."""
         if self._replacement is not None:
             self._replacement.cancel()
             self._replacement = None
+        self._thread.shutdown(wait=True)
 
     def _replace(self) -> None:
+        self._issue()
+        if self._saving is not None:
+            self._saving.cancel()  # keeps the thread's queue to one write
+        # Clients are being served by now, and must not wait for a stalled volume.
+        self._saving = self._thread.submit(self._save)
+
+    def _issue(self) -> None:
         self._token, self._replacement = secrets.token_bytes(TOKEN_BYTES), None
         file_name = os.fsencode(self._path).decode(errors="replace")
         self._engine.set_superuser_token(self._token, file_name)
+
+    def _save(self) -> None:
         try:
             self._write_file()
         except OSError as error:  # a full disk must not keep the node from serving reads
@@ -80,8 +94,7 @@ class SuperuserToken:
             remove_token(self._path.parent)
 
     def _write_file(self) -> None:
-        # Skip the fsync, which would block the event loop. A restarted node generates a new token, so the file does
-        # not need to survive a crash.
+        # Skip the fsync. A restarted node generates a new token, so the file does not need to survive a crash.
         temporary = temporary_path(self._path)
         content = {"listeners": self._listeners, "token": self._token.hex()}
         try:

@@ -16,6 +16,7 @@ Invariants of a plan:
 3.  `purge_index <= compact_index`, so the Raft core knows of no deleted entry.
 """
 
+import os
 import shutil
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
@@ -62,6 +63,16 @@ def measure_volumes(data_dir: Path) -> list[DiskSpace]:
     if log.stat().st_dev == snapshots.stat().st_dev:
         return [_measure_volume(log, snapshots)]
     return [_measure_volume(log), _measure_volume(snapshots)]
+
+
+def directory_bytes(path: Path) -> int:
+    """Return the total size of the files in a directory, ignoring concurrently deleted ones."""
+    total = 0
+    with suppress(FileNotFoundError), os.scandir(path) as entries:
+        for entry in entries:
+            with suppress(FileNotFoundError):
+                total += entry.stat(follow_symlinks=False).st_size
+    return total
 
 
 def _measure_volume(*directories: Path) -> DiskSpace:

@@ -37,6 +37,7 @@ from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.storage import DataDirectory, SnapshotMeta, StorageError
 from raftkeeper.storage.commit_marker import read_commit_marker, write_commit_marker
 from raftkeeper.storage.hard_state import EMPTY_LOG, LogPosition
+from raftkeeper.storage.layout import LOG, SNAPSHOTS
 from raftkeeper.wording import format_size
 
 log = get_logger(__name__)
@@ -69,6 +70,9 @@ class Retention:
         """The file size of the newest snapshot as of the last check, or 0 if there is none."""
         self.history_bytes = 0
         """The disk space of what is kept only for point-in-time restore, as of the last check."""
+        self.log_directory_bytes = 0
+        self.snapshots_directory_bytes = 0
+        """The size of all files in each directory, as of the last measurement."""
         self.early_releases = 0
         """How often history within the retention period was released for lack of space."""
         self.warning = ""
@@ -230,7 +234,10 @@ class Retention:
 
     def _read_disk(self) -> tuple[Headers, list[DiskSpace]]:
         """List the snapshots and measure the volumes. This blocks, so it runs in a thread."""
-        return self._data.snapshots.headers(), self._measure_volumes(self._data.path)
+        path = self._data.path
+        self.log_directory_bytes = disk_budget.directory_bytes(path / LOG)
+        self.snapshots_directory_bytes = disk_budget.directory_bytes(path / SNAPSHOTS)
+        return self._data.snapshots.headers(), self._measure_volumes(path)
 
     def _is_held_for_repair(self) -> bool:
         """Return whether the log must be kept for another member's snapshot, which may be older than the local ones."""
