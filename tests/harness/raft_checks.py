@@ -4,7 +4,7 @@ Core-level simulations and tests call `check_core` after every step. It is too s
 checks each invariant only at the point where it relies on it.
 
 Each invariant has a stable number, which implies no order. Invariants 12 to 15 concern only the log and are checked
-in `RaftLog.check`. The next free number is 31.
+in `RaftLog.check`. The next free number is 32.
 """
 
 from raftkeeper.raft.core import RaftCore
@@ -26,12 +26,16 @@ def _check_indexes(core: RaftCore) -> None:
     invariant(core.applied_index <= core.commit_index, "1: only committed entries are applied")
     invariant(core.commit_index <= log.last_index, "2: commit_index is within the log")
     invariant(core.persisted_index <= log.last_index, "3: persisted_index is within the log")
-    invariant(core.applied_index <= core.persisted_index, "4: only durable entries are applied")
+    invariant(
+        core.buffered_index <= core.persisting_index,
+        "4: only entries passed to the driver are buffered",
+    )
+    invariant(core.persisted_index >= log.first_index - 1, "31: only durable entries are compacted")
     invariant(log.first_index <= log.last_index + 1, "5: the log length is not negative")
     invariant(core.applied_index >= log.first_index - 1, "6: only applied entries are compacted")
     invariant(
-        core.applied_index <= core.applying_index <= min(core.commit_index, core.persisted_index),
-        "25: only committed, durable entries are passed to the driver to apply",
+        core.applied_index <= core.applying_index <= min(core.commit_index, core.persisting_index),
+        "25: only committed entries that are being persisted are passed to the driver to apply",
     )
     invariant((log.term_at(log.last_index) or 0) <= core.term, "7: no entry has a future term")
     invariant(
@@ -89,7 +93,8 @@ def _check_ready(core: RaftCore) -> None:
         core.messages
         or core.messages_after_persist
         or core.persisting_index < core.log.last_index
-        or core.applying_index < min(core.commit_index, core.persisted_index)
+        or core.applying_index
+        < min(core.commit_index, max(core.persisted_index, core.buffered_index))
         or core.reads_granted
         or core.reads_failed
         or core.disk_reads

@@ -129,13 +129,13 @@ def on_a_full_disk(directory: Path) -> Iterator[Node]:
 
 
 @contextmanager
-def with_hung_disks(directory: Path, hung: tuple[int, ...]) -> Iterator[Node]:
-    delay, ensemble = SyncDelay(directory / "sync_delay"), AdminEnsemble(directory)
+def with_hung_disks(directory: Path, hung: tuple[int, ...], **settings: object) -> Iterator[Node]:
+    delay, ensemble = SyncDelay(directory / "sync_delay"), AdminEnsemble(directory, **settings)
     for number in hung:
         ensemble.nodes[number].environment |= delay.environment
 
     def hang_between_entries() -> bool:
-        # A member that is still syncing an entry that the others have committed becomes `disk_stalled`. The leader
+        # A member that is still syncing an entry that the others have committed becomes `buffering`. The leader
         # appends entries of its own at any time, so this can be ruled out only after the disks hang.
         delay.set(FOREVER_MS)
         statuses = [ensemble.status(number) for number in ensemble.nodes]
@@ -149,6 +149,17 @@ def with_hung_disks(directory: Path, hung: tuple[int, ...]) -> Iterator[Node]:
         wait_until(hang_between_entries, "every member has applied the whole log", interval_s=0.2)
         client.send(wire.CREATE, wire.create_body("/a", b"", wire.PERSISTENT))
         yield ensemble.nodes[2]
+
+
+@contextmanager
+def with_a_full_stall_buffer(directory: Path) -> Iterator[Node]:
+    with with_hung_disks(directory, hung=(2,), memory_limit_bytes=256 << 20) as node:
+        with RawClient(node.port, 60) as client:
+            client.handshake(timeout_ms=40_000)
+            # The buffer takes 6 MiB. The member disconnects the client whose write exceeds that.
+            with pytest.raises(ConnectionError):
+                wait_until(lambda: client.set("/", bytes(1_000_000)).error)
+        yield node
 
 
 @contextmanager
@@ -195,7 +206,8 @@ STAGES: list[tuple[str, Stage, str, str]] = [
     ("no_lease", following_a_leader_without_a_quorum, "lease", "null"),
     ("draining", drained, "draining", "null"),
     ("disk_full", on_a_full_disk, "cannot create sessions", "null"),
-    ("disk_stalled", partial(with_hung_disks, hung=(2,)), "check its disk", "null"),
+    ("buffering", partial(with_hung_disks, hung=(2,)), "check its disk", "rw"),
+    ("disk_stalled", with_a_full_stall_buffer, "check its disk", "null"),
     ("log_stalled", partial(with_hung_disks, hung=(1, 2, 3)), "the log is stalled", "null"),
     ("diverged", diverged_without_a_source_for_repair, "differs", "null"),
     ("out_of_memory", outgrown_observer, "can hold a state of 16.0 MiB", "null"),

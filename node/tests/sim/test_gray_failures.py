@@ -162,11 +162,13 @@ def test_paused_process_sends_no_stale_responses_when_it_resumes(role: str) -> N
 def test_hung_disk_disconnects_clients_and_fails_health_checks(role: str) -> None:
     contest = LockContest(role)
     health = driver_of(contest.faulty).storage_health
-    contest.faults.hang_disk(contest.faulty, 9 * SECOND_US)
-    contest.run(2)
-    assert contest.holder.disconnects
+    contest.faults.hang_disk(contest.faulty, 18 * SECOND_US)
+    contest.run(4)
+    assert not contest.holder.disconnects
     assert contest.world.leader() is not contest.faulty
-    contest.run(6.5)
+    contest.run(4)
+    assert contest.holder.disconnects
+    contest.run(9.5)
     assert all((health.stalled, health.why_restart, contest.rival.acquired_zxid))
     contest.run(4)
     assert (health.stalled, health.why_restart, bool(contest.holder.session)) == ("", "", True)

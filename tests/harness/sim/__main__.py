@@ -110,7 +110,7 @@ def _run_many(jobs: list[Job], processes: int, keep_going: bool) -> list[Outcome
                 reported_at = time.monotonic()
                 print(f"  {done} of {len(jobs)}, {len(failures)} failed", flush=True)
     events = ["becomes", "crashes", "wiped", "partition", "stalls", "disk full", "bit rot"]
-    events += ["rejects data", "changes", "transfers", "restores", "raises"]
+    events += ["rejects data", "changes", "transfers", "restores", "raises", "loses buffer"]
     print("totals: " + ", ".join(f"{event} {counts[event]}" for event in events))
     return failures
 

@@ -27,11 +27,13 @@ from raftkeeper.raft import (
 )
 from raftkeeper.raft import SnapshotMeta as RaftSnapshot
 from raftkeeper.raft.messages import DiskRead, Message
+from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.state.recovered_state import (
     check_not_alone,
     initial_state_from,
     restart_term_at,
 )
+from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.storage import (
     DataDirectory,
     Identity,
@@ -137,6 +139,7 @@ class CoreNode:
             vary_depth(self.writer, self.loop, self.rng)
         self._restore_state(recovered)
         self.core = core
+        self._stall_buffer = StallBuffer(core, self.writer, EnsembleSettings().log_bytes_max)
         self.world.checks.started(machine, self.core, recovered)
         if self.world.bootstraps(machine) and self.core.last_index == 0:
             self.core.bootstrap(self.world.first_membership)
@@ -217,6 +220,8 @@ class CoreNode:
         if ready.snapshot or ready.hard_state or ready.entries:
             restart = (ready.snapshot.index, ready.snapshot.term) if ready.snapshot else None
             self.writer.write(ready.number, ready.hard_state, ready.entries, restart=restart)
+            if self._stall_buffer.is_active:
+                self._stall_buffer.extend()
         if ready.entries:
             if ready.entries[0].index <= self._last_written and not ready.snapshot:
                 self.machine.trace("overwrites", f"from entry {ready.entries[0].index}")
@@ -254,6 +259,8 @@ class CoreNode:
 
     def _tick(self) -> None:
         self.loop.after(TICK_US, self._tick)
+        # The core leaves buffering to its driver, so run it both ways.
+        self._stall_buffer.tick(serves_clients=bool(self.world.options.intervals.disk_stall))
         self.core.tick()
         self.writer.tick()
         if self.writer.full and self.core.leader is not None:
@@ -294,7 +301,7 @@ class CoreNode:
     def take_snapshot(self) -> None:
         """Capture the state now, and write the snapshot on the simulated background thread."""
         index = self.core.applied_index
-        if self._snapshot_busy or index <= self._snapshot_index:
+        if self._snapshot_busy or not self._snapshot_index < index <= self.core.persisted_index:
             return
         self._snapshot_busy = True
         meta = SnapshotMeta(

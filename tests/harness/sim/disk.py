@@ -131,7 +131,8 @@ class SimDisk(FaultyDisk):
         self._loop.after(due_us, self._sync, job, self.write(job), began_us, overlapped)
 
     def _sync(self, job: DiskJob, error: OSError | None, began_us: int, overlapped: bool) -> None:
-        if (hung_us := self._loop.disk_hung_until_us - self._loop.now_us()) > 0:
+        hung_until_us = max(self._loop.disk_hung_until_us, self._loop.log_hung_until_us)
+        if (hung_us := hung_until_us - self._loop.now_us()) > 0:
             self._loop.after(hung_us, self._sync, job, error, began_us, overlapped)
             return
         if error is None:

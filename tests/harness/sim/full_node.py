@@ -149,6 +149,13 @@ class FullNode:
 
     # Methods that take snapshots. They mirror server/state/snapshotter.py, but do not use asyncio.
 
+    @property
+    def handles_snapshot(self) -> bool:
+        """Whether a snapshot is being taken, fetched or installed, or the state awaits a repair."""
+        installer = self.driver.installer
+        is_receiving = self.core.follower.fetch or installer.is_busy or installer.diverged
+        return self._snapshot_busy or bool(is_receiving)
+
     def take_snapshot(self) -> None:
         """Start writing a snapshot in chunks, while the engine keeps running."""
         engine, core = self.engine, self.core
@@ -192,7 +199,15 @@ class FullNode:
         if chunk:
             self._then(self.executor.submit(self._job.add, chunk), self._on_chunk, meta)
         else:
-            self._then(self.executor.submit(self._job.finish), self._on_snapshot, meta)
+            self._finish(self._job, meta)
+
+    def _finish(self, job: Any, meta: SnapshotMeta) -> None:
+        if job is not self._job:
+            return  # the snapshot was abandoned
+        if self.core.persisted_index < meta.index:
+            self.loop.after(TICK_US, self._finish, job, meta)
+        else:
+            self._then(self.executor.submit(job.finish), self._on_snapshot, meta)
 
     def _on_chunk(self, future: Any, meta: SnapshotMeta) -> None:
         if isinstance(future.exception(), StorageFull):

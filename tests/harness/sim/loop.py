@@ -68,7 +68,15 @@ class MachineLoop:
     Every callback runs through `guard`, which handles all exceptions.
     """
 
-    __slots__ = ("_guard", "_loop", "_parked", "alive", "disk_hung_until_us", "stalled_until_us")
+    __slots__ = (
+        "_guard",
+        "_loop",
+        "_parked",
+        "alive",
+        "disk_hung_until_us",
+        "log_hung_until_us",
+        "stalled_until_us",
+    )
 
     def __init__(self, loop: SimLoop, guard: Callable[[Step, tuple[Any, ...]], None]) -> None:
         self._loop = loop
@@ -77,6 +85,8 @@ class MachineLoop:
         self.alive = True
         self.stalled_until_us = 0
         self.disk_hung_until_us = 0
+        self.log_hung_until_us = 0
+        """The end of a stall that affects only the log's writes, as on a volume of its own."""
 
     def now_us(self) -> int:
         return self._loop.now_us

@@ -158,7 +158,7 @@ class Machine:
         """Delete old files after a snapshot."""
         assert self.node is not None
         is_short = self.world.options.small_volumes and self.rng.happens(500)
-        if is_short and self.rng.happens(300):
+        if is_short and self.rng.happens(300) and not self.node.core.is_ahead_of_disk:
             writer.release_spare()
         release_old_files(self.node.core, writer, store, snapshot_index, is_short=is_short)
 
@@ -206,7 +206,12 @@ class Machine:
     def _end(self) -> None:
         node, self.node = self.node, None
         if core := getattr(node, "core", None):
-            self._committed = (core.applied_index, core.term_at(core.applied_index) or 0)
+            index = min(core.applied_index, core.persisted_index)
+            self._committed = (index, core.term_at(index) or 0)
+            if index < core.applied_index:
+                self.trace(
+                    "loses buffer", f"entries {index + 1} to {core.applied_index} were applied"
+                )
         self.power_off()
         self.loop = None
         self.world.network.detach(self.number)

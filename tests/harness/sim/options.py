@@ -59,6 +59,8 @@ class FaultIntervals:
     one_way_stall: int = 0
     size_loss: int = 0
     hung_disk: int = 0
+    disk_stall: int = 0
+    """The mean interval between disk stalls that aim at snapshots, and may end in a power failure."""
     disruption: int = 0
     """The mean interval between priority changes, demotions or spurious resets. Used only in core-only simulations."""
 
@@ -188,6 +190,7 @@ def draw_options(seed: int) -> Options:
             one_way_stall=gray.pick([0, 0, 0, 0, 2_000]),
             size_loss=gray.pick([0, 0, 0, 0, 2_000]),
             hung_disk=gray.pick([0, 0, 0, 0, 2_000]),
+            disk_stall=RandomStream(seed).stream("disk stalls 2087").pick([0] * 6 + [400, 1_000]),
             disruption=disruptions.pick([0, 0, 0, 0, 200]),
         ),
         write_pause_us=rng.pick([3_000, 10_000, 30_000]),

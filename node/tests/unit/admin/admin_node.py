@@ -67,7 +67,7 @@ class AdminNode:
             status=self.ensemble.status,
             members=self.ensemble.members,
             serving_gate=SimpleNamespace(why_closed=lambda: None),
-            storage_health=SimpleNamespace(stalled="", reported=""),
+            storage_health=SimpleNamespace(disk_fault="", stalled="", reported=""),
             peering=SimpleNamespace(
                 may_serve=True,
                 voter_links=SimpleNamespace(awaited=lambda _now_us: (), missing=frozenset),
@@ -106,7 +106,9 @@ class AdminNode:
             clients=SimpleNamespace(connected=self.ensemble.clients),
             writer=SimpleNamespace(full="", depth=1),
             snapshotter=self.snapshotter,
-            retention=SimpleNamespace(warning=""),
+            retention=SimpleNamespace(
+                warning="", log_directory_bytes=0, snapshots_directory_bytes=0
+            ),
         )
         self.view.parts = cast("Any", parts)
         self.view.serving_us = 1

@@ -139,7 +139,9 @@ def build_view(**four_letter: Any) -> NodeView:
         clock=view.clock,
         metrics=DriverMetrics(),
         draining=False,
-        storage_health=SimpleNamespace(stalled="", reported="", behind="", why_restart=""),
+        storage_health=SimpleNamespace(
+            disk_fault="", stalled="", reported="", behind="", why_restart=""
+        ),
         status=lambda: SimpleNamespace(leader_id=1, member_id=1, role="leader"),
         members=tuple,
         disk_latency=SimpleNamespace(is_slow=False),
@@ -176,7 +178,13 @@ def build_view(**four_letter: Any) -> NodeView:
         retention=cast(
             "Any",
             SimpleNamespace(
-                window_ms=60_000, warning="", snapshot_bytes=0, history_bytes=0, early_releases=0
+                window_ms=60_000,
+                warning="",
+                snapshot_bytes=0,
+                log_directory_bytes=0,
+                snapshots_directory_bytes=0,
+                history_bytes=0,
+                early_releases=0,
             ),
         ),
         data=cast("Any", None),

@@ -97,6 +97,9 @@ def test_follower_and_learner_report_their_mode() -> None:
         ("no_leader no_lease read_only_mode full", "disk_full"),
         ("no_lease behind", "disk_stalled"),
         ("no_lease behind full", "disk_full"),
+        ("disk_fault", "buffering"),
+        ("disk_fault draining", "draining"),
+        ("disk_fault no_lease behind", "disk_stalled"),
         ("not_caught_up", "catching_up"),
         ("draining read_only_mode", "draining"),
         ("draining no_lease", "no_lease"),
@@ -111,10 +114,11 @@ def test_state_of_a_member_with_several_conditions(conditions: str, state: str) 
     parts.engine.read_only, parts.driver.draining = has("no_lease"), has("draining")
     parts.writer.full = "no space" * has("full")
     parts.driver.storage_health.behind = "behind" * has("behind")
+    parts.driver.storage_health.disk_fault = "stalled" * has("disk_fault")
     parts.driver.peering.may_serve = not has("not_caught_up")
     assert assess_serving(view).state == state
     has_mode = "Mode: " in (FourLetter(view).execute(b"srvr") or "")
-    assert has_mode == (state in {"serving", "read_only"})
+    assert has_mode == (state in {"serving", "buffering", "read_only"})
 
 
 def test_leader_command_reports_the_current_leader() -> None:

@@ -18,13 +18,13 @@ class Log:
 
 
 def test_hung_disk_handling_escalates_over_time() -> None:
-    """Leadership moves after 4 s, clients are disconnected after 5 s, and liveness fails after 20 s."""
+    """Without a buffer, leadership moves after 4 s, clients after 5 s, and liveness fails after 30 s."""
     health, states = StorageHealth(EnsembleSettings()), []
-    for _ in range(81):
+    for _ in range(121):
         health.on_grant(LeaseGrant(b"", 2, log_stalled=False))
         health.sample(Log(1, 1, 1, 2), write=7)
         states.append(sum(map(bool, (health.why_not_lead, health.behind, health.why_restart))))
-    assert [states.index(count) for count in (1, 2, 3)] == [16, 20, 80]
+    assert [states.index(count) for count in (1, 2, 3)] == [16, 20, 120]
     health.sample(Log(2, 2, 2, 2), write=8)
     assert not any((health.why_not_lead, health.stalled, health.why_restart))
 
@@ -52,7 +52,7 @@ def test_slow_disk_is_not_reported_as_hung() -> None:
     for done in range(10):
         for _ in range(8):
             health.sample(Log(done, done, done + bool(done), done + 2), write=done)
-            assert not any((health.why_not_lead, health.stalled))
+            assert not any((health.why_not_lead, health.stalled, health.disk_fault))
 
 
 def test_lost_quorum_is_not_reported_as_a_storage_stall() -> None:
@@ -74,3 +74,44 @@ def test_hung_write_is_reported_even_without_a_leader() -> None:
     for _ in range(21):
         health.sample(Log(1, 1, 1, 2), write=7, has_leader=False)
     assert health.reported
+
+
+def seconds_until_each_condition(health: StorageHealth, persisted: int) -> list[float]:
+    """Hang one write while entries are applied from memory, and return when each condition begins."""
+    seen = []
+    for index in range(persisted + 1, persisted + 130):
+        health.on_grant(LeaseGrant(b"", index, log_stalled=False))
+        health.sample(Log(index, persisted, index, index), write=persisted)
+        seen.append((health.reported, health.why_not_lead, health.behind, health.why_restart))
+    return [condition.count("") / 4 for condition in zip(*seen, strict=True)]
+
+
+def test_buffering_is_reported_at_once_and_ends_after_thirty_seconds() -> None:
+    health = StorageHealth(EnsembleSettings())
+    assert seconds_until_each_condition(health, persisted=1) == [1, 4, 30, 30]
+    assert not health.halted
+
+
+def test_one_stall_does_not_excuse_the_next() -> None:
+    health = StorageHealth(EnsembleSettings())
+    first = seconds_until_each_condition(health, persisted=1)
+    for index in (200, 201):
+        health.sample(Log(index, index, index, index), write=None)
+        assert not health.reported
+    assert seconds_until_each_condition(health, persisted=201) == first
+
+
+def test_disk_that_falls_ever_further_behind_is_treated_like_a_hung_one() -> None:
+    health = StorageHealth(EnsembleSettings())
+    for index in range(250):
+        health.sample(Log(index, index // 2, index, index), write=index)
+        assert bool(health.why_not_lead) == (index > 40)
+    assert "stored entries only up to 124" in health.behind
+
+
+def test_disk_is_not_blamed_for_entries_that_have_not_arrived() -> None:
+    health = StorageHealth(EnsembleSettings())
+    health.on_grant(LeaseGrant(b"", 9, log_stalled=False))
+    for _ in range(30):
+        health.sample(Log(1, 1, 1, 1), write=None)
+        assert not health.disk_fault

@@ -67,6 +67,12 @@ class GrayFaults:
             machine.trace("disk hangs", f"for {duration_us // 1000} ms")
             machine.loop.disk_hung_until_us = self._world.loop.now_us + duration_us
 
+    def hang_log(self, machine: "Machine", duration_us: int) -> None:
+        """Block the log's fsyncs for `duration_us`, while snapshots can still be written."""
+        if machine.loop is not None:
+            machine.trace("log hangs", f"for {duration_us // 1000} ms")
+            machine.loop.log_hung_until_us = self._world.loop.now_us + duration_us
+
     def _restrict_any(self, limit: int) -> None:
         machine = self.rng.pick(self._world.machines)
         duration_us = self.rng.between(DURATION_MAX_US // 2, DURATION_MAX_US)

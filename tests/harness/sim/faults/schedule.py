@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from harness.faulty_files import Survival
 from harness.sim.faults.disk import DiskFaults
+from harness.sim.faults.disk_stalls import DiskStalls
 from harness.sim.faults.disruptions import Disruptions
 from harness.sim.faults.gray import GrayFaults
 from harness.sim.faults.log_truncation import TruncationFaults
@@ -62,6 +63,9 @@ class Faults:
         gray = GrayFaults(self._world)
         for interval_ms, fault in gray.enabled():
             self._schedule(gray.rng, interval_ms, fault)
+        if intervals.disk_stall:
+            stalls = DiskStalls(self._world)
+            self._schedule(stalls.rng, intervals.disk_stall, stalls.inject)
         if intervals.slow:
             self._schedule(self._world.slow.rng, intervals.slow, self._world.slow.inject)
         if intervals.rollback and self._world.level == "core":

@@ -138,6 +138,7 @@ class FakeCore:
         self.before = self.membership
         self.applied_index = 10
         self.applying_index = 10
+        self.persisted_index = 1_000
         self.transferee = NO_MEMBER
         self.preferred_leader = NO_MEMBER
         self.proposed: list[bytes] = []

@@ -25,6 +25,7 @@ from raftkeeper.server.state.disk_budget import DiskSpace
 from raftkeeper.server.state.recovered_state import build_core
 from raftkeeper.server.state.retention import MEASURE_EVERY_US, Retention
 from raftkeeper.server.state.snapshotter import Snapshotter
+from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.storage import DataDirectory, Identity, SnapshotMeta, StorageOptions
 from raftkeeper.storage.commit_marker import read_commit_marker, write_commit_marker
 from raftkeeper.storage.hard_state import LogPosition
@@ -61,6 +62,7 @@ class Member:
         self.writer = self.data.start_writer(
             wakeup=CountingWakeup(), disk=FaultyDisk(files), executor=self.file_thread
         )
+        self.stall_buffer = StallBuffer(self.core, self.writer, log_bytes_max=0)
         self.engine = engine_with(member=1)
         self.clock = FakeClock()
         self.links = RecordingLinks()
@@ -497,3 +499,28 @@ async def test_marker_of_a_lost_log_is_replaced(member: Member) -> None:
     write_commit_marker(member.data.path, CLUSTER, LogPosition(member.core.term, 1000))
     await member.start_retention()
     assert read_commit_marker(member.data.path, CLUSTER) == (member.core.term, LAST_INDEX)
+
+
+async def test_marker_stays_within_the_durable_log(member: Member) -> None:
+    member.core.persisted_index = LAST_INDEX - 1
+    await member.start_retention()
+    assert read_commit_marker(member.data.path, CLUSTER) == (member.core.term, LAST_INDEX - 1)
+
+
+async def test_spare_segment_is_kept_for_buffered_entries(new_member: Member) -> None:
+    new_member.append_until(40)
+    new_member.leave_free(0)
+    retention = await new_member.start_retention()
+    new_member.core.persisted_index -= 1
+    new_member.file_thread.manual = True
+    await retention.check()
+    assert not new_member.writer.is_removing
+
+
+async def test_directory_sizes_are_measured_by_the_check(new_member: Member) -> None:
+    for directory, size in (("log", 3), ("snapshots", 5)):
+        (new_member.data.path / directory).mkdir(exist_ok=True)
+        (new_member.data.path / directory / "file").write_bytes(bytes(size))
+    retention = await new_member.start_retention()
+    await retention.check()
+    assert (retention.log_directory_bytes, retention.snapshots_directory_bytes) == (3, 5)

@@ -365,6 +365,18 @@ def test_divergence_repair_resumes_after_restart() -> None:
         assert fixture.links.fetches == expected
 
 
+def test_repair_keeps_the_old_snapshots_until_the_log_has_reached_the_new_one() -> None:
+    fixture = Fixture()
+    fixture.apply_up_to(50)
+    fixture.core.persisted_index = 49
+    fixture.installer.on_mismatch(MAJORITY)
+    fixture.installer.on_snapshot(meta_of(50))
+    assert fixture.kept == []
+    fixture.core.persisted_index = 50
+    fixture.installer.tick()
+    assert fixture.kept == [meta_of(50)]
+
+
 def test_restore_waits_for_clients_to_disconnect() -> None:
     fixture = Fixture()
     fixture.connected = 1

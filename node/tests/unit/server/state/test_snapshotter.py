@@ -46,6 +46,7 @@ class Fixture:
         )
         self.core: Any = core
         core.applied_index = self.applied_index
+        core.persisted_index = 1 << 60
         wal = SimpleNamespace(bytes_after=lambda index: 512 * (self.applied_index - index))
         writer: Any = SimpleNamespace(wal=wal)
         data: Any = SimpleNamespace(snapshots=self)
@@ -131,6 +132,17 @@ async def test_snapshot_waits_for_a_partially_applied_entry_to_finish() -> None:
     fixture.entry_in_progress = False
     assert await taken
     assert fixture.jobs[0].published
+    await fixture.snapshotter.close()
+
+
+async def test_snapshot_is_not_published_while_it_is_ahead_of_the_log() -> None:
+    fixture = Fixture()
+    fixture.core.persisted_index = fixture.applied_index - 1
+    assert not await fixture.snapshotter.take(0.2)
+    assert not any(job.published for job in fixture.jobs)
+    fixture.core.persisted_index += 1
+    assert await fixture.snapshotter.take(DEADLINE_S)
+    assert [job.published for job in fixture.jobs] == [True]
     await fixture.snapshotter.close()
 
 
