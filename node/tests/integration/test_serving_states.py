@@ -23,6 +23,7 @@ from raftkeeper.diagnostics.service import Diagnostics
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models import ensemble as models
+from raftkeeper.protocol.admin_models.history import LogQuery
 from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.server.startup_responder import NOT_SERVING
 from raftkeeper.storage import DataDirectory, DataFault, StorageOptions
@@ -261,6 +262,17 @@ def test_leader_stays_while_its_followers_have_no_link(tmp_path: Path) -> None:
         assert [row["unlinked"] for row in admin.members()["members"]] == [[], [3], [2]]
         with pytest.raises(AdminError, match="member 2 has no link to member 3"):
             admin.transfer(2)
+
+
+@pytest.mark.slow
+def test_buffered_entries_are_not_downloaded_from_the_disk(tmp_path: Path) -> None:
+    with with_hung_disks(tmp_path, hung=(2,)) as node:
+        wait_for_state(node, "buffering")
+        endpoint = f"{node.host}:{node.admin_port}"
+        admin = EnsembleClient(Access((endpoint,), TOKEN, None, 60.0))
+        query = LogQuery(first=1, last=node.readiness()[1]["applied_index"])
+        with pytest.raises(AdminError, match="has stored entries only up to"):
+            admin.fetch(endpoint, routes.DOWNLOAD_LOG, query)
 
 
 def wait_for_state(node: Node, state: str) -> None:
