@@ -158,7 +158,7 @@ def with_a_full_stall_buffer(directory: Path) -> Iterator[Node]:
         with RawClient(node.port, 60) as client:
             client.handshake(timeout_ms=40_000)
             # The buffer takes 6 MiB. The member disconnects the client whose write exceeds that.
-            with pytest.raises(ConnectionError):
+            with pytest.raises((EOFError, ConnectionError)):
                 wait_until(lambda: client.set("/", bytes(1_000_000)).error)
         yield node
 
