@@ -196,6 +196,7 @@ class Retention:
         self._is_outdated = False
         self._measure_at_us = 0
         headers, self._volumes = await asyncio.to_thread(self._read_disk)
+        self._driver.stall_buffer.is_volume_short = self._lacks_snapshot_room()
 
         if self._writer.allocation_error:
             # A snapshot covers only committed entries. If every member restarts with a full log, no leader can append
@@ -365,9 +366,10 @@ class Retention:
         if not frees_segment and not has_shrunk:
             # It would gain nothing, and every check would take another one.
             return
-        if self._log_volume.free_bytes < self.reserved_bytes():
+        if self._lacks_snapshot_room():
             if self._core.is_ahead_of_disk:
                 # Buffered entries may need the spare segment, and the snapshot would wait for them (ADR 41).
+                # No more are buffered on such a volume, so the disk catches up even if it is always slow.
                 return
             # Something else has taken the snapshot's room. If the spare segment can make up for it, wait for that.
             is_room_coming = self._writer.release_spare()
@@ -380,6 +382,9 @@ class Retention:
     @property
     def _log_volume(self) -> DiskSpace:
         return self._volumes[0]
+
+    def _lacks_snapshot_room(self) -> bool:
+        return self._log_volume.free_bytes < self.reserved_bytes()
 
     def _shortfall(
         self, volume: DiskSpace, *, freed_log_bytes: int = 0, freed_snapshot_bytes: int = 0

@@ -27,6 +27,8 @@ class StallBuffer:
     def __init__(self, core: RaftCore, writer: Writer, log_bytes_max: int) -> None:
         self.is_active = False
         """Whether the disk is late. The driver then calls `extend` after each write."""
+        self.is_volume_short = False
+        """Whether the spare segment may have to be released for a snapshot. `Retention` sets it."""
         self._core = core
         self._writer = writer
         # After the last receipt, the leader can still send a whole window.
@@ -41,7 +43,7 @@ class StallBuffer:
         waiting = core.last_index - core.persisted_index
         if core.log.cached_bytes + waiting * ENTRY_OVERHEAD_BYTES > self._bytes_max:
             return True  # invariant 1
-        return not self._writer.has_room_for_queue  # invariant 2
+        return self.is_volume_short or not self._writer.has_room_for_queue  # invariant 2
 
     def tick(self, *, serves_clients: bool) -> None:
         """Start or stop buffering. Call it on every Raft tick."""

@@ -62,7 +62,7 @@ class Member:
         self.writer = self.data.start_writer(
             wakeup=CountingWakeup(), disk=FaultyDisk(files), executor=self.file_thread
         )
-        self.stall_buffer = StallBuffer(self.core, self.writer, log_bytes_max=0)
+        self.stall_buffer = StallBuffer(self.core, self.writer, log_bytes_max=1 << 30)
         self.engine = engine_with(member=1)
         self.clock = FakeClock()
         self.links = RecordingLinks()
@@ -511,10 +511,12 @@ async def test_spare_segment_is_kept_for_buffered_entries(new_member: Member) ->
     new_member.append_until(40)
     new_member.leave_free(0)
     retention = await new_member.start_retention()
+    assert not new_member.stall_buffer.is_full
     new_member.core.persisted_index -= 1
     new_member.file_thread.manual = True
     await retention.check()
     assert not new_member.writer.is_removing
+    assert new_member.stall_buffer.is_full
 
 
 async def test_directory_sizes_are_measured_by_the_check(new_member: Member) -> None:
