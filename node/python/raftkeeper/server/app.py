@@ -490,6 +490,7 @@ class Node:
         except StorageError as error:
             failure = failure or error
         if failure is None:
+            await parts.retention.mark_flushed()
             log.info("node.stopped", applied_index=parts.engine.applied_index)
             return EXIT_OK
         if isinstance(failure, (NodeError, StorageError, EngineError, MembershipTooNew, OSError)):

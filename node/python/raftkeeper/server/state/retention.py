@@ -156,6 +156,10 @@ class Retention:
         await self._task
         await self._mark_committed()
 
+    async def mark_flushed(self) -> None:
+        """Record the final commit index again after the writer has closed, which stores any buffered entries."""
+        await self._write_marker(self._core.applied_index)
+
     # The writer's `SpaceManager`
 
     def reserved_bytes(self) -> int:
@@ -445,7 +449,9 @@ class Retention:
 
     async def _mark_committed(self) -> None:
         """Record the last applied entry that is durable. A marker beyond the log would be ignored."""
-        index = min(self._core.applied_index, self._core.persisted_index)
+        await self._write_marker(min(self._core.applied_index, self._core.persisted_index))
+
+    async def _write_marker(self, index: int) -> None:
         if index <= self._marked.index:
             # After a restart, the log is applied again from the snapshot. The marker must not go back meanwhile.
             return

@@ -503,8 +503,10 @@ async def test_marker_of_a_lost_log_is_replaced(member: Member) -> None:
 
 async def test_marker_stays_within_the_durable_log(member: Member) -> None:
     member.core.persisted_index = LAST_INDEX - 1
-    await member.start_retention()
+    retention = await member.start_retention()
     assert read_commit_marker(member.data.path, CLUSTER) == (member.core.term, LAST_INDEX - 1)
+    await retention.mark_flushed()
+    assert read_commit_marker(member.data.path, CLUSTER) == (member.core.term, LAST_INDEX)
 
 
 async def test_spare_segment_is_kept_for_buffered_entries(new_member: Member) -> None:
