@@ -44,6 +44,9 @@ class HistoryApi:
 
     async def _describe(self, _call: Call[NoParameters]) -> RetainedHistory:
         view, parts = self._node.view, self._trusted_parts()
+        if parts.driver.storage_health.disk_fault:
+            # Let the caller choose another member now, instead of after a timeout.
+            raise _disk_stalled(parts)
         try:
             bases = await parts.retention.list_bases()
             last_index, last_zxid, _ = parts.engine.digest()
@@ -123,11 +126,15 @@ async def _wait_until_durable(parts: NodeParts, index: int) -> None:
     try:
         await parts.operations.wait(lambda: parts.core.persisted_index >= index, limits.LOG_STALL_S)
     except TimeoutError:
-        raise AdminApiError(
-            Code.NOT_SERVING,
-            f"this member cannot provide history: {describe_disk_lag(parts.core)}",
-            "use another member",
-        ) from None
+        raise _disk_stalled(parts) from None
+
+
+def _disk_stalled(parts: NodeParts) -> AdminApiError:
+    return AdminApiError(
+        Code.NOT_SERVING,
+        f"this member cannot provide history: {describe_disk_lag(parts.core)}",
+        "use another member",
+    )
 
 
 def _not_retained(index: int) -> AdminApiError:
