@@ -36,7 +36,7 @@ def process(monkeypatch: pytest.MonkeyPatch) -> Process:
 
 @pytest.mark.parametrize(
     ("memory_mib", "plaintext", "tls"),
-    [(256, 3_095, 2_648), (512, 7_464, 5_296), (1024, 17_295, 10_592), (4096, 74_092, 42_367)],
+    [(256, 3_095, 2_648), (512, 7_464, 5_296), (1024, 17_295, 10_592), (4096, 75_549, 42_367)],
 )
 def test_default_limit_grows_with_memory(
     process: Process, memory_mib: int, plaintext: int, tls: int

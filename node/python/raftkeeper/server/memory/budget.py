@@ -26,7 +26,7 @@ WINDOW_BYTES_MAX: Final = 4 * MIB
 UNAPPLIED_WINDOWS: Final = 4
 """The in-memory log may grow to at least this many replication windows."""
 
-LOG_BYTES_MAX: Final = 64 * MIB
+LOG_BYTES_MAX: Final = 32 * MIB
 """Upper bound on the in-memory log. More entries would not fit in a preallocated segment of the default size."""
 
 QUEUE_WINDOWS: Final = 4
