@@ -46,6 +46,8 @@ def test_entries_are_applied_beyond_the_window_and_stay_cached_until_durable(sta
         assert (core.applied_index, core.persisted_index, core.log.first_cached) == (index, 2, 3)
     with pytest.raises(InvariantViolation, match="must be durable"):
         core.compact(3)
+    core.persisted(core.persisted_number + 1)
+    assert core.log.first_cached == core.persisted_index + 1 == 4
     scenario.do(f"persist {stalled}")
     assert core.log.cached_bytes == 0
 

@@ -475,3 +475,24 @@ def test_slow_allocation_creates_each_segment_once() -> None:
     fixture.writer.tick()
     executor.run()
     assert steps.count(f"create {segment_name(2)}.tmp") == 1
+
+
+@pytest.mark.parametrize("written", range(12))
+def test_records_that_had_room_are_written_whatever_is_queued_after_them(written: int) -> None:
+    fixture = WriterFixture(manual=False)
+    writer = fixture.writer
+    writer.tick()
+    writer.release_spare()
+    fixture.files.capacity_bytes = 0
+    for index in range(1, written + 1):
+        writer.write(index, None, [(index, 1, 2, b"x")])
+        settle(writer)
+    promised = 0
+    for index in range(written + 1, 100):
+        writer.write(index, None, [(index, 1, 2, bytes(100))])
+        if writer.has_room_for_queue:
+            promised = index
+    while writer.poll():
+        pass
+    assert promised <= writer.wal.last_index < 99
+    assert promised or written
