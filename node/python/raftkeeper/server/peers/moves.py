@@ -18,6 +18,16 @@ still running, or was running after the claimant started.
 
 No rule depends on an earlier refusal. A member that restarts forgets which processes it has reached, and then
 overrules DNS only for a process that is younger than itself, or that another member counts.
+
+The invariant rests on four assumptions, which no member can check. If one fails, a copy is accepted, and in a
+partition that can lose writes. See "Consequences" in ADR 35.
+
+A.  No copy passes for a successor. It would if it became reachable while its original is down or partitioned, and no
+    running member remembers the original from after the copy's start.
+B.  Copies of a majority are not started where the originals' addresses look vacant, nor copies of all voters where
+    they reach no original.
+C.  No running process is cloned with its memory.
+D.  A member does not restart with an uncommitted move in its log while the original returns behind a partition.
 """
 
 from collections.abc import Collection, Mapping
@@ -137,6 +147,7 @@ class Survey:
             )
         if member.address in self.unresolved:
             # The claimant's host has the only answer that there is, and a failing name server must not cost the quorum.
+            # The name of a deleted pod looks the same, so this rests on assumption A even for an old process.
             return Admission.IN_PLACE
         is_counted = claim.run in self._linked_runs(member.id)
         if last.run == NO_RUN and self._started_before(claim, last) and not is_counted:
@@ -146,6 +157,7 @@ class Survey:
                 "its name leads to it only on its own host",
                 "wait until DNS has its IP address; stop it only if it runs on a copy of the volume",
             )
+        # It is younger than the last known process, or a peer has accepted it. This rests on assumption A.
         return Admission.IN_PLACE
 
     def _judge_move(self, member: Member, claim: Hello) -> Admission | Refusal:
