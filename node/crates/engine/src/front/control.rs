@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use super::auth::superuser::SuperuserToken;
 use super::connection::{Connection, State};
-use super::limits::LEASE_CHECKS_MAX;
+use super::limits::{LEASE_CHECKS_MAX, LOGIN_BACKLOG_US, SASL_WAIT_US_MAX};
 use super::proposal::forwarding::BatchBytes;
 use super::proposal::queue::{BatchError, Proposal};
 use super::session::lease::{LeaseCheck, LeaseTiming};
@@ -42,10 +42,27 @@ impl Front {
             self.close(id, Action::Close, "timed out waiting for the handshake");
         }
         self.close_abandoned_sessions();
-        if self.auth.has_sasl_backlog(now_us) {
-            self.note_login_backlog(now_us);
-        }
+        self.check_waiting_sasl_tokens(now_us);
         self.expire_sessions();
+    }
+
+    /// Reports a backlog of SASL tokens, and closes the connections whose token has waited too long.
+    fn check_waiting_sasl_tokens(&mut self, now_us: i64) {
+        if self.auth.sasl_waiting_since(now_us - LOGIN_BACKLOG_US).next().is_none() {
+            return;
+        }
+        self.note_login_backlog(now_us);
+        // Newer logins could overtake a token forever. If requests wait behind it, its socket may not be read, so this
+        // member would not notice a close, and would keep the session alive.
+        let overdue: Vec<_> = self.auth.sasl_waiting_since(now_us - SASL_WAIT_US_MAX).collect();
+        for id in overdue {
+            // Send no response: clients treat a failed login as fatal, but reconnect after a close.
+            self.close(
+                id,
+                Action::Close,
+                "the SASL login timed out while waiting for other logins",
+            );
+        }
     }
 
     /// Records that a login has waited `LOGIN_BACKLOG_US` for its turn, so that the leader postpones expiries. Call it

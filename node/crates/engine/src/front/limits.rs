@@ -11,6 +11,8 @@ pub const SASL_TOKEN_BYTES_MAX: usize = 64 * 1024;
 /// The number of SASL tokens that a login may send for one wait in the queue. DIGEST-MD5 needs two, and Kerberos three.
 /// An exchange that goes on waits again, so that it cannot keep other clients from starting theirs.
 pub const SASL_TOKENS_PER_TURN: usize = 3;
+/// How long a SASL token may wait for its turn before its connection is closed. A TLS handshake may wait as long.
+pub const SASL_WAIT_US_MAX: i64 = 10_000_000;
 /// Maximum total size of a connection's identities, including a certificate subject. This fits about a hundred
 /// typical identities. Identities must stay small, because they are replicated with the connection's writes and
 /// copied into every ACL that uses the `auth` scheme.

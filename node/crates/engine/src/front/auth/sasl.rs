@@ -6,7 +6,7 @@
 //! replicated with each write, so all members make the same ACL decisions.
 //!
 //! A login waits only with its first token, in a `LoginQueue`. Its later tokens go before all first tokens, so an
-//! overloaded member finishes the logins that it has started.
+//! overloaded member finishes the logins that it has started. No token waits longer than `SASL_WAIT_US_MAX`.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::error::ErrorCode;
 use crate::fairness::LoginQueue;
 use crate::front::config::Config;
 use crate::front::connection::{Connection, Connections, SaslResponse};
-use crate::front::limits::{AUTH_IDS_MAX, LOGIN_BACKLOG_US, SASL_TOKENS_PER_TURN};
+use crate::front::limits::{AUTH_IDS_MAX, SASL_TOKENS_PER_TURN};
 
 const SCHEME: &str = "sasl";
 
@@ -77,10 +77,15 @@ impl Authenticator {
         exchanges.has_new_token = true;
     }
 
-    /// Returns whether a token has waited `LOGIN_BACKLOG_US` for its turn.
-    pub fn has_sasl_backlog(&self, now_us: i64) -> bool {
-        let mut waiting = self.exchanges.open.values().filter(|exchange| exchange.token.is_some());
-        waiting.any(|exchange| now_us - exchange.arrived_us >= LOGIN_BACKLOG_US)
+    /// Returns the connections whose token has been waiting for its turn since `since_us` or longer.
+    pub fn sasl_waiting_since(&self, since_us: i64) -> impl Iterator<Item = u64> {
+        self.exchanges
+            .open
+            .iter()
+            .filter(move |(_, exchange)| {
+                exchange.token.is_some() && exchange.arrived_us <= since_us
+            })
+            .map(|(&id, _)| id)
     }
 
     /// Aborts any SASL exchange in progress on a connection that is closing.

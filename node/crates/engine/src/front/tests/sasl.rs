@@ -1,7 +1,7 @@
 //! Tests for SASL authentication. Tokens are not actually verified: each test injects the verification result.
 
 use super::super::SaslStep;
-use super::super::limits::{SASL_TOKEN_BYTES_MAX, SASL_TOKENS_PER_TURN};
+use super::super::limits::{SASL_TOKEN_BYTES_MAX, SASL_TOKENS_PER_TURN, SMALL_BYTES};
 use super::*;
 
 fn open() -> Node {
@@ -225,4 +225,21 @@ fn only_a_token_that_waits_for_its_turn_is_a_login_backlog() {
     assert_eq!(node.front.metrics.login_backlogs, 0);
     node.tick(1);
     assert_eq!(node.front.metrics.login_backlogs, 1);
+}
+
+#[test]
+fn token_that_has_waited_10_s_is_dropped_and_its_client_keeps_the_session() {
+    let mut node = open();
+    let [silent, unread, newer] = [(); 3].map(|()| node.client().conn);
+    node.feed(silent, &sasl(1, b""));
+    node.feed(unread, &[sasl(1, b""), set(2, "/", &[0; SMALL_BYTES])].concat());
+    node.tick(99);
+    node.feed(newer, &sasl(1, b""));
+    assert_eq!(node.actions(), [(unread, Action::StopReading)]);
+    node.tick(1);
+    assert_eq!(node.actions(), [(silent, Action::Close), (unread, Action::Close)]);
+    assert_eq!(node.written(), BTreeMap::new());
+    assert_eq!([(); 2].map(|()| next_login(&mut node)), [Some(newer), None]);
+    node.tick(40);
+    assert!(!node.front.wants_batch(), "no expiry is proposed");
 }
