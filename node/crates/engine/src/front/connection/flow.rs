@@ -54,8 +54,8 @@ impl Connections {
         }
         // When the node as a whole is at its request limit (`full`), stop only the connections that have
         // outstanding requests, as ZooKeeper does. Otherwise a slow disk would also delay the pings of idle
-        // clients.
-        let adds_to_overload = full && connection.outstanding() > 0;
+        // clients. A connection that is logging in can add no request, and stopping it would hide its close.
+        let adds_to_overload = full && connection.outstanding() > 0 && !is_starting(connection);
         if adds_to_overload || is_busy(connection, config) || has_backlog(connection) {
             self.stop(id);
         }
@@ -134,8 +134,12 @@ fn can_resume_reading(connection: &Connection, config: &Config, full: bool) -> b
 const fn has_backlog(connection: &Connection) -> bool {
     // A client may send a few requests before its session is open, and they have to wait. Keep reading from its
     // socket anyway, because a disconnect is detected only by reading.
-    let is_starting = matches!(connection.state, State::Opening | State::AwaitingDriver);
     connection.is_blocked
         && !connection.is_throttled
-        && !(is_starting && connection.input.len() <= SMALL_BYTES)
+        && !(is_starting(connection) && connection.input.len() <= SMALL_BYTES)
+}
+
+/// Returns whether the connection takes no requests until its session is open, or until the driver has responded.
+const fn is_starting(connection: &Connection) -> bool {
+    matches!(connection.state, State::Opening | State::AwaitingDriver)
 }

@@ -243,3 +243,15 @@ fn token_that_has_waited_10_s_is_dropped_and_its_client_keeps_the_session() {
     node.tick(40);
     assert!(!node.front.wants_batch(), "no expiry is proposed");
 }
+
+/// Only reading a socket shows that its client has given up.
+#[test]
+fn waiting_logins_are_still_read_at_the_limit_on_outstanding_requests() {
+    let mut node = Node::with(Config { sasl_enabled: true, outstanding_max: 2, ..config() });
+    for client in [(); 3].map(|()| node.client()) {
+        node.feed(client.conn, &sasl(1, b""));
+    }
+    let opening = node.front.connect("::1", node.now_us);
+    node.feed_raw(opening, &connect_request(0, [0; 16], 10_000));
+    assert_eq!(node.actions(), []);
+}
