@@ -155,7 +155,9 @@ impl Front {
 
     fn request_new_session(&mut self, id: u64, timeout_ms: i32, now_us: i64) {
         self.await_session(id, ops::CREATE_SESSION, now_us);
-        if self.new_sessions.admit(id, timeout_ms, &self.connections) {
+        let Some(connection) = self.connections.get(id) else { return };
+        let address = self.config.hash_address(&connection.address);
+        if self.new_sessions.admit(id, address, timeout_ms, &self.connections) {
             self.propose_session(id, 0, ops::CREATE_SESSION, timeout_ms);
         }
     }

@@ -291,6 +291,7 @@ impl Front {
         let Some(connection) = self.connections.remove(id) else { return };
         self.watches.disconnect(id);
         self.sessions.disconnect(&connection, self.proposals.is_leading());
+        self.new_sessions.disconnect(id);
         self.auth.disconnect(&connection);
         if self.connections.is_draining() && connection.resumption == Resumption::Never {
             self.abandoned.push((connection.session, id));

@@ -3,10 +3,11 @@
 //!
 //! A delay can cost a reconnecting client its session, but is harmless to a new client. Proposals cannot be
 //! reordered, so requests for new sessions are queued here before they are proposed. If a client disconnects while
-//! it is queued, no session is created.
+//! it is queued, no session is created. `LoginQueue` chooses the next request.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 
+use crate::fairness::LoginQueue;
 use crate::front::connection::{Connections, State};
 use crate::front::limits::NEW_SESSIONS_IN_FLIGHT_MAX;
 
@@ -16,22 +17,35 @@ pub struct NewSessions {
     /// The connections whose session request has been proposed. Completed requests are removed lazily, when the
     /// list is full.
     proposed: Vec<u64>,
-    /// The requests that are not proposed yet, as (connection, session timeout in ms), oldest first.
-    waiting: VecDeque<(u64, i32)>,
+    /// The connections whose request is not proposed yet, by the hash of their address.
+    waiting: LoginQueue<u64>,
+    /// The session timeout of each connection in `waiting`.
+    timeouts_ms: BTreeMap<u64, i32>,
 }
 
 impl NewSessions {
-    /// Returns true if the request may be proposed now. Otherwise queues it for `take_admitted`.
-    pub fn admit(&mut self, id: u64, timeout_ms: i32, connections: &Connections) -> bool {
+    /// Returns true if the request may be proposed now. Otherwise queues it for `take_admitted`. `address` is the hash
+    /// of the client's address.
+    pub fn admit(
+        &mut self,
+        id: u64,
+        address: u64,
+        timeout_ms: i32,
+        connections: &Connections,
+    ) -> bool {
         if self.waiting.is_empty() && self.free_places(connections) > 0 {
             self.proposed.push(id);
             return true;
         }
-        if self.waiting.len() >= 2 * connections.len() {
-            self.waiting.retain(|&(id, _)| is_opening(id, connections));
-        }
-        self.waiting.push_back((id, timeout_ms));
+        self.waiting.push(address, id);
+        self.timeouts_ms.insert(id, timeout_ms);
         false
+    }
+
+    /// Forgets the waiting request of a connection whose socket has closed, if it has one.
+    pub fn disconnect(&mut self, id: u64) {
+        self.waiting.remove(id);
+        self.timeouts_ms.remove(&id);
     }
 
     /// Removes the waiting requests that may be proposed now, and returns them as (connection, session timeout in ms).
@@ -40,7 +54,8 @@ impl NewSessions {
             return Vec::new();
         }
         let places = self.free_places(connections);
-        let admitted: Vec<_> = core::iter::from_fn(|| self.waiting.pop_front())
+        let admitted: Vec<_> = core::iter::from_fn(|| self.waiting.pop())
+            .filter_map(|(id, _)| self.timeouts_ms.remove_entry(&id))
             .filter(|&(id, _)| is_opening(id, connections))
             .take(places)
             .collect();

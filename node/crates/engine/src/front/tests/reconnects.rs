@@ -249,6 +249,24 @@ fn reconnect_overtakes_new_sessions_that_exceed_the_in_flight_limit() {
 }
 
 #[test]
+fn waiting_new_sessions_open_newest_first_with_addresses_taking_turns() {
+    let mut node = Node::new();
+    request_new_sessions(&mut node, NEW_SESSIONS_IN_FLIGHT_MAX);
+    let [other, abandoned] = [(); 2].map(|()| node.front.connect("10.0.0.1", node.now_us));
+    for conn in [other, abandoned] {
+        node.feed_raw(conn, &connect_request(0, [0; 16], 10_000));
+    }
+    let crowd = request_new_sessions(&mut node, 3);
+    node.front.disconnect(abandoned);
+    let entry = node.front.take_entry(1).unwrap_or_default();
+    node.apply(&entry);
+    let responses = node.commit_raw();
+    let expected = [crowd[2], other, crowd[1], crowd[0]];
+    let sessions = expected.map(|conn| connect_response(&responses[&conn]).1);
+    assert!(sessions.is_sorted(), "{sessions:?}");
+}
+
+#[test]
 fn abandoned_handshakes_use_bounded_memory_and_new_sessions_are_rejected_first() {
     let memory_bytes_max = 64 * 1024;
     let mut node = Node::with(Config { frame_bytes_max: 4096, memory_bytes_max, ..config() });
