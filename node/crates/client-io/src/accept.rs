@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
+use raftkeeper_engine::front::limits::LOGIN_BACKLOG_US;
 use socket2::SockRef;
 
 use crate::connection_limits::Admitted;
@@ -36,6 +37,8 @@ struct Port {
     is_tls: bool,
     /// Whether this port may have connections waiting to be accepted.
     is_ready: bool,
+    /// Since when connections have been accepted without emptying the kernel's backlog.
+    behind_since_us: Option<i64>,
 }
 
 /// Owns the listening sockets and accepts new connections on them.
@@ -58,7 +61,7 @@ impl Acceptor {
             listener.set_nonblocking(true)?;
             let mut listener = TcpListener::from_std(listener);
             registry.register(&mut listener, Token(first + ports.len()), Interest::READABLE)?;
-            ports.push(Port { listener, is_tls, is_ready: true });
+            ports.push(Port { listener, is_tls, is_ready: true, behind_since_us: None });
         }
         Ok(Self { ports, paused_until: None })
     }
@@ -73,6 +76,12 @@ impl Acceptor {
     /// Returns whether `run` should be called, because a listener may have connections to accept.
     pub fn is_ready(&self) -> bool {
         self.paused_until.is_none() && self.ports.iter().any(|port| port.is_ready)
+    }
+
+    /// Returns whether the kernel's backlog of a port has not been emptied for `LOGIN_BACKLOG_US`.
+    pub fn has_backlog(&self, now_us: i64) -> bool {
+        let mut behind = self.ports.iter().filter_map(|port| port.behind_since_us);
+        behind.any(|since_us| now_us - since_us >= LOGIN_BACKLOG_US)
     }
 
     pub const fn paused_until(&self) -> Option<Instant> {
@@ -91,11 +100,13 @@ impl Acceptor {
         }
         self.paused_until = None;
         for port in self.ports.iter_mut().filter(|port| port.is_ready) {
+            port.behind_since_us.get_or_insert_with(|| common.now_us());
             for _ in 0..ACCEPTS_MAX {
                 match port.listener.accept() {
                     Ok((socket, peer)) => admit(common, socket, peer, port.is_tls, &mut dispatch),
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {
                         port.is_ready = false;
+                        port.behind_since_us = None;
                         break;
                     }
                     // Skip this connection, because the client has already disconnected.

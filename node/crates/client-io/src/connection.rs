@@ -60,6 +60,9 @@ pub struct Connection {
     pub stage: Stage,
     pub identity: Option<Identity>,
     pub output: Output,
+    /// Whether a poll has reported the socket. A new socket is writable, so its first event waits only for the I/O
+    /// thread, and never for the client.
+    pub is_polled: bool,
     /// Whether the socket may have unread data.
     pub is_readable: bool,
     /// Whether the socket is in its I/O thread's list of sockets to read from (`readable`).
@@ -115,6 +118,7 @@ impl Connection {
             },
             identity: None,
             output: Output::default(),
+            is_polled: false,
             is_readable: false,
             is_listed: false,
             is_dirty: false,
@@ -218,10 +222,10 @@ impl Connection {
         self.is_slow || self.is_closing || !matches!(self.stage, Stage::Client(_))
     }
 
-    /// Returns whether the socket has long been waiting for this node to start its TLS handshake.
+    /// Returns whether the socket has long been waiting for this node to poll it or to start its TLS handshake.
     pub const fn is_in_backlog(&self, now_us: i64) -> bool {
-        matches!(self.stage, Stage::Hello { is_queued: true })
-            && now_us - self.since_us >= LOGIN_BACKLOG_US
+        let is_waiting = !self.is_polled || matches!(self.stage, Stage::Hello { is_queued: true });
+        is_waiting && now_us - self.since_us >= LOGIN_BACKLOG_US
     }
 
     /// Returns the reason for closing the socket if it has timed out. The reason is empty for timeouts that are not

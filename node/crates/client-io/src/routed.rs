@@ -81,7 +81,7 @@ pub enum Request {
     Feed { socket: u32, conn: u64, data: Range<usize> },
     /// Record activity of the connection's client, to keep its session alive.
     Touch { conn: u64 },
-    /// A TLS handshake has waited `LOGIN_BACKLOG_US` for its turn.
+    /// New connections have waited `LOGIN_BACKLOG_US` to be accepted, to be read or to start their TLS handshake.
     LoginBacklog,
     /// The socket was closed.
     Disconnect { conn: u64 },

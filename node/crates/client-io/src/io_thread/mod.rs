@@ -205,6 +205,7 @@ impl IoThread {
                 continue;
             };
             let Some(Some(connection)) = self.sockets.get_mut(socket) else { continue };
+            connection.is_polled = true;
             if event.is_readable() || event.is_read_closed() || event.is_error() {
                 connection.is_readable = true;
                 connection.has_new_input = true;

@@ -297,7 +297,7 @@ impl IoThread {
         }
     }
 
-    /// Runs the periodic timeout check: closes timed-out sockets, and reports a backlog of TLS handshakes.
+    /// Runs the periodic timeout check: closes timed-out sockets, and reports a login backlog.
     pub(super) fn sweep(&mut self) {
         if self.watched.is_empty() || self.now_us < self.sweep_at_us {
             return;
@@ -313,7 +313,7 @@ impl IoThread {
             self.mark_dirty(socket);
         }
         self.write_to_sockets();
-        let mut has_backlog = false;
+        let mut has_backlog = self.acceptor.has_backlog(self.now_us);
         for socket in watched {
             let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { continue };
             connection.is_watched = false;

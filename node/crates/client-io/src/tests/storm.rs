@@ -70,6 +70,20 @@ impl Member {
         (0..count).map(connect).collect()
     }
 
+    /// Opens `count` silent connections to the plain port.
+    fn plain_crowd(&self, count: usize) -> io::Result<Vec<TcpStream>> {
+        (0..count).map(|_| open(self.address)).collect()
+    }
+
+    /// Leaves the thread idle until its next sweep is due, and returns whether that sweep reports a login backlog.
+    fn reports_backlog_at_next_sweep(&mut self) -> bool {
+        sleep(Duration::from_micros(SWEEP_EVERY_US.cast_unsigned()));
+        // The first turn sweeps, and the second tells the engine.
+        (0..2).for_each(|_| self.turn());
+        let metrics = self.thread.engine.call(&mut self.key, |routed| routed.front.metrics());
+        metrics.iter().any(|metric| matches!(metric, ("login_backlogs", Value::Count(1..))))
+    }
+
     /// Runs turns until `count` sockets have been answered, and returns their indexes in the order of the answers.
     fn serve(&mut self, crowd: &[TcpStream], count: usize) -> Vec<usize> {
         let mut order = Vec::new();
@@ -103,7 +117,7 @@ fn each_turn_signs_for_the_newest_socket_that_is_still_open() -> Outcome {
 #[test]
 fn socket_costs_no_signature_if_the_event_of_its_close_is_still_waiting() -> Outcome {
     let mut member = Member::new()?;
-    let others = (0..EVENTS_MAX).map(|_| open(member.address)).collect::<io::Result<Vec<_>>>()?;
+    let others = member.plain_crowd(EVENTS_MAX)?;
     (0..5).for_each(|_| member.turn());
     let crowd = member.crowd(1)?;
     // The first turn accepts the socket, and the second gives it a slot.
@@ -134,19 +148,46 @@ fn handshake_is_not_proposed_if_its_client_left_the_accept_backlog() -> Outcome 
 }
 
 #[test]
-fn only_sockets_that_wait_for_the_member_are_reported_as_a_backlog() -> Outcome {
-    let mut members = [Member::new()?, Member::new()?];
-    let _silent = open(members[0].tls_address)?;
-    let _waiting = members[1].crowd(20)?;
-    for member in &mut members {
-        (0..3).for_each(|_| member.turn());
+fn silent_sockets_are_not_a_backlog() -> Outcome {
+    let mut member = Member::new()?;
+    let _silent = [open(member.address)?, open(member.tls_address)?];
+    (0..3).for_each(|_| member.turn());
+    assert!(!member.reports_backlog_at_next_sweep());
+    Ok(())
+}
+
+#[test]
+fn sockets_that_wait_for_their_tls_handshake_are_a_backlog() -> Outcome {
+    let mut member = Member::new()?;
+    let _waiting = member.crowd(20)?;
+    (0..3).for_each(|_| member.turn());
+    assert!(member.reports_backlog_at_next_sweep());
+    Ok(())
+}
+
+#[test]
+fn sockets_that_wait_to_be_accepted_are_a_backlog() -> Outcome {
+    let mut member = Member::new()?;
+    let _starts_the_sweeps = open(member.address)?;
+    (0..3).for_each(|_| member.turn());
+    let _waiting = member.plain_crowd(2 * ACCEPTS_MAX)?;
+    // Discard the first half, as if another thread served it, so that no accepted socket waits in this one.
+    member.thread.acceptor.wake(0);
+    member.thread.acceptor.run(&member.thread.common, |_, _| ());
+    assert!(member.reports_backlog_at_next_sweep());
+    Ok(())
+}
+
+#[test]
+fn socket_that_waits_behind_the_events_of_others_is_a_backlog() -> Outcome {
+    let mut member = Member::new()?;
+    let others = member.plain_crowd(2 * EVENTS_MAX)?;
+    (0..5).for_each(|_| member.turn());
+    let _waiting = open(member.address)?;
+    for mut socket in &others {
+        socket.write_all(&[0])?;
     }
-    sleep(Duration::from_micros(SWEEP_EVERY_US.cast_unsigned()));
-    let has_reported = members.map(|mut member| {
-        (0..2).for_each(|_| member.turn());
-        let metrics = member.thread.engine.call(&mut member.key, |routed| routed.front.metrics());
-        metrics.iter().any(|metric| matches!(metric, ("login_backlogs", Value::Count(1..))))
-    });
-    assert_eq!(has_reported, [false, true]);
+    member.turn();
+    assert!(member.reports_backlog_at_next_sweep());
     Ok(())
 }

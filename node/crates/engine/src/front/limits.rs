@@ -102,8 +102,8 @@ pub const TOUCHES_IN_FLIGHT_MAX: usize = 1 << 19;
 /// Maximum number of reconnecting or recently disconnected sessions that are queued for the next activity report
 /// (about 10 MiB of memory). When the queue is full, further sessions do not have their timeouts extended.
 pub const UNATTACHED_TOUCHES_MAX: usize = 1 << 18;
-/// A member has a login backlog if a TLS handshake or a SASL token has waited this long for its turn. Clients wait
-/// for a second or more before they give up.
+/// A member has a login backlog if a new connection, a TLS handshake or a SASL token has waited this long for its
+/// turn. Clients wait for a second or more before they give up.
 pub const LOGIN_BACKLOG_US: i64 = 500_000;
 /// How long a login backlog postpones expiries after it was last seen. A client that gave up just before then needs
 /// this time for its backoff and an attempt at a failed member.
