@@ -245,9 +245,7 @@ def test_migration_succeeds_when_the_source_allows_only_three_connections(tmp_pa
     with Node(tmp_path / "a", **few) as source, Node(tmp_path / "b") as target:
         with client_of(address(source)) as old:
             populate(old)
-            # The copy leaves no connection for the login probe, which is then inconclusive.
-            flags = ("--cutover", "--accept", "login")
-            with MigrationProcess(address(source), address(target), *flags) as migration:
+            with MigrationProcess(address(source), address(target), "--cutover") as migration:
                 assert migration.report(0)["done"]
             expected = read_tree(old)
         with client_of(address(target)) as new:

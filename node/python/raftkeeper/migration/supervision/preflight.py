@@ -4,7 +4,8 @@ A cutover stops the source or its writers, so whatever would strand clients on t
 
 Rules:
 
-1. A cutover starts only right after a run of the checks that found no problem. An earlier result never counts.
+1. A cutover starts only right after a run of the checks that found no problem. An earlier result never counts,
+   except that of `probe_before_copy` if the source answers no probe now.
 2. A refused request is dropped. Otherwise, a repair hours later would start a cutover that nobody is watching.
 3. Every member of the target is checked, because members can have different settings, and a client may reach any.
 4. A problem is overridden only by its name. One without a name, such as an unreachable target, cannot be accepted.
@@ -31,7 +32,7 @@ from raftkeeper.migration.supervision.client_settings import (
     SourceSettings,
     compare_schemes,
 )
-from raftkeeper.migration.supervision.login_probe import probe_logins
+from raftkeeper.migration.supervision.login_probe import ProbeResult, probe_logins
 from raftkeeper.migration.supervision.logins import SourceLogins
 from raftkeeper.migration.supervision.server_status import ask_server
 from raftkeeper.protocol import wire
@@ -81,6 +82,14 @@ class Preflight:
     """Whether a request has been refused. It stays set, so that the operator asks its user to repeat the request."""
     _due_at: float | None = None
     """The event loop's time of the next run without a request, or None before the first one."""
+    _before_copy: ProbeResult = field(default_factory=ProbeResult)
+    """The result of `probe_before_copy`."""
+
+    async def probe_before_copy(self) -> None:
+        """Find out who may log in to the source, before a znode copy takes all the connections that it allows."""
+        # The probe needs the ports and users. Each run of the checks reads them again, and reports any objection.
+        await self._read_source()
+        self._before_copy = await self._probe_source(needs_all=False)
 
     async def permits(
         self, inspect: Callable[[], Awaitable[list[Objection]]], *, is_requested: bool
@@ -152,8 +161,8 @@ class Preflight:
             Objection(text, is_warning=True) for text in unsupported_scheme_warnings(schemes)
         ]
         objections += await self._read_source()
-        logins, inconclusive = await self._probe_source(needs_all=membership is not None)
-        objections += inconclusive
+        probe = await self._probe_source(needs_all=membership is not None)
+        objections += probe.objections
         try:
             target = await _read_target(self.target)
         except ClientError as error:
@@ -163,7 +172,7 @@ class Preflight:
         # Applications that restart can be reconfigured, so their settings are binding only if the user supplied them.
         is_binding = membership is not None or self.source_config is not None
         objections += await self._compare_members(
-            target.members, schemes, logins, is_binding=is_binding
+            target.members, schemes, probe.logins, is_binding=is_binding
         )
         if membership is not None:
             objections += _compare_published(parse_server_lines(membership), target.lines)
@@ -229,14 +238,19 @@ class Preflight:
         # The given ones come first and win, because the file may not be the one that the source uses.
         return {**given, **self.settings.sasl_users, **given}
 
-    async def _probe_source(self, *, needs_all: bool) -> tuple[SourceLogins, Sequence[Objection]]:
+    async def _probe_source(self, *, needs_all: bool) -> ProbeResult:
         """Return who may log in to the source, and an objection for each port that did not tell."""
         if self.source is None:
-            return SourceLogins(), ()
+            return ProbeResult()
         other_port = self.settings.other_port(is_tls=self.source.tls is not None)
         found = await probe_logins(self.source, other_port, self._sasl_users(), needs_all=needs_all)
         self.open_sessions = list(found.open_sessions)
-        return found.logins, found.objections
+        earlier = self._before_copy
+        # A new answer is preferred, because the source may have restarted with other settings during a long copy.
+        if found.logins.ports or not earlier.logins.ports:
+            return found
+        text = "the source accepts no further connection, so its logins are compared as they were before the copy"
+        return replace(earlier, objections=(*earlier.objections, Objection(text, is_warning=True)))
 
     async def _read_source(self) -> list[Objection]:
         """Update `settings`, and return an objection for whatever could not be read or translated."""

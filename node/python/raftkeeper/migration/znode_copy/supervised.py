@@ -64,6 +64,11 @@ async def run_copy(migration: ZnodeCopy, preflight: Preflight) -> str:
         preflight.require(await inspect())
         return ""
     async with _reporting(ownership, progress, preflight.notify):
+        # The copy repeats the check after a lost connection, and the preflight then probes for itself.
+        with suppress(ConnectionLost):
+            # The check counts the source's connections, and could find those of the probe still closing.
+            await migration.check_source()
+            await preflight.probe_before_copy()
         outcome = await migration.run(ownership.check, partial(preflight.permits, inspect))
     if not outcome.is_done:
         return ""

@@ -8,9 +8,11 @@ from tests.unit.migration.fake_server import FakeServer, bootstrapped_engine, pu
 from harness.cluster.ports import free_port
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
+from raftkeeper.migration.supervision import login_probe
 from raftkeeper.migration.supervision import preflight as preflight_module
 from raftkeeper.migration.supervision.client_settings import Objection, SourceSettings
 from raftkeeper.migration.supervision.preflight import Preflight
+from raftkeeper.protocol import wire
 
 
 class Checks:
@@ -57,6 +59,29 @@ async def test_unreachable_target_cannot_be_accepted(monkeypatch: pytest.MonkeyP
     preflight = Preflight(Server(f"127.0.0.1:{free_port()}"), print, accepted=["", "members"])
     with pytest.raises(ClientError, match="the preflight failed: cannot reach"):
         preflight.require(await preflight.inspect([]))
+
+
+async def test_probe_before_the_copy_counts_only_if_the_source_answers_no_other(
+    source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(login_probe, "RETRY_S", 0)
+    monkeypatch.setattr(login_probe, "PROBE_S", 0.5)
+    publish_settings(target)
+    preflight = Preflight(target.server, print, source.server)
+    source.fatal = {wire.SASL}  # This is how ZooKeeper 3.4 with Kerberos answers.
+    await preflight.probe_before_copy()
+
+    source.commands[b"srvr"] = "ClickHouse Keeper version: v25.3"
+    preflight.require(await preflight.inspect([]))
+
+    source.stop()
+    with pytest.raises(ClientError, match=r"kerberos_keytab.*\[sasl\]"):
+        preflight.require(await preflight.inspect([]))
+    assert "as they were before the copy" in str(preflight.warnings)
+
+    never_probed = Preflight(target.server, print, source.server)
+    with pytest.raises(ClientError, match=r"\[login\]"):
+        never_probed.require(await never_probed.inspect([]))
 
 
 async def test_members_of_two_ensembles_are_not_one_target(target: FakeServer) -> None:
