@@ -7,8 +7,9 @@ import pytest
 
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import RecoverySetting, parse_recovery
-from raftkeeper.server.settings.node_settings import build_transport
+from raftkeeper.server.settings.node_settings import build_settings, build_transport
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
 
@@ -70,3 +71,14 @@ def test_recovery_setting_parses_epoch_and_survivor() -> None:
 def test_malformed_recovery_setting_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"EPOCH@host:port|between 1 and"):
         parse_recovery(text)
+
+
+def test_configured_outage_tolerance_reaches_the_leases() -> None:
+    config = Config.model_validate({"ensemble": {"outage_tolerance_ms": 20_000}})
+    assert build_settings(config).outage_tolerance_us == 20_000_000
+
+
+@pytest.mark.parametrize("tolerance_ms", [999, 600_001])
+def test_outage_tolerance_is_between_a_second_and_ten_minutes(tolerance_ms: int) -> None:
+    with pytest.raises(ValueError, match="outage_tolerance_ms"):
+        Config.model_validate({"ensemble": {"outage_tolerance_ms": tolerance_ms}})

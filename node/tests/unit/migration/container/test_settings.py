@@ -243,6 +243,15 @@ def test_client_port_of_older_official_images_is_honored(
     assert container.load("official", **variables).client.port == 2182
 
 
+@pytest.mark.parametrize(("variant", "tolerance_ms"), [("official", 10_000), ("bitnami", 15_000)])
+def test_default_sync_limit_applies_only_if_it_is_not_below_our_own(
+    container: Container, variant: str, tolerance_ms: int
+) -> None:
+    assert (
+        container.load(variant, ZOO_TICK_TIME="3000").ensemble.outage_tolerance_ms == tolerance_ms
+    )
+
+
 def test_bitnami_admin_server_address_is_honored(container: Container) -> None:
     config = container.load("bitnami", ZOO_ADMIN_SERVER_ADDRESS="127.0.0.1")
     assert (config.http.listen, container.warnings) == ("127.0.0.1", [])

@@ -66,6 +66,15 @@ def test_session_activity_reports_are_rate_limited() -> None:
     assert len(member.links.touches) == 2
 
 
+def test_only_the_lateness_of_a_tick_is_reported_as_a_stall() -> None:
+    member = Member(leader_id=2)
+    checks: list[tuple[int, ...]] = []
+    member.engine.check_leases = lambda _now_us, *timing: checks.append(timing)
+    for elapsed_us in (100_000, 150_000, 5_250_000, 5_350_000):
+        member.leases.tick(FakeClock().now_us() + elapsed_us)
+    assert checks == [(2_500_000, 10_000_000, stalled_us) for stalled_us in (0, 0, 5_000_000, 0)]
+
+
 def test_only_a_grant_of_the_current_leader_is_echoed() -> None:
     """The time in a former leader's grant is from another clock, and could pass for a recent contact."""
     member = Member(leader_id=2)

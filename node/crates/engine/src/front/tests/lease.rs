@@ -271,7 +271,7 @@ fn tolerance_does_not_delay_the_rejection_of_new_sessions() {
 
 #[test]
 fn pause_does_not_count_against_a_session_until_the_tolerance_ends() {
-    for (paused_us, expected_ms) in [(5_000_000, 4_500), (8_000_000, 2_000)] {
+    for (paused_us, expected_ms) in [(3_000_000, 4_500), (5_000_000, 4_500), (8_000_000, 2_000)] {
         let (_, mut follower, client) = renewed(12_000, USUAL);
         follower.now_us += paused_us;
         assert!(responds(&mut follower, client), "the input may be read before the first tick");
