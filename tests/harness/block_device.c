@@ -36,11 +36,13 @@ struct request {
 static STAILQ_HEAD(, request) in_flight = STAILQ_HEAD_INITIALIZER(in_flight);
 // The completed writes in the volatile cache, newest first. Each holds the data that it replaced.
 static STAILQ_HEAD(, request) cached = STAILQ_HEAD_INITIALIZER(cached);
-static char *content, failing_text[64];
+// The writes that contain `held_text`. Other requests overtake them.
+static STAILQ_HEAD(, request) held = STAILQ_HEAD_INITIALIZER(held);
+static char *content, failing_text[64], held_text[64];
 static size_t size, sector;
 static int has_cache, is_hung, is_off, failures_left;
 static double latency_s, operation_s, byte_s, admitted_s;
-static long writes, overlapping_writes, failed_writes;
+static long writes, overlapping_writes, failed_writes, held_writes;
 
 static double now_s(void) {
     struct timespec time;
@@ -96,7 +98,17 @@ static void submit(fuse_req_t handle, int kind, size_t offset, size_t length, co
         memcpy(request->data, data, length);
         writes++, overlapping_writes += !STAILQ_EMPTY(&in_flight);
     }
-    STAILQ_INSERT_TAIL(&in_flight, request, next);
+    if (data && held_text[0] && memmem(data, length, held_text, strlen(held_text))) {
+        STAILQ_INSERT_TAIL(&held, request, next);
+        held_writes++;
+    } else {
+        STAILQ_INSERT_TAIL(&in_flight, request, next);
+    }
+}
+
+static void release_held(void) {
+    STAILQ_CONCAT(&in_flight, &held);
+    held_text[0] = 0, held_writes = 0;
 }
 
 static void cut_power(long seed) {
@@ -105,6 +117,7 @@ static void cut_power(long seed) {
     empty_cache(fmin(1, 1.5 * drand48()));
     STAILQ_FOREACH(request, &in_flight, next) if (request->kind == WRITE) store_some(request, 0.5);
     is_off = true, is_hung = false;
+    release_held();
 }
 
 static bool run_command(void) {
@@ -113,10 +126,14 @@ static bool run_command(void) {
     if (!fgets(line, sizeof line, stdin)) return false;
     sscanf(line, "speed %lf %lf %lf", &latency_s, &operation_s, &byte_s);
     sscanf(line, "hang %d", &is_hung);
+    if (!strncmp(line, "hold", strlen("hold"))) {
+        release_held();
+        sscanf(line, "hold %63s", held_text);
+    }
     if (sscanf(line, "fail %d %63s", &failures_left, failing_text) == 1) failing_text[0] = 0;
     if (sscanf(line, "off %ld", &seed) == 1 && !is_off) cut_power(seed);
     if (!strcmp(line, "on\n")) is_off = false;
-    return dprintf(STDOUT_FILENO, "%ld %ld %ld\n", writes, overlapping_writes, failed_writes) > 0;
+    return dprintf(STDOUT_FILENO, "%ld %ld %ld %ld\n", writes, overlapping_writes, failed_writes, held_writes) > 0;
 }
 
 static void on_init(void *unused, struct fuse_conn_info *connection) {

@@ -53,6 +53,8 @@ class Counters(NamedTuple):
     writes: int
     overlapping: int
     failed: int
+    held: int
+    """The writes that `hold_writes` is holding now."""
 
 
 @dataclass
@@ -99,7 +101,7 @@ class BlockDevice(Lifetime):
         _run(f"mkfs.{self.file_system}", "-q", *FORMAT_FLAGS[self.file_system], self._device)
         self._mount()
         undo.callback(self._unmount)
-        undo.callback(self.hang, is_hung=False)
+        undo.callback(self.resume)
         return self
 
     def close(self) -> None:
@@ -115,6 +117,15 @@ class BlockDevice(Lifetime):
     def hang(self, *, is_hung: bool = True) -> None:
         """Stop or resume completing requests."""
         self._command("hang", int(is_hung))
+
+    def hold_writes(self, *, containing: str) -> None:
+        """Stall only the writes that contain a word, and release those held so far. A power failure loses them."""
+        self._command("hold", containing)
+
+    def resume(self) -> None:
+        """End the effects of `hang` and `hold_writes`."""
+        self._command("hold")
+        self.hang(is_hung=False)
 
     def fail_writes(self, count: int = 1, *, containing: str = "") -> None:
         """Fail the next `count` writes that contain a word with EIO. They store nothing."""

@@ -56,6 +56,20 @@ def test_hung_drive_completes_its_writes_later(tmp_path: Path) -> None:
         writing.result(60)
 
 
+def test_held_write_is_overtaken_and_lost_in_a_power_failure(tmp_path: Path) -> None:
+    with ThreadPoolExecutor() as pool, BlockDevice(tmp_path / "volume") as device:
+        replace_file(FILES, path := device.path / "file", OLD)
+        device.hold_writes(containing="new.")
+        with opened(FILES, FILES.open_direct(path)) as fd:
+            writing = pool.submit(FILES.write, fd, NEW, 0)
+            wait_until(lambda: device.counters().held)
+            pool.submit(replace_file, FILES, other := device.path / "other", OLD).result(60)
+            device.cut_power()
+            assert isinstance(writing.exception(60), OSError)
+        device.remount()
+        assert path.read_bytes() == other.read_bytes() == OLD
+
+
 @pytest.mark.parametrize("file_system", ["ext4", "xfs"])
 def test_fake_loses_a_failed_fsync_as_linux_does(tmp_path: Path, file_system: FileSystem) -> None:
     def read_after_failure(files: Files) -> bytes:

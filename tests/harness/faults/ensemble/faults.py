@@ -8,16 +8,19 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 
 from harness.faults.kill.torn_write import BLOCK_MAGIC
+from raftkeeper.server.limits import OUTAGE_TOLERANCE_MS
 
 from .controller import Ensemble, UnhealthyError
 from .slow_link import Impairment, SlowLink
 
 HOLD_S = (1.0, 6.0)
+BEYOND_TOLERANCE_S = OUTAGE_TOLERANCE_MS / 1000 + 1
+"""The duration of an outage in which a member gives up all of its clients, and discards their waiting writes."""
 FULL_DEADLINE_S = 90.0
 """Timeout for a node to notice that its disk is full. It first has to use up its preallocated log segments."""
 TRANSFERS = 5
@@ -108,6 +111,21 @@ async def isolate(context: FaultContext) -> None:
     slot = await context.pick_any()
     context.ensemble.testbed.drop_clients(slot)
     await _partition(context, slot)
+
+
+async def exceed_tolerance(context: FaultContext) -> None:
+    """Freeze or partition a member for longer than the outage tolerance, which `HOLD_S` never reaches."""
+    ensemble, slot = context.ensemble, await context.pick_any()
+    if context.rng.random() < 0.5:
+        context.note("frozen")
+        ensemble.nodes[slot].freeze()
+        await asyncio.sleep(BEYOND_TOLERANCE_S)
+        ensemble.nodes[slot].thaw()
+    else:
+        context.note("partitioned")
+        ensemble.testbed.partition({slot}, ensemble.members - {slot})
+        await asyncio.sleep(BEYOND_TOLERANCE_S)
+        ensemble.testbed.heal()
 
 
 async def cut_one_link(context: FaultContext) -> None:
@@ -207,16 +225,6 @@ async def slow_leader_disk(context: FaultContext) -> None:
     await _delay_disk(context, await context.pick_leader(), context.rng.choice((200, 400)))
 
 
-async def hang_disk(context: FaultContext) -> None:
-    slot = await context.pick_any()
-    device = context.ensemble.testbed.devices[slot]
-    device.hang()
-    try:
-        await _hold_until_deposed(context, slot)
-    finally:
-        device.hang(is_hung=False)
-
-
 async def fail_write(context: FaultContext) -> None:
     """Fail one write of the log. The node must exit, and is restarted with its page cache intact."""
     ensemble, slot = context.ensemble, await context.pick_any()
@@ -233,23 +241,28 @@ async def fail_write(context: FaultContext) -> None:
 
 async def cut_power(context: FaultContext) -> None:
     """Cut the power of all members at once, so that none can restore what another has lost."""
+    await cycle_power(context, context.ensemble.members)
+
+
+async def cycle_power(context: FaultContext, slots: Collection[int]) -> None:
+    """Cut the power of these members at once, and boot them again."""
     ensemble = context.ensemble
-    for slot in ensemble.members:
+    for slot in slots:
         ensemble.testbed.devices[slot].cut_power(context.rng.randrange(1 << 31))
-    for slot in ensemble.members:
+    for slot in slots:
         ensemble.nodes[slot].kill()
-    for slot in ensemble.members:
+    for slot in slots:
         await asyncio.to_thread(ensemble.testbed.devices[slot].remount)
         ensemble.nodes[slot].boot()
 
 
 async def _delay_disk(context: FaultContext, slot: int, delay_ms: int) -> None:
     context.ensemble.testbed.delay_syncs({slot}, delay_ms)
-    await _hold_until_deposed(context, slot)
+    await hold_until_deposed(context, slot)
     context.ensemble.testbed.delay_syncs({slot}, 0)
 
 
-async def _hold_until_deposed(context: FaultContext, slot: int) -> None:
+async def hold_until_deposed(context: FaultContext, slot: int) -> None:
     ensemble = context.ensemble
 
     async def has_other_leader() -> bool:
@@ -392,6 +405,8 @@ class Fault:
     body: Callable[[FaultContext], Awaitable[None]]
     majority: bool = True
     """Whether a majority remains available, so that writes must continue."""
+    is_long: bool = False
+    """Whether the fault would take too much of a short run."""
 
 
 FAULTS = (
@@ -404,6 +419,7 @@ FAULTS = (
     Fault("leader partitioned", partition_leader),
     Fault("follower partitioned", partition_follower),
     Fault("isolated", isolate),
+    Fault("tolerance exceeded", exceed_tolerance),
     Fault("one link cut", cut_one_link),
     Fault("inbound packets dropped", drop_inbound),
     Fault("outbound packets dropped", drop_outbound),
@@ -413,7 +429,6 @@ FAULTS = (
     Fault("large packets lost", drop_large_packets),
     Fault("slow leader disk", slow_leader_disk),
     Fault("all disks slow", slow_election),
-    Fault("disk hung", hang_disk),
     Fault("disk full", fill_disk),
     Fault("write failed", fail_write),
     Fault("power lost", cut_power, majority=False),

@@ -20,8 +20,7 @@ STOP_TIMEOUT_S = 20.0
 FAULT_TEST_SETTINGS: Mapping[str, object] = {
     # A quarter of the default timing, so that faults of a second or two cause elections and end leases.
     "ensemble_tick_ms": 25,
-    # Take snapshots often. This forces members to catch up from a snapshot after an outage, and makes some kills
-    # land during a snapshot.
+    # Take snapshots often, so that some kills land during one.
     "snapshot_every_entries": 3_000,
     # A node notices a full disk only after it has filled its two preallocated log segments. Keep the segments
     # small, so that this happens quickly.
@@ -30,6 +29,12 @@ FAULT_TEST_SETTINGS: Mapping[str, object] = {
     "client_frame_bytes_max": 64 << 10,
     "storage_batch_bytes_max": 128 << 10,
 }
+SHORT_LOG_TAIL = """\
+from functools import partialmethod
+from raftkeeper.storage.storage_options import StorageOptions
+StorageOptions.__init__ = partialmethod(StorageOptions.__init__, tail_entries=100)
+"""
+"""The `sitecustomize` module of `shorten_log_tail`. The limit has no setting."""
 
 
 class SlotNode(Node):
@@ -67,6 +72,13 @@ class SlotNode(Node):
             "storage_data_dir": self.data_directory,
             **settings,
         }
+
+    def shorten_log_tail(self) -> None:
+        """Keep few entries for lagging followers. By default, one must be down for a minute to need a snapshot."""
+        directory = self.directory / "site"
+        directory.mkdir(parents=True)
+        (directory / "sitecustomize.py").write_text(SHORT_LOG_TAIL)
+        self.environment["PYTHONPATH"] = str(directory)
 
     def boot(self, *, founders: tuple[int, ...] = ()) -> None:
         """Launch the node.

@@ -21,7 +21,7 @@ from raftkeeper.protocol import wire
 from .checkers import Verdict, check_history
 from .checkers.observations import FinalState
 from .controller import Ensemble, UnhealthyError
-from .faults import FAULTS, Fault, FaultContext
+from .faults import Fault, FaultContext
 from .kazoo_workload import KazooWorkload
 from .lease_probe import LeaseChecker, probe
 from .recorder import EPHEMERALS, LATCHES, QUEUE, REGISTERS, Recorder
@@ -81,7 +81,7 @@ class Run:
         rate: float,
         log: Callable[[str], None],
         *,
-        faults: Sequence[Fault] = FAULTS,
+        faults: Sequence[Fault],
     ) -> None:
         self.recorder = Recorder()
         self.injected: list[FaultRecord] = []
@@ -103,6 +103,8 @@ class Run:
         async with AsyncExitStack() as stack, aiohttp.ClientSession() as http:
             stack.enter_context(self._testbed.block_devices())
             ensemble = Ensemble(self._testbed, self.recorder, http)
+            for node in ensemble.nodes.values():
+                node.shorten_log_tail()
             await ensemble.bootstrap(FOUNDERS)
             await create_initial_znodes(self.recorder, ensemble.addresses()[0])
             self.recorder.started_us = now_us()

@@ -11,12 +11,16 @@ from pathlib import Path
 
 from . import porcupine, report
 from .data_loss import DATA_LOSS
+from .disk_stalls import DISK_STALLS
 from .faults import FAULTS, Fault
 from .run import Run
 
 # The default request rate, per second. It is high enough to keep requests in flight at all times, but does not
 # overload five nodes on two CPUs.
 RATE = 1_500.0
+ALL_FAULTS = (*FAULTS, *DISK_STALLS)
+LONG_RUN_MINUTES = 10
+"""The shortest run that includes the long faults."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -26,7 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add(
         "--only",
         action="append",
-        choices=[fault.name for fault in FAULTS],
+        choices=[fault.name for fault in ALL_FAULTS],
         metavar="FAULT",
         help="inject only this fault; may be repeated",
     )
@@ -46,9 +50,7 @@ def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
     # Silence asyncio's warnings about writes to broken connections, which are expected during
     # faults.
     logging.getLogger("asyncio").setLevel(logging.ERROR)
-    faults: tuple[Fault, ...] = DATA_LOSS if arguments.inject_data_loss else FAULTS
-    if arguments.only:
-        faults = tuple(fault for fault in FAULTS if fault.name in arguments.only)
+    faults = _select_faults(arguments)
     log = partial(print, flush=True)
     outcome = asyncio.run(
         Run(directory, seed, arguments.minutes, arguments.rate, log, faults=faults).execute()
@@ -65,6 +67,15 @@ def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
     if arguments.porcupine:
         failures += _check_with_porcupine(directory, history)
     return failures
+
+
+def _select_faults(arguments: argparse.Namespace) -> tuple[Fault, ...]:
+    if arguments.only:
+        return tuple(fault for fault in ALL_FAULTS if fault.name in arguments.only)
+    if arguments.inject_data_loss:
+        return DATA_LOSS
+    is_long_run = arguments.minutes >= LONG_RUN_MINUTES
+    return tuple(fault for fault in ALL_FAULTS if is_long_run or not fault.is_long)
 
 
 def _check_with_porcupine(directory: Path, history: Path) -> list[str]:
