@@ -10,9 +10,10 @@ from . import charts, text
 def main() -> None:
     try:
         runs = text.load_runs()
+        contents = text.render(runs)
     except (FileNotFoundError, ValueError) as error:
         sys.exit(str(error))
-    for path, content in text.render(runs).items():
+    for path, content in contents.items():
         path.write_text(content, "utf-8")
         print(f"wrote {path.relative_to(REPOSITORY)}")
     for name in ("zones", "local"):

@@ -69,6 +69,7 @@ def failover(data: dict[str, Any]) -> str:
 
 def availability(data: Data) -> str:
     """Return the longest stall of each application in each event, and the downtime of the example year."""
+    downtime_s = budget.estimate_year(data).downtime_s
     applications = list(data["session_timeouts_s"])
     rows = []
     for event, times in budget.EVENTS_PER_YEAR.items():
@@ -79,13 +80,24 @@ def availability(data: Data) -> str:
         for name in applications
     )
     rows.append(["Zone loss, calculated", str(budget.ZONE_LOSSES_PER_YEAR), *losses])
-    downtime_s = budget.estimate_year(data).downtime_s
     totals = (
         f"**{downtime_s[RAFTKEEPER][name]:.0f} s** ({downtime_s[ZOOKEEPER][name]:.0f} s)"
         for name in applications
     )
     rows.append(["**Downtime per year**", "", *totals])
     return _table(["Event", "Per year", *applications], rows)
+
+
+def longest_stall(data: Data, system: str, event: str, application: str) -> str:
+    """Return an application's longest stall in an event, with a dagger if it lost a session."""
+    longest_s = max(effect.longest_s for effect in find_effects(data, system, event, application))
+    mark = "" if has_kept_session(data, system, event, application) else "†"
+    return f"{longest_s:.1f} s{mark}"
+
+
+def has_kept_session(data: Data, system: str, event: str, application: str) -> bool:
+    """Return whether every process of an application kept its session in every round of an event."""
+    return not any(one.sessions_lost for one in find_effects(data, system, event, application))
 
 
 def trees(data: dict[str, Any]) -> str:
@@ -136,11 +148,8 @@ def _gaps(data: dict[str, Any], fault: str) -> list[str]:
 
 
 def _longest_stalls(data: Data, event: str, application: str) -> str:
-    ours, theirs = (
-        max(effect.longest_s for effect in find_effects(data, system, event, application))
-        for system in SYSTEMS
-    )
-    return f"{ours:.1f} s ({theirs:.1f} s)"
+    ours, theirs = (longest_stall(data, system, event, application) for system in SYSTEMS)
+    return f"{ours} ({theirs})"
 
 
 def _memory(tree: dict[str, Any]) -> str:

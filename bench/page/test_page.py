@@ -17,8 +17,39 @@ def test_page_and_readme_show_the_newest_runs() -> None:
 
 
 def test_runs_of_different_commits_are_not_published_together(tmp_path: Path) -> None:
-    runs = shutil.copytree(results.RUNS, tmp_path / "runs")
-    newer = {**results.latest("zones"), "commit": "0123abcd"}
-    (runs / "zones/9999-0123abcd.json").write_text(json.dumps(newer))
+    runs = _copy_with_newer_run(tmp_path, "zones", "0123abcd")
     with pytest.raises(ValueError, match="zones at 0123abcd"):
         text.load_runs(runs)
+
+
+def test_availability_run_of_another_commit_is_published_under_that_commit(tmp_path: Path) -> None:
+    runs = _copy_with_newer_run(tmp_path, "availability", "0123abcd")
+    page = text.render(text.load_runs(runs))[text.PAGE]
+    before, _, section = page.partition("## Availability budget")
+    assert results.latest("zones")["commit"] in before
+    assert "0123abcd" not in before
+    assert "0123abcd" in section
+
+
+def test_run_with_uncommitted_changes_is_not_published(tmp_path: Path) -> None:
+    runs = _copy_with_newer_run(tmp_path, "availability", "0123abcd-dirty")
+    with pytest.raises(ValueError, match="availability had uncommitted changes"):
+        text.load_runs(runs)
+
+
+def test_page_reports_a_session_that_one_replica_lost_in_the_stall() -> None:
+    run = results.latest("availability")
+    replica = run["data"]["rounds"]["RaftKeeper"]["disk"][0][0]
+    replica.update(sessions_lost=1, longest_s=99.0, total_s=99.0)
+    values = text.describe_availability(run)
+    assert values["kept_or_lost"] == "lost"
+    assert "| Stalled volume | 12 | 99.0 s† (" in values["availability"]
+    assert "ClickHouse" in values["over_budget"]
+
+
+def _copy_with_newer_run(directory: Path, name: str, commit: str) -> Path:
+    runs = directory / "runs"
+    shutil.copytree(results.RUNS, runs)
+    newer = {**results.latest(name), "commit": commit}
+    (runs / name / f"9999-{commit}.json").write_text(json.dumps(newer))
+    return runs

@@ -8,7 +8,9 @@ from string import Template
 from typing import Any
 
 import results
+from failover.availability import budget, events
 from latency.parts import PUBLISHED_PARTS
+from latency.summaries import RAFTKEEPER, ZOOKEEPER
 from servers import REPOSITORY
 
 from . import tables
@@ -29,18 +31,27 @@ def load_runs(directory: Path = results.RUNS) -> Runs:
 
     Raises:
         FileNotFoundError: A benchmark has no run.
-        ValueError: The runs are not all of one commit, or that commit had uncommitted changes.
+        ValueError: A run had uncommitted changes, or the runs other than `availability` are not of one commit.
     """
     runs = {name: results.latest(name, directory) for name in NAMES}
-    commits = {run["commit"] for run in runs.values()}
-    if len(commits) > 1 or commits.pop().endswith("-dirty"):
-        found = ", ".join(f"{name} at {run['commit']}" for name, run in runs.items())
+    if dirty := [name for name, run in runs.items() if run["commit"].endswith("-dirty")]:
+        raise ValueError(
+            f"the newest runs of {', '.join(dirty)} had uncommitted changes. Commit, and repeat them"
+        )
+    # The availability budget names its own commit, and none of its figures is combined with another benchmark's.
+    commits = {name: run["commit"] for name, run in runs.items() if name != "availability"}
+    if len(set(commits.values())) > 1:
+        found = ", ".join(f"{name} at {commit}" for name, commit in commits.items())
         raise ValueError(f"the newest runs are {found}; expected one commit. Repeat the others")
     return runs
 
 
 def render(runs: Runs) -> dict[Path, str]:
-    """Return the new contents of the page and of the README."""
+    """Return the new contents of the page and of the README.
+
+    Raises:
+        ValueError: The availability run lacks an event.
+    """
     data = {name: run["data"] for name, run in runs.items()}
     local = data["local"]
     clients = data["clients"]["summary"]
@@ -56,7 +67,7 @@ def render(runs: Runs) -> dict[Path, str]:
         ),
         regions=tables.regions(data["regions"]),
         failover=tables.failover(data["failover"]),
-        availability=tables.availability(data["availability"]),
+        **describe_availability(runs["availability"]),
         trees=tables.trees(data["trees"]),
         sessions=f"{clients['sessions']:,}",
         sessions_lost=f"{clients['sessions_lost']:,}",
@@ -67,3 +78,27 @@ def render(runs: Runs) -> dict[Path, str]:
     )
     table = tables.readme(data["zones"], local, data["failover"], data["trees"])
     return {PAGE: page, README: README_TABLE.sub(f"{table}\n", README.read_text("utf-8"))}
+
+
+def describe_availability(run: dict[str, Any]) -> dict[str, str]:
+    """Return the values of the template's variables in the availability budget."""
+    data = run["data"]
+    year = budget.estimate_year(data)
+    over = [
+        name for name, total_s in year.downtime_s[RAFTKEEPER].items() if total_s > year.budget_s
+    ]
+    rounds = len(data["rounds"][RAFTKEEPER]["disk"])
+    has_kept = tables.has_kept_session(data, RAFTKEEPER, "disk", "ClickHouse")
+    return {
+        "availability": tables.availability(data),
+        "availability_commit": run["commit"],
+        "availability_date": run["date"].partition("T")[0],
+        "availability_processor": run["machine"]["processor"],
+        "rounds": "once" if rounds == 1 else f"{rounds} times, of which the worst counts",
+        "over_budget": ", ".join(over) or "none",
+        "outage_s": str(events.SHORT_OUTAGE_S),
+        "stall_s": str(events.STALLED_VOLUME_S),
+        "kept_or_lost": "kept" if has_kept else "lost",
+        "isolated_ours": tables.longest_stall(data, RAFTKEEPER, "isolate", "Curator"),
+        "isolated_theirs": tables.longest_stall(data, ZOOKEEPER, "isolate", "Curator"),
+    }

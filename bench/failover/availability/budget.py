@@ -10,7 +10,15 @@ YEAR_S = 365 * 24 * 3600
 BUDGET_S = YEAR_S // 100_000
 """The downtime per year that an availability of 99.999% allows."""
 
-EVENTS_PER_YEAR = {"restart": 12, "kill": 6, "isolate": 2, "disk": 2, "scale": 2}
+EVENTS_PER_YEAR = {
+    "restart": 12,
+    "kill": 6,
+    "isolate": 2,
+    "outage": 12,
+    "pause": 12,
+    "disk": 12,
+    "scale": 2,
+}
 """The assumed frequency of each measured event. Each is assumed to hit the applications' member."""
 ZONE_LOSSES_PER_YEAR = 2
 """The assumed frequency of a member falling silent. Its cost is calculated, because no server can shorten it."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
@@ -18,8 +19,9 @@ from .workloads import LongQuery
 QUIET_S = 5.0
 HUNG_FSYNC_MS = 3_600_000
 """An fsync delay that outlasts any measurement."""
-HUNG_DISK_MIN_S = 10.0
-"""How long a disk hangs even if the applications are served, since a member may need seconds to react."""
+STALLED_VOLUME_S = 25
+SHORT_OUTAGE_S = 6
+"""How long the network is down, or a member is paused."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,12 +92,29 @@ async def _isolate(scene: Scene) -> None:
     await asyncio.to_thread(testbed.heal)
 
 
-async def _hang_disk(scene: Scene) -> None:
+async def _interrupt_network(scene: Scene) -> None:
+    testbed = scene.deployment.testbed
+    async with scene.long_query.running():
+        # The commands must not lengthen the outage, because TCP's next retransmission could then be seconds later.
+        end_s = time.monotonic() + SHORT_OUTAGE_S
+        await asyncio.to_thread(testbed.set_network, is_up=False)
+    await asyncio.sleep(end_s - time.monotonic())
+    await asyncio.to_thread(testbed.set_network, is_up=True)
+
+
+async def _pause(scene: Scene) -> None:
+    server = scene.deployment.servers[scene.slot]
+    async with scene.long_query.running():
+        await asyncio.to_thread(server.freeze)
+    await asyncio.sleep(SHORT_OUTAGE_S)
+    server.thaw()
+
+
+async def _stall_volume(scene: Scene) -> None:
     testbed = scene.deployment.testbed
     async with scene.long_query.running():
         testbed.delay_syncs([scene.slot], HUNG_FSYNC_MS)
-    await asyncio.sleep(HUNG_DISK_MIN_S)
-    await wait_until_served(scene.probes)
+    await asyncio.sleep(STALLED_VOLUME_S)
     testbed.delay_syncs([scene.slot], 0)
 
 
@@ -104,6 +123,8 @@ EVENTS = {
     "restart": Event("Rolling restart", _restart_all),
     "kill": Event("Killed leader", _kill, at_leader=True),
     "isolate": Event("Isolated member", _isolate),
-    "disk": Event("Hung disk", _hang_disk, at_leader=True),
+    "outage": Event("Network outage", _interrupt_network),
+    "pause": Event("Paused member", _pause, at_leader=True),
+    "disk": Event("Stalled volume", _stall_volume, at_leader=True),
     "scale": Event("Scaling", _scale),
 }

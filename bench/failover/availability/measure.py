@@ -81,7 +81,9 @@ async def _measure(directory: Path, system: str, names: Sequence[str]) -> dict[s
             effects = await _measure_event(deployment, probes, long_query, EVENTS[name])
             rounds[name].append([effect._asdict() for effect in effects])
             stalls = ", ".join(f"{one.longest_s:.1f}" for one in effects)
-            print(f"{time.strftime('%X')} {system}, {EVENTS[name].title}: {stalls} s", flush=True)
+            lost = ", ".join(one.application for one in effects if one.sessions_lost) or "none"
+            result = f"{EVENTS[name].title}: {stalls} s; lost sessions: {lost}"
+            print(f"{time.strftime('%X')} {system}, {result}", flush=True)
     return rounds
 
 

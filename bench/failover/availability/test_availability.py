@@ -66,8 +66,8 @@ def _data() -> Data:
 
 
 def test_year_charges_the_worst_round_of_each_event_and_the_zone_losses() -> None:
-    ours_s = {"ClickHouse": 24 + 20, "HBase": 48 + 120, "Curator": 24 + 80.0}
-    theirs_s = ours_s | {"ClickHouse": 44 + 12 * 30}
+    ours_s = {"ClickHouse": 58 + 20, "HBase": 116 + 120, "Curator": 58 + 80.0}
+    theirs_s = ours_s | {"ClickHouse": 78 + 12 * 30}
     assert estimate_year(_data()) == Year({"RaftKeeper": ours_s, "ZooKeeper": theirs_s}, 315)
 
 
@@ -82,7 +82,7 @@ def test_incomplete_run_has_no_year() -> None:
 def test_report_fits_a_terminal() -> None:
     report = render(_data())
     assert "Rolling restart  ZooKeeper   30.0 / 120 / 16" in report
-    assert "ZooKeeper   404 s (128%)" in report
+    assert "ZooKeeper   438 s (139%)" in report
     assert max(map(len, report.splitlines())) <= 80
 
 

@@ -166,6 +166,13 @@ class Testbed:
     def drop_clients(self, slot: int) -> None:
         self._iptables(slot, "-A", "INPUT", "-s", RUNNER_ADDRESS, "-j", "DROP")
 
+    def set_network(self, *, is_up: bool) -> None:
+        """Stop or start dropping all packets among the nodes and their clients."""
+        action = "-D" if is_up else "-A"
+        run("iptables", "-w", action, "INPUT", "-i", BRIDGE, "-j", "DROP")
+        for slot in self.slots:
+            self._iptables(slot, action, "INPUT", "!", "-i", "lo", "-j", "DROP")
+
     def partition(self, side: Collection[int], other: Collection[int]) -> None:
         """Drop packets in both directions between two groups of testbed nodes."""
         for slot in side:
