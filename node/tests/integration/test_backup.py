@@ -27,7 +27,7 @@ from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.backup.operations import create_backup, reuse_backup
 from raftkeeper.backup.repository import BackupError, open_repository
-from raftkeeper.client.admin import Access, AdminClient
+from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire
@@ -367,6 +367,18 @@ def without_stats(tree: dict[str, Any]) -> dict[str, Any]:
 
 
 @pytest.mark.slow
+def test_backup_does_not_retry_with_a_rejected_token(tmp_path: Path) -> None:
+    reader_token = "r" * 32
+    (tmp_path / "reader").write_text(reader_token)
+    repository, _ = open_repository(str(tmp_path / "backups"))
+    with Node(tmp_path / "node", admin=True, admin_reader_token_file=tmp_path / "reader") as node:
+        for token, code in (("wrong", "UNAUTHENTICATED"), (reader_token, "FORBIDDEN")):
+            client = AdminClient(Access((f"127.0.0.1:{node.admin_port}",), token, timeout_s=600))
+            with pytest.raises(AdminError) as raised:
+                create_backup(client, repository)
+            assert raised.value.code == code
+
+
 @pytest.mark.timeout(200)
 def test_backup_does_not_spend_its_timeout_on_a_hung_member(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -34,7 +34,7 @@ from raftkeeper.backup.repository import (
 from raftkeeper.backup.selection import find_backup
 from raftkeeper.backup.subtree import extract_subtree, write_snapshot
 from raftkeeper.client.admin import AdminClient, AdminError
-from raftkeeper.diagnostics.fanout import probe
+from raftkeeper.diagnostics.fanout import ACCESS_DENIED, probe
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.serving_state import Service, ServingState
@@ -106,8 +106,8 @@ def create_backup(
             try:
                 status = _fetch_from_any(client, file, progress)
                 break
-            except AdminError:
-                if time.monotonic() > deadline:
+            except AdminError as error:
+                if error.code in ACCESS_DENIED or time.monotonic() > deadline:
                     raise
             time.sleep(RETRY_S)
         progress("Verifying", 0, 0)
@@ -228,6 +228,8 @@ def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> Stat
             client.download(endpoint, taken["id"], file, partial(progress, "Downloading"))
             return ready[endpoint]
         except AdminError as error:
+            if error.code in ACCESS_DENIED:
+                raise  # A reader's token may ask for the status, but not for a snapshot.
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
     reasons += [f"{e} is not ready" for e in statuses if e not in {*problems, *ready}]
