@@ -11,6 +11,7 @@ from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.problems import disk_warnings
 from raftkeeper.admin.routing import Call, Handlers
+from raftkeeper.progress import ProgressTracker
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.admin_models import ensemble as models
@@ -135,6 +136,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "state": serving.state,
         "corruption": view.corruption,
         "reason": serving.reason,
+        "progress": _describe_work(view.loading),
         "peer_errors": list(map(asdict, view.transport.errors())) if view.transport else [],
         "client_address": format_address(view.config.client.listen, view.config.client.port),
     }
@@ -178,6 +180,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
             "last_ms": parts.snapshotter.last_ms,
             "taken": parts.snapshotter.taken,
             "failed": parts.snapshotter.failed,
+            "progress": _describe_work(parts.snapshotter.progress),
         },
     }
 
@@ -199,6 +202,11 @@ def role_without_data(state: ServingState) -> str:
     """Return the role to report while the node's data is not loaded yet."""
     roles = {ServingState.CORRUPT: "corrupt", ServingState.WAITING_TO_JOIN: "waiting"}
     return roles.get(state, "starting")
+
+
+def _describe_work(tracker: ProgressTracker) -> models.WorkStatus:
+    report = tracker.latest
+    return {"work": report.describe() if report.is_active else "", "idle_ms": tracker.idle_ms}
 
 
 def _lost_tail(parts: NodeParts) -> dict[str, int] | None:

@@ -24,17 +24,12 @@ from typing import Any, Self
 
 from raftkeeper._engine import Engine, EngineError
 from raftkeeper.backup.local_engine import empty_engine
-from raftkeeper.backup.repository import (
-    BackupError,
-    BackupRecord,
-    Progress,
-    Repository,
-    no_progress,
-)
+from raftkeeper.backup.repository import BackupError, BackupRecord, Repository
 from raftkeeper.backup.selection import find_backup
 from raftkeeper.backup.subtree import extract_subtree, write_snapshot
 from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED, probe
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.serving_state import Service, ServingState

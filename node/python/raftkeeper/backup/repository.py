@@ -16,7 +16,7 @@ import re
 import secrets
 import shutil
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
 from functools import partial
@@ -26,6 +26,7 @@ from urllib.parse import unquote, urlsplit
 
 from raftkeeper.backup.object_store import SCHEMES, Bucket, ObjectStoreError
 from raftkeeper.private_files import create_private
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.storage.files import RealFiles, UnsupportedFileSystem, sync_to_disk
 
 SNAPSHOT, RECORD = ".snap", ".snap.json"
@@ -38,13 +39,6 @@ FILE_MODE = 0o640
 """The group may read a backup, because a restore pod can have another UID than the Job that wrote it."""
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,200}")
-
-Progress = Callable[[str, int, int], None]
-"""Progress callback: the current stage, bytes done, and total bytes (0 if unknown)."""
-
-
-def no_progress(_stage: str, _done: int, _total: int) -> None:
-    """Discard a progress report."""
 
 
 class BackupError(Exception):

@@ -10,7 +10,7 @@ import typer
 from raftkeeper._engine import Engine
 from raftkeeper.backup.inspection import Inspection, InspectionError, Inspector
 from raftkeeper.backup.operations import read_snapshot
-from raftkeeper.backup.repository import BackupError, Progress
+from raftkeeper.backup.repository import BackupError
 from raftkeeper.backup.stopped_ensemble import explain_missing_quorum, load_member
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.node_options import check_address
@@ -24,6 +24,7 @@ from raftkeeper.migration.conversion.detection import (
 from raftkeeper.migration.conversion.report import Outage, Report, describe_positions
 from raftkeeper.migration.conversion.source import Loaded, Position, Source
 from raftkeeper.migration.conversion.targets import write_first_member, write_zookeeper
+from raftkeeper.progress import Progress
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage import StorageError
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty

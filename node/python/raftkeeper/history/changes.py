@@ -7,11 +7,11 @@ from functools import lru_cache
 from itertools import chain
 from pathlib import Path
 
-from raftkeeper.backup.repository import Progress, no_progress
 from raftkeeper.history.deletions import DeletionFinder, Group
 from raftkeeper.history.model import Actor, Change, History, Point, check_path
 from raftkeeper.history.replay import Replayer, bases_until, try_members, work_directory
 from raftkeeper.history.sources import MemberHistory, Source, longest_first
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol.paths import is_within
 
 

@@ -9,13 +9,14 @@ from pathlib import Path
 from raftkeeper._engine import Replay
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import fetch_backup, read_snapshot
-from raftkeeper.backup.repository import BackupError, Progress, Repository, no_progress
+from raftkeeper.backup.repository import BackupError, Repository
 from raftkeeper.backup.selection import time_taken
 from raftkeeper.history.changes import replay_changes
 from raftkeeper.history.deletions import DeletionFinder
 from raftkeeper.history.model import Change, HistoryError, Point, ZxidRange, format_time
 from raftkeeper.history.replay import Replayer, bases_until, rebuild, try_covering, work_directory
 from raftkeeper.history.sources import MemberHistory, Source
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import ancestors_of, is_within, parent_of
 from raftkeeper.protocol.plans import EnsembleRef

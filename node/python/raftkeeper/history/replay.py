@@ -10,13 +10,13 @@ from typing import Final, TypeVar
 
 from raftkeeper._engine import EngineError, Replay
 from raftkeeper.backup.inspection import ReadOnlyFiles
-from raftkeeper.backup.repository import Progress
 from raftkeeper.backup.subtree import write_snapshot
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED
 from raftkeeper.history.memory_guard import MemoryGuard
 from raftkeeper.history.model import HistoryError, OutsideWindow, Point, Window
 from raftkeeper.history.sources import MemberHistory, Source
+from raftkeeper.progress import Progress
 from raftkeeper.protocol.plans import EnsembleRef
 from raftkeeper.raft import EntryKind
 from raftkeeper.server.state.history_bases import Base

@@ -13,19 +13,14 @@ from raftkeeper.backup.operations import (
     prepare_backup,
     read_snapshot,
 )
-from raftkeeper.backup.repository import (
-    BackupError,
-    Progress,
-    check_name,
-    no_progress,
-    open_repository,
-)
+from raftkeeper.backup.repository import BackupError, check_name, open_repository
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import Server, Session
 from raftkeeper.history.earlier import Earlier
 from raftkeeper.history.model import HistoryError, Point, check_path
 from raftkeeper.history.replay import RebuiltState, rebuild, work_directory
 from raftkeeper.history.sources import Source
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.plans import EnsembleRef, Plan

@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from raftkeeper.backup.inspection import Inspection, InspectionError, Inspector
-from raftkeeper.backup.repository import Progress
 from raftkeeper.client.admin import AdminClient, AdminError, split_endpoint
 from raftkeeper.client.session import Server
 from raftkeeper.diagnostics.fanout import probe
 from raftkeeper.history.model import HistoryError, Window
+from raftkeeper.progress import Progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.admin_models.history import LogQuery, RetainedHistory

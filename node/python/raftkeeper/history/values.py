@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from itertools import groupby
 from pathlib import Path
 
-from raftkeeper.backup.repository import Progress, no_progress
 from raftkeeper.history.model import Change, HistoryError, Point, check_path
 from raftkeeper.history.replay import Replayer, replay_until, try_covering, work_directory
 from raftkeeper.history.sources import MemberHistory, Source
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.plans import EnsembleRef
 

@@ -27,6 +27,7 @@ from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.event_file import EventFile
 from raftkeeper.server.listening import bind
 from raftkeeper.server.logs import get_logger, history, report_suppressed, set_up_logging
+from raftkeeper.server.long_work import watch_progress
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, CorruptData, NodeError
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.peers.peer_snapshots import Snapshots
@@ -197,7 +198,10 @@ class Node:
         events.load()
         # A directory without an identity must stay empty, so that a restore or a conversion accepts it.
         saving = asyncio.create_task(events.run(lambda: directory.identity is not None))
-        tasks = [asyncio.create_task(self._run_task(task)) for task in self._surfaces.tasks]
+        tasks = [
+            asyncio.create_task(self._run_task(task))
+            for task in (watch_progress, *self._surfaces.tasks)
+        ]
         started: list[HttpSurface] = []
 
         async def start_surfaces() -> None:
@@ -213,7 +217,9 @@ class Node:
                 await transport.start(*peer_sockets)
             view.memory.log_budget()
             # Loading includes the wait to join an ensemble, which has no deadline.
-            loading = asyncio.ensure_future(open_data(config, directory, transport, self._clock))
+            loading = asyncio.ensure_future(
+                open_data(config, directory, transport, self._clock, view.loading)
+            )
             data = await stop.unless_stopped(loading)
             if data is None:
                 return EXIT_OK
@@ -283,6 +289,7 @@ class Node:
         writer = directory.start_writer(self._wakeups)
         driver = self._make_driver(directory, data, writer, clients, stop=stop, transport=transport)
         driver.installer.load_faults(directory)
+        driver.installer.progress = self._view.loading
         driver.peering.restart_check.why_files_unusable = self._why_files_unusable
         if self._surfaces.reconfig is not None:
             driver.reconfigs.on_request = self._surfaces.reconfig(self._view)

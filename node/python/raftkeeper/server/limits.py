@@ -186,6 +186,12 @@ CLOSE_TIMEOUT_S: Final = 2.0
 ABANDONED_SESSIONS_TIMEOUT_S: Final = 5.0
 """How long a shutdown waits for ClickHouse's sessions to be closed, which takes one commit."""
 
+PROGRESS_SAMPLE_S: Final = 2.0
+"""Interval at which a member that is catching up measures its lag."""
+
+PROGRESS_SAMPLES_PER_LINE: Final = 15
+"""Number of samples after which the work in progress is logged."""
+
 SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
 """How long a shutdown waits for its final snapshot (snapshot.on_exit).
 

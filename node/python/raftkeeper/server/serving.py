@@ -28,17 +28,24 @@ def assess_serving(view: NodeView) -> Serving:
     if view.parts is None:
         if view.identity is not None and view.identity.is_waiting:
             return Serving(ServingState.WAITING_TO_JOIN, "waiting for an ensemble")
-        return Serving(ServingState.STARTING, "reading the data")
+        return Serving(ServingState.STARTING, _with_progress("reading the data", view))
     if view.transport is not None and view.transport.why_copy:
         # Its lack of a leader says nothing about the ensemble, and must not invite a forced recovery.
         return Serving(
             ServingState.CORRUPT, f"{view.transport.why_copy}; stop this node: see {GUIDE}"
         )
     if closed := view.parts.driver.serving_gate.why_closed():
+        if closed.state is ServingState.CATCHING_UP and view.loading.latest.is_active:
+            return Serving(closed.state, _with_progress("catching up", view))
         return closed
     if not view.serving_us:
         return Serving(ServingState.STARTING, "opening the client port")
     return _assess_open(view.parts, read_only_mode=view.config.client.read_only_mode)
+
+
+def _with_progress(reason: str, view: NodeView) -> str:
+    report = view.loading.latest
+    return f"{reason}: {report.describe()}" if report.is_active else reason
 
 
 def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import Engine
+from raftkeeper.progress import ProgressTracker
 from raftkeeper.raft import (
     AcknowledgedEntryLost,
     ConflictingHistory,
@@ -171,7 +172,11 @@ def _build_options(config: Config) -> StorageOptions:
 
 
 async def open_data(
-    config: Config, directory: DataDirectory, transport: Discovery | None, clock: Clock
+    config: Config,
+    directory: DataDirectory,
+    transport: Discovery | None,
+    clock: Clock,
+    progress: ProgressTracker,
 ) -> OpenData:
     """Load a locked data directory, or initialize it if it is empty.
 
@@ -181,7 +186,9 @@ async def open_data(
         NodeError: The data does not match the configuration or this release.
         CorruptData: The data is corrupt.
     """
+    directory.snapshots.progress = progress
     await finish_in_thread(lambda: _apply_recovery_setting(config, directory))
+    progress.reset()  # A forced recovery has loaded the old snapshot, and the new one follows.
     try:
         identity, bootstrap = await find_identity(config, directory, transport)
 
@@ -193,6 +200,7 @@ async def open_data(
         recovered, engine, snapshot_load_us = await recover_and_load(
             directory, new_engine, clock.now_us
         )
+        progress.reset()  # The leader's snapshot may follow.
         core = build_core(_build_core_config(config, identity), recovered, directory.path)
         _log_lost_tail(recovered)
     except MembershipTooNew as error:

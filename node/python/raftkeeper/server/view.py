@@ -22,6 +22,7 @@ from raftkeeper.server.memory.monitor import MemoryMonitor
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.settings.config import Config
+from raftkeeper.server.state.loading_progress import LoadingProgress
 from raftkeeper.server.state.retention import Retention
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.superuser_token import SuperuserToken
@@ -91,9 +92,11 @@ class NodeView:
     memory: MemoryMonitor = field(init=False)
     scheduler: Scheduler = field(init=False)
     log_level: LogLevel = field(init=False)
+    loading: LoadingProgress = field(init=False)
 
     def __post_init__(self) -> None:
-        """Create the node's scheduler, log level control and memory monitor."""
+        """Create the node's scheduler, log level control, memory monitor and progress tracker."""
+        self.loading = LoadingProgress(self.clock.now_us)
         self.scheduler = Scheduler(self.clock)
         self.log_level = LogLevel(self.config.log)
         budget = read_budget(self.config)

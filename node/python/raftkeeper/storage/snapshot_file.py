@@ -18,6 +18,7 @@ from pathlib import Path
 import zstandard
 
 from raftkeeper._engine import crc32c
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import FORMAT_VERSION
 from raftkeeper.storage.storage_errors import (
@@ -100,13 +101,20 @@ def encode_chunk(compressed: bytes, raw_length: int) -> bytes:
     return _CHUNK.pack(len(compressed), raw_length, crc) + compressed
 
 
-def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tuple[bytes, int]]:
+def read_chunks(
+    files: Files,
+    fd: int,
+    path: Path,
+    progress: Progress = no_progress,
+    stage: str = "Verifying the snapshot",
+) -> Iterator[SnapshotMeta | tuple[bytes, int]]:
     """Yield the metadata, then (compressed data, raw length) for each chunk, and finally verify the trailer.
 
     Raises:
         StorageError: The file is corrupt or truncated.
     """
     summary = Summary()
+    chunks_end = files.size(fd) - TRAILER_BYTES
 
     def take(length: int) -> bytes:
         data = files.read(fd, length, summary.file_bytes)
@@ -133,6 +141,7 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
             raise corruption_error(path, "checksum mismatch in a snapshot chunk", offset=offset)
         summary.chunks += 1
         summary.raw_bytes += raw_length
+        progress(stage, summary.file_bytes, chunks_end)
         yield data, raw_length
     trailer = files.read(fd, TRAILER_BYTES + 1, summary.file_bytes)
     if trailer != summary.trailer():
@@ -141,13 +150,15 @@ def read_chunks(files: Files, fd: int, path: Path) -> Iterator[SnapshotMeta | tu
         )
 
 
-def read_contents(files: Files, fd: int, path: Path) -> tuple[SnapshotMeta, Iterator[bytes]]:
+def read_contents(
+    files: Files, fd: int, path: Path, progress: Progress = no_progress
+) -> tuple[SnapshotMeta, Iterator[bytes]]:
     """Return a snapshot's metadata, and an iterator that reads and decompresses its chunks from `fd`.
 
     Raises:
         StorageError: The file is corrupt or truncated. The iterator also raises this.
     """
-    parts = read_chunks(files, fd, path)
+    parts = read_chunks(files, fd, path, progress, "Loading the snapshot")
     meta = next(parts)
     assert isinstance(meta, SnapshotMeta)
 

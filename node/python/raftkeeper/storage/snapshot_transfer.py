@@ -7,6 +7,7 @@ after it is verified and durable. These calls block: run them on a worker thread
 from pathlib import Path
 from typing import Protocol
 
+from raftkeeper.progress import Progress
 from raftkeeper.storage.files import Files, translate_os_errors
 from raftkeeper.storage.snapshot_file import SnapshotMeta
 from raftkeeper.storage.storage_errors import corruption_error
@@ -32,6 +33,8 @@ class SnapshotFile:
 
 class Owner(Protocol):
     """The part of `SnapshotStore` that `IncomingSnapshot` uses."""
+
+    progress: Progress
 
     def accept(self, part: Path, index: int, term: int) -> SnapshotMeta:
         """Verify a completely received file and rename it into place."""
@@ -71,6 +74,7 @@ class IncomingSnapshot:
             self.offset += len(data)
             if self.offset - self._synced_bytes >= SNAPSHOT_SYNC_BYTES:
                 self._sync(self._fd)
+        self._owner.progress("Receiving a snapshot", self.offset, self._size)
 
     def finish(self) -> SnapshotMeta:
         """Sync and verify the snapshot, rename it into place, and return its metadata.

@@ -10,13 +10,14 @@ take the store's lock before listing the directory, and hold it until the change
 import errno
 import logging
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 import zstandard
 
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.storage.files import Files, opened, translate_os_errors
 from raftkeeper.storage.layout import (
     is_unfinished,
@@ -60,6 +61,8 @@ class SnapshotStore:
     """This member's cluster ID. Must be set before any snapshot is received."""
 
     def __init__(self, files: Files, directory: Path) -> None:
+        self.progress: Progress = no_progress
+        """Receives the progress of selecting, receiving and reading a snapshot, which precede its use."""
         self._files = files
         self._directory = directory
         self._part: tuple[int, int, int] = (0, 0, 0)
@@ -90,7 +93,7 @@ class SnapshotStore:
         corruption = None
         for position in self._positions():
             try:
-                meta = self._check(position)
+                meta = self._check(position, self.progress)
             except StorageError as error:
                 _log.error("%s. Skipping this snapshot", error)
                 corruption = corruption or error
@@ -124,7 +127,7 @@ class SnapshotStore:
         """
         path = self._directory / snapshot_name(meta.index, meta.term, installed=meta.installed)
         with opened(self._files, self._files.open(path)) as fd:
-            _, chunks = read_contents(self._files, fd, path)
+            _, chunks = read_contents(self._files, fd, path, self.progress)
             yield from chunks
 
     def begin(self, meta: SnapshotMeta) -> "SnapshotJob":
@@ -234,7 +237,7 @@ class SnapshotStore:
 
     def accept(self, part: Path, index: int, term: int) -> SnapshotMeta:
         """Verify a received file and rename it into place. Called by `IncomingSnapshot.finish`."""
-        meta = check_snapshot(self._files, part)
+        meta = check_snapshot(self._files, part, self.progress)
         if (meta.index, meta.term, meta.cluster_id) != (index, term, self.cluster_id):
             raise corruption_error(
                 part,
@@ -292,8 +295,8 @@ class SnapshotStore:
                 name = snapshot_name(index, term, installed=True)
                 self._files.remove(temporary_path(self._directory / name))
 
-    def _check(self, position: _Position) -> SnapshotMeta:
-        meta = check_snapshot(self._files, position.path)
+    def _check(self, position: _Position, progress: Progress = no_progress) -> SnapshotMeta:
+        meta = check_snapshot(self._files, position.path, progress)
         if (meta.index, meta.term) != (position.index, position.term):
             raise corruption_error(
                 position.path, "the snapshot's file name does not match its header"
@@ -301,10 +304,10 @@ class SnapshotStore:
         return replace(meta, installed=meta.installed or position.installed)
 
 
-def check_snapshot(files: Files, path: Path) -> SnapshotMeta:
+def check_snapshot(files: Files, path: Path, progress: Progress = no_progress) -> SnapshotMeta:
     """Verify a whole snapshot file and return its metadata. Raise StorageError if it is corrupt."""
     with opened(files, files.open(path)) as fd:
-        parts = read_chunks(files, fd, path)
+        parts = read_chunks(files, fd, path, progress)
         meta = next(parts)
         for _ in parts:
             pass
@@ -346,7 +349,18 @@ class SnapshotJob:
         self._summary.chunks += 1
         self._summary.raw_bytes += len(piece)
 
-    def finish(self) -> None:
+    def write_all(self, pieces: Iterable[bytes], progress: Progress) -> None:
+        """Append every chunk of a state, and finish the snapshot. On failure, abandon it and raise StorageError."""
+        try:
+            for piece in pieces:
+                self.add(piece)
+                progress("Writing snapshot chunks", self._summary.chunks, 0)
+            self.finish(progress)
+        except BaseException:
+            self.abandon()
+            raise
+
+    def finish(self, progress: Progress = no_progress) -> None:
         """Sync and verify the snapshot, and rename it into place.
 
         Raises:
@@ -357,7 +371,7 @@ class SnapshotJob:
             files.write(self._open_fd, self._summary.trailer(), self._summary.file_bytes)
             files.sync(self._open_fd)
             self._close()
-            check_snapshot(files, self._temporary)
+            check_snapshot(files, self._temporary, progress)
             self._store.publish(self._temporary, self._path, lambda: not self._canceled)
 
     def cancel(self) -> None:

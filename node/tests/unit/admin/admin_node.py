@@ -14,6 +14,7 @@ from harness.memory_nodes import FakeClock
 from raftkeeper.admin.admin_server import build_application
 from raftkeeper.admin.authentication import Authenticator
 from raftkeeper.admin.time_series import TimeSeries
+from raftkeeper.progress import ProgressTracker
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.view import NodeView
 from raftkeeper.storage import Identity
@@ -32,6 +33,7 @@ class FakeSnapshotter:
         self.indexes = [42]
         """The log indexes at which the upcoming snapshots will be taken, in order."""
         self.works = True
+        self.progress = ProgressTracker(FakeClock().now_us)
         self._directory = data / SNAPSHOTS
         self._directory.mkdir(parents=True)
 

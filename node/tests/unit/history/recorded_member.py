@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import Any, cast
 
 from raftkeeper.backup.local_engine import EngineClient, empty_engine
-from raftkeeper.backup.repository import Progress
 from raftkeeper.backup.subtree import write_snapshot
 from raftkeeper.history import Window
 from raftkeeper.history.sources import MemberHistory
+from raftkeeper.progress import Progress
 from raftkeeper.protocol import wire
 from raftkeeper.raft import EntryKind, Membership
 from raftkeeper.server.state.history_bases import Base

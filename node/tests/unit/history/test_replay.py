@@ -8,7 +8,6 @@ from tests.unit.history.recorded_member import START_MS, TOKEN, RecordedMember
 
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import read_snapshot
-from raftkeeper.backup.repository import no_progress
 from raftkeeper.client.admin import AdminError
 from raftkeeper.history import (
     HistoryError,
@@ -20,6 +19,7 @@ from raftkeeper.history import (
 )
 from raftkeeper.history.replay import rebuild
 from raftkeeper.history.sources import MemberHistory
+from raftkeeper.progress import no_progress
 from raftkeeper.protocol import wire
 
 SET_ACL, CREATE_CONTAINER = 7, 19

@@ -287,6 +287,15 @@ class MemoryStatus(TypedDict):
     used_bytes: int
 
 
+class WorkStatus(TypedDict):
+    """The progress of work that takes longer as the tree grows."""
+
+    work: str
+    """The current stage, such as `loading the snapshot (42%)`. Empty if none is in progress."""
+    idle_ms: int
+    """The time since the work last advanced, or else since the node started."""
+
+
 class SnapshotStatus(TypedDict):
     """The snapshot activity of a member since it started."""
 
@@ -295,6 +304,7 @@ class SnapshotStatus(TypedDict):
     last_ms: int
     taken: int
     failed: int
+    progress: WorkStatus
 
 
 class LostTail(TypedDict):
@@ -331,6 +341,8 @@ class Status(_ImportField):
     corruption: str
     reason: str
     """Why the node is not serving clients. Empty if it is serving."""
+    progress: WorkStatus
+    """The progress toward serving: a forced recovery, loading or receiving a snapshot, and replaying the log."""
     peer_errors: list[PeerError]
     client_address: str
     role: str

@@ -198,14 +198,8 @@ def begin_successor(
         time_ms=SystemClock.wall_ms(),
     )
     swap = directory.prepare_swap()
-    job = swap.snapshots.begin(meta)
-    try:
-        while chunk := engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES):
-            job.add(chunk)
-        job.finish()
-    except BaseException:
-        job.abandon()
-        raise
+    chunks = iter(lambda: engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES), b"")
+    swap.snapshots.begin(meta).write_all(chunks, directory.snapshots.progress)
     return directory.replace(swap, identity, term)
 
 
@@ -232,7 +226,7 @@ def _recover(
 ) -> Outcome:
     snapshot = recovered.snapshot
     chunks = directory.snapshots.read(snapshot) if snapshot else None
-    load_state(engine, chunks, directory.read_recovered(recovered))
+    load_state(engine, chunks, directory.read_recovered(recovered), directory.snapshots.progress)
     before = _latest_membership(recovered)
     index, zxid, digest = engine.digest()
     new = Identity(os.urandom(16), before.next_id, os.urandom(16), recovery_epoch=survivor.epoch)

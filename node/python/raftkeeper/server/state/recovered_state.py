@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from raftkeeper._engine import Engine
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import (
     EntryKind,
     HardState,
@@ -71,8 +72,12 @@ def check_not_alone(core: RaftCore, recovered: Recovered) -> None:
         raise recovered.lost
 
 
-def restore_in_steps(engine: Engine, chunks: Iterable[bytes]) -> Iterator[None]:
+def restore_in_steps(
+    engine: Engine, chunks: Iterable[bytes], progress: Progress = no_progress
+) -> Iterator[None]:
     """Replace the engine's state with a snapshot, yielding after each step so that other work can run.
+
+    `progress` covers the check that follows the last chunk. The source of the chunks reports its own.
 
     Raises:
         EngineError: The snapshot is inconsistent.
@@ -81,13 +86,20 @@ def restore_in_steps(engine: Engine, chunks: Iterable[bytes]) -> Iterator[None]:
     for chunk in chunks:
         engine.restore_chunk(chunk)
         yield
+    checked = limits.RESTORE_CHECK_ZNODES
     while engine.restore_step(limits.RESTORE_CHECK_ZNODES):
+        progress("Running consistency checks", checked, 0)
+        checked += limits.RESTORE_CHECK_ZNODES
         yield
     engine.restore_end()
+    progress("Running consistency checks", checked, checked)
 
 
 def load_state(
-    engine: Engine, chunks: Iterable[bytes] | None, records: Iterable[Record] = ()
+    engine: Engine,
+    chunks: Iterable[bytes] | None,
+    records: Iterable[Record] = (),
+    progress: Progress = no_progress,
 ) -> None:
     """Load a snapshot into an empty engine and apply the entries after it, whether committed or not.
 
@@ -97,8 +109,9 @@ def load_state(
         EngineError: The snapshot or an entry is inconsistent.
     """
     if chunks is not None:
-        for _ in restore_in_steps(engine, chunks):
+        for _ in restore_in_steps(engine, chunks, progress):
             pass
-    for index, _, kind, payload in records:
+    for done, (index, _, kind, payload) in enumerate(records):
+        progress("Replaying log entries", done, 0)
         while not engine.apply(index, payload if kind == EntryKind.BATCH else b"", 0):
             pass

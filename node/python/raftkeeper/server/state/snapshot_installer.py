@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from enum import Enum
 
 from raftkeeper._engine import Engine
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import Membership, RaftCore
 from raftkeeper.raft import SnapshotMeta as CoreMeta
 from raftkeeper.server import limits
@@ -69,6 +70,7 @@ class SnapshotInstaller:
         """Why this member's state has diverged, or '' if no divergence has been detected."""
         self.on_replace: Callable[[SnapshotMeta], None] = lambda _meta: None
         """Called with the new snapshot's metadata before the engine's state is replaced."""
+        self.progress: Progress = no_progress
         self._runner = runner
         self._clients = clients
         self._applier = applier
@@ -303,7 +305,7 @@ class SnapshotInstaller:
         self._applier.block(blocked=True)
         self.on_replace(meta)
         log.info("snapshot.restore", index=meta.index, zxid=f"0x{meta.zxid:x}")
-        steps = restore_in_steps(self._engine, self._snapshots.read(meta))
+        steps = restore_in_steps(self._engine, self._snapshots.read(meta), self.progress)
         self._restoring = steps
         self._loop.call_soon(self._runner.guarded, self._restore_slice, steps, meta)
 

@@ -79,7 +79,9 @@ async def recover_and_load(
 def _restore(engine: Engine, snapshots: SnapshotStore, snapshot: SnapshotMeta) -> Iterator[None]:
     log.info("snapshot.restore", index=snapshot.index, zxid=f"0x{snapshot.zxid:x}")
     try:
-        yield from restore_in_steps(engine, _read_ahead(snapshots.read(snapshot)))
+        yield from restore_in_steps(
+            engine, _read_ahead(snapshots.read(snapshot)), snapshots.progress
+        )
     except EngineError as error:
         raise CorruptData(
             f"snapshot {snapshot.index} is inconsistent: {error}; move it out of the snapshots "

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from raftkeeper._engine import Engine, Histogram
+from raftkeeper.progress import ProgressTracker
 from raftkeeper.raft import InvariantViolation, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
@@ -60,6 +61,7 @@ class Snapshotter:
         self.last_index = restored.index if restored else 0
         self.last_zxid = restored.zxid if restored else 0
         self.last_ms = 0
+        self.progress = ProgressTracker(clock.now_us)
         self._engine = engine
         self._core = core
         self._writer = writer
@@ -224,17 +226,23 @@ class Snapshotter:
                 time_ms=self._clock.wall_ms(),
             )
             log.info("snapshot.begin", index=index, zxid=f"0x{zxid:x}")
+            # A snapshot is smaller than the tree in memory, so this stage ends before it reaches its total.
+            done, total = 0, min(engine.state_size())
+            self.progress("Writing a snapshot", done, total)
             begun = self._thread.submit(self._data.snapshots.begin, meta)
             self._job = job = await asyncio.wrap_future(begun)
             while chunk := self._next_chunk():
                 await loop.run_in_executor(self._thread, job.add, chunk)
+                done += len(chunk)
+                self.progress("Writing a snapshot", done, total)
             # The state may include buffered entries (ADR 41), and recovery rejects a snapshot that is ahead of the log.
             # The log has room for them, so this waits only for the disk, as the writes above do.
             while core.persisted_index < index:  # noqa: ASYNC110  an event would cost every write a call
                 await asyncio.sleep(limits.SLOW_TICK_S)
-            await loop.run_in_executor(self._thread, job.finish)
+            await loop.run_in_executor(self._thread, job.finish, self.progress)
             finished = True
         finally:
+            self.progress.reset()
             self._job = None
             if not finished:
                 engine.snapshot_abort()

@@ -77,6 +77,9 @@ class Fixture:
     def snapshot_next(self, most: int) -> bytes:
         return self.chunks.pop() if self.chunks else b""
 
+    def state_size(self) -> tuple[int, int]:
+        return 3, 3
+
     def snapshot_abort(self) -> None:
         self.abandoned += 1
 
@@ -101,7 +104,7 @@ class FakeJob:
     def add(self, chunk: bytes) -> None:
         pass
 
-    def finish(self) -> None:
+    def finish(self, progress: object) -> None:
         self.fixture.blocked()
         if self.canceled:
             raise OSError("canceled")
