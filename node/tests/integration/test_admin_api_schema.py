@@ -27,11 +27,6 @@ status_code_conformance.enabled = true
 content_type_conformance.enabled = true
 response_schema_conformance.enabled = true
 negative_data_rejection = { enabled = true, expected-statuses = ["4xx"] }
-
-# A snapshot that exceeds a short timeout_ms is reported with status 500.
-[[operations]]
-include-operation-id = "take_snapshot"
-checks.not_a_server_error.enabled = false
 """
 
 

@@ -9,7 +9,11 @@ from typing import Any
 from aiohttp import web
 
 from raftkeeper.admin.errors import AdminApiError, Code
+from raftkeeper.progress import ProgressTracker
+from raftkeeper.protocol.admin_routes import REPORT_PROGRESS
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.long_work import stall_timeout
+from raftkeeper.wording import duration
 
 log = get_logger(__name__)
 
@@ -71,6 +75,36 @@ async def sending(request: web.Request, timeout_s: float) -> AsyncIterator[None]
         if request.transport is not None:
             request.transport.abort()
         raise asyncio.CancelledError from None
+
+
+@asynccontextmanager
+async def long_work(
+    request: web.Request, work: str, tracker: ProgressTracker, timeout_s: float
+) -> AsyncIterator[None]:
+    """Guard the work before a response, and send its progress to a client that asks for it (ADR 42).
+
+    Raises:
+        AdminApiError: `tracker` has not advanced for `timeout_s`.
+    """
+
+    def send(stage: str, done: int, total: int) -> None:
+        transport = request.transport
+        if REPORT_PROGRESS.name not in request.headers:
+            return  # Many HTTP libraries mistake an interim response for the final one.
+        if transport is None or transport.is_closing() or transport.get_write_buffer_size():
+            return  # Queue nothing for a client that does not read.
+        interim = f"HTTP/1.1 102 Processing\r\nProgress: {done}/{total} {stage}\r\n\r\n"
+        transport.write(interim.encode())
+
+    try:
+        async with stall_timeout(tracker, timeout_s, send):
+            yield
+    except TimeoutError as error:
+        raise AdminApiError(
+            Code.TIMEOUT,
+            f"{work} made no progress for {duration(timeout_s * 1000)}",
+            "check this member's disk and CPU, or use another member",
+        ) from error
 
 
 def route_of(request: web.Request) -> str:

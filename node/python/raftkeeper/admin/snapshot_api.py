@@ -5,7 +5,6 @@ file. Snapshot files are renamed into place only when complete. Disk reads run i
 """
 
 import asyncio
-import hashlib
 import os
 import re
 from contextlib import suppress
@@ -14,16 +13,18 @@ from pathlib import Path
 
 from aiohttp import web
 
-from raftkeeper.admin.api_messages import bad_request, sending
+from raftkeeper.admin.api_messages import bad_request, long_work, sending
 from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
+from raftkeeper.progress import ProgressTracker
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.server import limits
 from raftkeeper.server.view import NodeParts
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_position
+from raftkeeper.storage.snapshot_file import compute_sha256
 
 CHUNK_BYTES = 1024 * 1024
 """Size of each read from a snapshot file, which bounds the memory used by a download."""
@@ -50,8 +51,8 @@ class SnapshotApi:
             routes.DOWNLOAD_SNAPSHOT: self._download,
         }
 
-    async def _take(self, call: Call[models.Operation]) -> models.TakenSnapshot:
-        timeout_ms = call.params.timeout_ms
+    async def _take(self, call: Call[models.TakeSnapshot]) -> models.TakenSnapshot:
+        timeout_s = call.params.timeout_ms / 1000
         parts = self._node.parts()
         if not parts.engine.applied_index:
             raise AdminApiError(
@@ -59,13 +60,8 @@ class SnapshotApi:
                 "this node has not applied any entries yet",
                 "wait until /v1/status shows it as ready",
             )
-        if not await _take_snapshot(parts, timeout_ms / 1000):
-            raise AdminApiError(
-                Code.SNAPSHOT_FAILED,
-                f"the snapshot failed or did not complete within {timeout_ms} ms",
-                "check the node's log for snapshot.failed; for a large tree, retry with a "
-                "higher timeout_ms (a snapshot in progress continues)",
-            )
+        async with long_work(call.request, "the snapshot", parts.snapshotter.progress, timeout_s):
+            await _take_snapshot(parts)
         newest, *_ = (await asyncio.to_thread(_list_snapshots, self._directory)).values()
         return {**newest, "zxid": f"0x{parts.snapshotter.last_zxid:x}"}
 
@@ -77,7 +73,13 @@ class SnapshotApi:
         with self._downloads:
             file, snapshot = await asyncio.to_thread(_open, self._directory, call.params.id)
             with file:
-                return await _stream(call.request, file, snapshot)
+                offset = _offset(call.request, snapshot["bytes"])
+                tracker = ProgressTracker(self._node.view.clock.now_us)
+                async with long_work(
+                    call.request, "the checksum", tracker, limits.DOWNLOAD_STALL_S
+                ):
+                    sha256 = await asyncio.to_thread(compute_sha256, file, tracker)
+                return await _stream(call.request, file, snapshot, offset, sha256)
 
 
 def _list_snapshots(directory: Path) -> dict[Path, models.SnapshotFile]:
@@ -106,28 +108,27 @@ def _open(directory: Path, wanted: str) -> tuple[FileIO, models.SnapshotFile]:
     )
 
 
-async def _take_snapshot(parts: NodeParts, timeout_s: float) -> bool:
-    """Take a snapshot that includes all entries applied so far. Return whether that succeeded.
+async def _take_snapshot(parts: NodeParts) -> None:
+    """Take a snapshot that includes all entries applied so far, or raise AdminApiError.
 
-    A snapshot already in progress may be too old, in which case another one is taken.
+    A snapshot already in progress may be too old, in which case another one is taken. If this call is cancelled, the
+    snapshot in progress continues.
     """
     wanted = parts.engine.applied_index
-    try:
-        async with asyncio.timeout(timeout_s):
-            while parts.snapshotter.last_index < wanted:
-                if not await parts.snapshotter.take(timeout_s):
-                    return False
-    except TimeoutError:
-        return False
-    return True
+    while parts.snapshotter.last_index < wanted:
+        if not await parts.snapshotter.take():
+            raise AdminApiError(
+                Code.SNAPSHOT_FAILED,
+                "the snapshot failed",
+                "check the node's state in /v1/status, and its log for snapshot.failed",
+            )
 
 
 async def _stream(
-    request: web.Request, file: FileIO, snapshot: models.SnapshotFile
+    request: web.Request, file: FileIO, snapshot: models.SnapshotFile, offset: int, sha256: str
 ) -> web.StreamResponse:
-    """Stream the requested range of a snapshot. The digest header always covers the whole file."""
-    offset, size = _offset(request, snapshot["bytes"]), snapshot["bytes"]
-    digest = await asyncio.to_thread(hashlib.file_digest, file, "sha256")
+    """Stream a snapshot from `offset`. The digest header always covers the whole file."""
+    size = snapshot["bytes"]
     response = web.StreamResponse(
         status=206 if offset else 200,
         headers={
@@ -137,7 +138,7 @@ async def _stream(
             "Accept-Ranges": "bytes",
             "Snapshot-Id": snapshot["id"],
             "Snapshot-Bytes": str(size),
-            "Snapshot-SHA256": digest.hexdigest(),
+            "Snapshot-SHA256": sha256,
         },
     )
     if offset:

@@ -3,10 +3,12 @@
 import asyncio
 from typing import TYPE_CHECKING
 
-from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit
+from raftkeeper.admin.api_messages import long_work
+from raftkeeper.admin.errors import ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.admin.tree_access import TreeAccess
+from raftkeeper.progress import Progress, ProgressTracker
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.tree import (
     AclEntry,
@@ -89,23 +91,18 @@ class TreeApi:
         )
 
     async def _usage(self, call: Call[UsageQuery]) -> Usage:
-        try:
-            with self._scans:
-                async with asyncio.timeout(call.params.timeout_ms / 1000):
-                    usage = await self._scan(call)
-        except TimeoutError as error:
-            raise AdminApiError(
-                Code.TIMEOUT,
-                f"the scan of {call.params.path} did not complete within {call.params.timeout_ms} ms",
-                "scan a smaller subtree, or retry with a higher timeout_ms",
-            ) from error
+        tracker = ProgressTracker(self._node.view.clock.now_us)
+        work, timeout_s = f"the scan of {call.params.path}", call.params.timeout_ms / 1000
+        with self._scans:
+            async with long_work(call.request, work, tracker, timeout_s):
+                usage = await self._scan(call, tracker)
         return Usage(
             total=SubtreeUsage(**usage["total"]),
             subtrees=tuple(SubtreeUsage(**row) for row in usage["subtrees"]),
             child_lists=tuple(ChildListUsage(**row) for row in usage["child_lists"]),
         )
 
-    async def _scan(self, call: Call[UsageQuery]) -> "_engine.Usage":
+    async def _scan(self, call: Call[UsageQuery], progress: Progress) -> "_engine.Usage":
         query, inspector = call.params, self._node.inspector()
         access = TreeAccess(inspector, call)
         scan = await access.read(
@@ -114,7 +111,10 @@ class TreeApi:
                 query.path, access.identities, limit=query.limit, depth_max=query.depth
             ),
         )
+        steps = 0
         while (usage := await access.read(query.path, scan.step)) is None:
+            steps += 1
+            progress("Scanning", steps, 0)
             if call.request.transport is None:
                 raise asyncio.CancelledError  # The caller has disconnected.
             await asyncio.sleep(0)

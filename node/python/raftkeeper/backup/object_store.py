@@ -35,7 +35,8 @@ CONNECT_TIMEOUT = timedelta(seconds=10)
 REQUEST_TIMEOUT = timedelta(seconds=120)
 """Deadline for a request that transfers at most one part, and the idle timeout of a download."""
 
-DOWNLOAD_TIMEOUT = timedelta(hours=6)
+DOWNLOAD_TIMEOUT = timedelta(days=365)
+"""Effectively none: obstore requires a deadline, but a download should fail only when it is idle."""
 
 RETRY: "RetryConfig" = {
     "max_retries": 3,

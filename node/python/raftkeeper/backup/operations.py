@@ -17,7 +17,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Self
@@ -31,7 +30,7 @@ from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED, probe
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
-from raftkeeper.protocol.admin_models.ensemble import Status
+from raftkeeper.protocol.admin_models.ensemble import Status, TakenSnapshot
 from raftkeeper.protocol.serving_state import Service, ServingState
 from raftkeeper.raft import Member, Membership, MembershipTooNew
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
@@ -54,6 +53,9 @@ _SOURCES = {state for state in ServingState if state.service > Service.NONE} | {
 
 RETRY_S = 0.5
 """Delay before retrying when no member could provide a snapshot."""
+
+STALLED_MS = 2_000
+"""Time without progress in a member's snapshot, after which a new backup prefers the other members."""
 
 WORK_PREFIX = ".restore-"
 
@@ -91,7 +93,7 @@ def create_backup(
 
     Raises:
         AdminError: No member provided a snapshot.
-        BackupError: The snapshot is corrupt or could not be stored. No backup was added.
+        BackupError: The snapshot stalled, is corrupt or could not be stored. No backup was added.
     """
     if name:
         repository.check_absent(name)
@@ -213,14 +215,14 @@ def _temporary_snapshot(work_dir: Path | None) -> Iterator[Path]:
 
 def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> Status:
     """Download a new snapshot from the best member that has one. Return that member's status."""
-    progress("Taking snapshot", 0, 0)
+    progress("Requesting a snapshot", 0, 0)
     statuses = probe(client.access, routes.STATUS)
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
     ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["state"] in _SOURCES}
     for endpoint in sorted(ready, key=lambda e: _rank_as_source(ready[e])):
         try:
-            taken = client.take_snapshot(endpoint)
-            client.download(endpoint, taken["id"], file, partial(progress, "Downloading"))
+            taken = _take_snapshot(client, endpoint, progress)
+            client.download(endpoint, taken["id"], file, progress)
             return ready[endpoint]
         except AdminError as error:
             if error.code in ACCESS_DENIED:
@@ -231,10 +233,29 @@ def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> Stat
     raise AdminError("no member provided a snapshot: " + "; ".join(reasons))
 
 
-def _rank_as_source(status: Status) -> tuple[bool, bool, int]:
-    """Return a sort key that prefers serving members, which are current, then serving followers, then newer state."""
+def _take_snapshot(client: AdminClient, endpoint: str, progress: Progress) -> TakenSnapshot:
+    """Take a snapshot. Raise AdminError if another member may be asked instead, and otherwise BackupError."""
+    try:
+        return client.take_snapshot(endpoint, progress)
+    except AdminError as error:
+        if not error.is_stall:
+            raise
+        # The snapshot continues. If overload has stalled it, snapshots on the other members could stall a majority.
+        raise BackupError(
+            f"stopped waiting for {endpoint}: {error}; check that member's disk and CPU. No other member was "
+            "asked for a snapshot; the next backup prefers them while this one is stalled"
+        ) from error
+
+
+def _rank_as_source(status: Status) -> tuple[bool, bool, bool, int]:
+    """Return a sort key that prefers serving members, which are current.
+
+    It then prefers those without a stalled snapshot, then serving followers, then newer state.
+    """
     is_leader = status["leader_id"] == status["identity"]["member_id"]
-    return not status["ready"], status["ready"] and is_leader, -status["applied_index"]
+    snapshot = status["snapshot"]
+    is_stalled = snapshot["running"] and snapshot["progress"]["idle_ms"] >= STALLED_MS
+    return not status["ready"], is_stalled, status["ready"] and is_leader, -status["applied_index"]
 
 
 @dataclass(frozen=True, slots=True)

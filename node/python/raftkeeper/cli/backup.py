@@ -18,10 +18,10 @@ from raftkeeper.backup.repository import (
 from raftkeeper.backup.selection import SHORT_ID, delete_unchanged, plan_prune
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
 from raftkeeper.cli.durations import duration_option
-from raftkeeper.cli.ensemble import Admin, admin_options
+from raftkeeper.cli.ensemble import Admin, SnapshotAdmin
 from raftkeeper.cli.output import format_table, print_result, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
-from raftkeeper.client.admin import AdminClient, AdminError
+from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import probe
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.plans import Step
@@ -69,9 +69,11 @@ def create(
     ] = None,
     as_json: JsonOption = False,
     result_file: ResultFileOption = None,
-    client: Annotated[AdminClient, admin_options(60.0)],
+    client: SnapshotAdmin,
 ) -> None:
     """Take a snapshot of the ensemble, verify it and store it.
+
+    The command waits as long as the snapshot advances: --timeout limits only the time without progress.
 
     Object store credentials come from the provider's environment variables (AWS_*, GOOGLE_*,
     AZURE_*), web identity or instance metadata. For an S3-compatible server, set AWS_ENDPOINT_URL

@@ -50,6 +50,8 @@ def admin_options(default_timeout_s: float) -> OptionGroup:
 
 
 Admin = Annotated[LeaderClient, admin_options(10.0)]
+SnapshotAdmin = Annotated[LeaderClient, admin_options(60.0)]
+"""The client of a command that waits for a snapshot, in which one sync of a busy disk can take long."""
 MemberArgument = Annotated[int, typer.Argument(help="ID of the member.", min=1)]
 TARGET_HELP = "ID of the member. Required unless --endpoints has only that member's address."
 TargetArgument = Annotated[int | None, typer.Argument(help=TARGET_HELP, min=1)]
@@ -278,13 +280,14 @@ def transfer(
 
 
 @commands.add("snapshot create", "--endpoints zk-2:8081")
-def create_snapshot(*, as_json: JsonOption = False, client: Admin) -> None:
+def create_snapshot(*, as_json: JsonOption = False, client: SnapshotAdmin) -> None:
     """Take a snapshot on a member.
 
-    Acts on the first address in --endpoints.
+    Acts on the first address in --endpoints. The command waits as long as the snapshot advances: --timeout limits
+    only the time without progress.
     """
-    with progress_bar("Taking snapshot"):
-        snapshot = client.take_snapshot(client.access.endpoints[0])
+    with progress_bar("Requesting a snapshot") as progress:
+        snapshot = client.take_snapshot(client.access.endpoints[0], progress)
     _print(snapshot, as_json=as_json)
 
 

@@ -5,6 +5,7 @@ import hashlib
 import http.client
 import json
 import os
+import re
 import ssl
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -16,6 +17,7 @@ from urllib.parse import quote, urlencode
 
 from raftkeeper.client.dial import dial
 from raftkeeper.private_files import create_private
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import ADMIN_PORT, split_address
 from raftkeeper.protocol.admin_models import ensemble as models
@@ -37,6 +39,8 @@ FETCH_BYTES_MAX = 4 * 1024 * 1024 * 1024
 The limit is high because a single entry can be hundreds of megabytes long.
 """
 
+_PROGRESS = re.compile(r"(?P<done>[0-9]{1,19})/(?P<total>[0-9]{1,19}) (?P<stage>[A-Za-z ]{1,80})")
+
 
 class AdminError(Exception):
     """An admin request was rejected, or the endpoint could not be reached."""
@@ -46,6 +50,11 @@ class AdminError(Exception):
         self.code = code
         self.hint = hint
         self.details = details
+
+    @property
+    def is_stall(self) -> bool:
+        """Whether the member stopped advancing or responding, so that its work may still be in progress."""
+        return self.code == "TIMEOUT" or isinstance(self.__cause__, TimeoutError)
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,9 +185,13 @@ class AdminClient:
         path: str,
         body: dict[str, Any] | None = None,
         headers: dict[str, str] | None = None,
+        *,
+        progress: Progress | None = None,
     ) -> dict[str, Any]:
         """Send a raw request to one endpoint and return the JSON response. Commands use typed routes instead."""
-        with self._request(endpoint, method, path, body, headers or {}) as response:
+        with self._request(
+            endpoint, method, path, body, headers or {}, progress=progress
+        ) as response:
             return self._parse(endpoint, _read_body(response))
 
     def call(
@@ -187,6 +200,8 @@ class AdminClient:
         route: Route[RequestT, ResponseT],
         request: RequestT,
         headers: dict[str, str] | None = None,
+        *,
+        progress: Progress = no_progress,
     ) -> ResponseT:
         """Send a typed request to one endpoint.
 
@@ -195,6 +210,7 @@ class AdminClient:
             route: One of the JSON routes in `admin_routes`.
             request: An instance of the route's request model.
             headers: Additional headers, such as the result of `znode_auth`.
+            progress: Receives the member's reports, if the route has any. The timeout starts again with each.
 
         Returns:
             An instance of the route's response model.
@@ -203,7 +219,9 @@ class AdminClient:
             AdminError: The request failed, or the response does not match the model.
         """
         target, body = encode_request(route, request)
-        return _decode(endpoint, route, self.ask(endpoint, route.method, target, body, headers))
+        reports = progress if routes.REPORT_PROGRESS in route.headers else None
+        payload = self.ask(endpoint, route.method, target, body, headers, progress=reports)
+        return _decode(endpoint, route, payload)
 
     def fetch(self, endpoint: str, route: Route[RequestT, bytes], request: RequestT) -> bytes:
         """Send a typed request to one endpoint, and return its binary response."""
@@ -219,6 +237,8 @@ class AdminClient:
         path: str,
         body: dict[str, Any] | None,
         headers: dict[str, str],
+        *,
+        progress: Progress | None = None,
     ) -> Iterator[http.client.HTTPResponse]:
         """Send a request, and yield its successful response with the body unread."""
         access = self.access
@@ -231,6 +251,9 @@ class AdminClient:
         connection = http.client.HTTPConnection(host, port)
         if access.token:
             headers = {**headers, "Authorization": f"Bearer {access.token}"}
+        if progress is not None:
+            headers = {**headers, routes.REPORT_PROGRESS.name: "true"}
+            connection.response_class = _response_after_reports(progress)
         text = None if body is None else json.dumps(body).encode()
         try:
             connection.sock = dial((host, port), timeout_s, None if scheme == "http" else tls)
@@ -258,9 +281,12 @@ class AdminClient:
             )
         return payload
 
-    def take_snapshot(self, endpoint: str) -> models.TakenSnapshot:
-        """Take a snapshot on the member at `endpoint`."""
-        return self.call(endpoint, routes.TAKE_SNAPSHOT, self.with_timeout(models.Operation()))
+    def take_snapshot(
+        self, endpoint: str, progress: Progress = no_progress
+    ) -> models.TakenSnapshot:
+        """Take a snapshot on the member at `endpoint`, and wait as long as it advances."""
+        request = self.with_timeout(models.TakeSnapshot())
+        return self.call(endpoint, routes.TAKE_SNAPSHOT, request, progress=progress)
 
     def superuser_token(self, endpoint: str, purpose: str = "") -> bytes:
         """Return the token that makes a client of the member at `endpoint` a superuser."""
@@ -272,15 +298,15 @@ class AdminClient:
         endpoint: str,
         snapshot: str,
         target: Path,
-        progress: Callable[[int, int], None] = lambda *_: None,
+        progress: Progress = no_progress,
     ) -> str:
-        """Download a snapshot, calling `progress(done, total)`, and return its SHA-256.
+        """Download a snapshot, and return its SHA-256.
 
         `target` is created only if the checksum matches.
         """
         route = routes.DOWNLOAD_SNAPSHOT
         path, body = encode_request(route, models.SnapshotQuery(id=snapshot))
-        with self._request(endpoint, route.method, path, body, {}) as response:
+        with self._request(endpoint, route.method, path, body, {}, progress=progress) as response:
             try:
                 return _save(endpoint, response, target, progress)
             except (OSError, http.client.HTTPException) as error:
@@ -289,6 +315,21 @@ class AdminClient:
     def with_timeout(self, request: OperationT) -> OperationT:
         """Return `request` with this client's timeout as the time that the member may take."""
         return replace(request, timeout_ms=max(1, int(self.access.timeout_s * 1000)))
+
+
+def _response_after_reports(progress: Progress) -> type[http.client.HTTPResponse]:
+    """Return a response class that passes the `102 Processing` responses to `progress`, and holds the final one."""
+
+    class Response(http.client.HTTPResponse):
+        def begin(self) -> None:
+            super().begin()
+            while self.status == http.HTTPStatus.PROCESSING:
+                if report := _PROGRESS.fullmatch(self.headers.get("Progress", "")):
+                    progress(report["stage"], int(report["done"]), int(report["total"]))
+                self.headers = None  # type: ignore[assignment]  # or `begin` would not read the next response
+                super().begin()
+
+    return Response
 
 
 def _read_body(response: http.client.HTTPResponse, bytes_max: int = RESPONSE_BYTES_MAX) -> bytes:
@@ -304,7 +345,7 @@ def _save(
     endpoint: str,
     response: http.client.HTTPResponse,
     target: Path,
-    progress: Callable[[int, int], None],
+    progress: Progress,
 ) -> str:
     expected = response.headers.get("Snapshot-SHA256", "")
     size = int(response.headers.get("Snapshot-Bytes", "-1"))
@@ -315,7 +356,7 @@ def _save(
             while chunk := response.read(CHUNK_BYTES):
                 digest.update(chunk)
                 file.write(chunk)
-                progress(file.tell(), size)
+                progress("Downloading the snapshot", file.tell(), size)
             length = file.tell()
             file.flush()
             os.fsync(file.fileno())

@@ -17,6 +17,7 @@ from typing import Generic, TypeVar
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.diagnostics.reports import Failure
 from raftkeeper.protocol.admin_models.route import NoParameters, Route
+from raftkeeper.protocol.admin_routes import REPORT_PROGRESS
 
 RequestT = TypeVar("RequestT")
 ResponseT = TypeVar("ResponseT")
@@ -84,8 +85,10 @@ class Fanout:
         # for every member, because the caller needs to know where the change took effect.
         skipped = self._hung.copy() if route.method == "GET" else set()
         awaited = [future for endpoint, future in futures.items() if endpoint not in skipped]
+        # A request that reports its progress has no deadline. Its socket times out when the reports stop.
+        deadline_s = None if REPORT_PROGRESS in route.headers else timeout_s
         with suppress(TimeoutError):
-            responses = as_completed(awaited or futures.values(), timeout_s)
+            responses = as_completed(awaited or futures.values(), deadline_s)
             if any(until(future.result()) for future in responses):
                 return {one: future.result() for one, future in futures.items() if future.done()}
         wait(futures.values(), GRACE_S)

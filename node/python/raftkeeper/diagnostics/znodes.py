@@ -26,6 +26,7 @@ from raftkeeper.protocol.admin_models.tree import (
 from raftkeeper.protocol.problems import CHILD_LIST_LIMIT_BYTES, CHILD_LIST_WARNING_FRACTION
 
 SCAN_TIMEOUT_MS = 60_000
+"""How long a usage scan may make no progress."""
 
 
 def collect_znode(members: Members, path: str) -> ZnodeReport:

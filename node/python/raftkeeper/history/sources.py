@@ -4,7 +4,7 @@ import ssl
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import cached_property
 from pathlib import Path
 from typing import Final, Protocol
 
@@ -181,8 +181,8 @@ class _RemoteFiles:
     endpoint: str
 
     def fetch_snapshot(self, base: Base, directory: Path, progress: Progress) -> Path:
-        file, report = directory / "snapshot", partial(progress, "Downloading a snapshot")
-        self.client.download(self.endpoint, f"{base.index}-{base.term}", file, report)
+        file = directory / "snapshot"
+        self.client.download(self.endpoint, f"{base.index}-{base.term}", file, progress)
         return file
 
     def read_entries(self, first: int, last: int) -> Iterator[Record]:

@@ -19,6 +19,12 @@ OPERATION_ID = Header(
     "Op-Id", "An idempotency key. A retry with the same key returns the first result.", ".{0,200}"
 )
 RANGE = Header("Range", "Resume a download at byte N, as `bytes=N-`.", "bytes=[0-9]{1,19}-")
+REPORT_PROGRESS = Header(
+    "Report-Progress",
+    "With `true`, the response is preceded by `102 Processing` responses while the work advances. Each has the "
+    "header `Progress: DONE/TOTAL STAGE`, where a total of 0 is unknown.",
+    "true",
+)
 ZNODE_AUTH = Header(
     "Znode-Auth",
     "Check ACLs as a client would: `anonymous`, or comma-separated `digest <user:password in base64>`. Without "
@@ -62,7 +68,7 @@ CHILDREN = Route(
 )
 USAGE = Route(
     "GET", "/v1/usage", tree.UsageQuery, tree.Usage, _READER,
-    "Find the largest subtrees and child lists.", (ZNODE_AUTH,), audited=True,
+    "Find the largest subtrees and child lists.", (ZNODE_AUTH, REPORT_PROGRESS), audited=True,
 )
 
 # Sessions and their load
@@ -160,10 +166,12 @@ SUPERUSER_TOKEN = Route(
 # Snapshots
 SNAPSHOTS = Route("GET", "/v1/snapshot", NoParameters, ensemble.Snapshots, _READER, "List the retained snapshots.")
 TAKE_SNAPSHOT = Route(
-    "POST", "/v1/snapshot", ensemble.Operation, ensemble.TakenSnapshot, _ADMIN, "Take a snapshot on this member.",
+    "POST", "/v1/snapshot", ensemble.TakeSnapshot, ensemble.TakenSnapshot, _ADMIN,
+    "Take a snapshot on this member.", (REPORT_PROGRESS,),
 )
 DOWNLOAD_SNAPSHOT = Route(
-    "GET", "/v1/snapshot/{id}", ensemble.SnapshotQuery, bytes, _ADMIN, "Download a snapshot.", (RANGE,), audited=True,
+    "GET", "/v1/snapshot/{id}", ensemble.SnapshotQuery, bytes, _ADMIN,
+    "Download a snapshot.", (RANGE, REPORT_PROGRESS), audited=True,
 )
 
 # Raft log history

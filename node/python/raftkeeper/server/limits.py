@@ -192,8 +192,11 @@ PROGRESS_SAMPLE_S: Final = 2.0
 PROGRESS_SAMPLES_PER_LINE: Final = 15
 """Number of samples after which the work in progress is logged."""
 
-SHUTDOWN_SNAPSHOT_TIMEOUT_S: Final = 60.0
-"""How long a shutdown waits for its final snapshot (snapshot.on_exit).
+STALL_CHECK_S: Final = 0.25
+"""Interval at which a wait for long work checks that it advances, and passes its progress on."""
+
+SHUTDOWN_SNAPSHOT_STALL_S: Final = 60.0
+"""How long a shutdown waits for its final snapshot (snapshot.on_exit) to advance.
 
 If the snapshot is aborted, the next start replays the log instead.
 """

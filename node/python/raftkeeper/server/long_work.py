@@ -2,7 +2,10 @@
 
 import asyncio
 import itertools
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 
+from raftkeeper.progress import Progress, ProgressTracker, no_progress
 from raftkeeper.protocol.serving_state import Service
 from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
@@ -10,6 +13,36 @@ from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.view import NodeView
 
 log = get_logger(__name__)
+
+
+@asynccontextmanager
+async def stall_timeout(
+    tracker: ProgressTracker, timeout_s: float, on_advance: Progress = no_progress
+) -> AsyncIterator[None]:
+    """Cancel the block and raise TimeoutError once `tracker` has not advanced for `timeout_s`.
+
+    `on_advance` receives the latest report a few times per second, and only while the work advances.
+    """
+    interval_s = min(limits.STALL_CHECK_S, timeout_s)
+
+    async def watch(timeout: asyncio.Timeout) -> None:
+        # Count checks instead of reading the clock, because the work cannot advance while the process is paused.
+        advances, idle_checks = tracker.advances, 0
+        while idle_checks * interval_s < timeout_s:
+            await asyncio.sleep(interval_s)
+            if tracker.advances == advances:
+                idle_checks += 1
+            else:
+                advances, idle_checks = tracker.advances, 0
+                on_advance(*tracker.latest)
+        timeout.reschedule(asyncio.get_running_loop().time())
+
+    async with asyncio.timeout(None) as timeout:
+        watching = asyncio.create_task(watch(timeout))
+        try:
+            yield
+        finally:
+            watching.cancel()
 
 
 async def watch_progress(view: NodeView) -> None:

@@ -1,7 +1,8 @@
 """Signal handling and graceful shutdown.
 
 Safety does not depend on this module, since SIGKILL loses no acknowledged write. A graceful
-shutdown only reduces disruption for clients. Every wait has a deadline.
+shutdown only reduces disruption for clients. Every wait has a deadline, except that the final snapshot may take as
+long as it advances.
 """
 
 import asyncio
@@ -13,6 +14,7 @@ from raftkeeper.raft import NO_MEMBER, Role
 from raftkeeper.raft.quorum import has_quorum
 from raftkeeper.server import limits
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.long_work import stall_timeout
 from raftkeeper.server.view import NodeParts
 
 log = get_logger(__name__)
@@ -78,8 +80,16 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
     if not driver.is_idle:
         log.warning("node.drain_timeout", effect="unfinished writes were not acknowledged")
     await _release_clients(parts)
-    if snapshot and not await parts.snapshotter.take(limits.SHUTDOWN_SNAPSHOT_TIMEOUT_S):
+    if snapshot and not await _take_final_snapshot(parts):
         log.warning("snapshot.skipped", effect="the next start replays the log")
+
+
+async def _take_final_snapshot(parts: NodeParts) -> bool:
+    try:
+        async with stall_timeout(parts.snapshotter.progress, limits.SHUTDOWN_SNAPSHOT_STALL_S):
+            return await parts.snapshotter.take()
+    except TimeoutError:
+        return False
 
 
 async def _release_clients(parts: NodeParts) -> None:

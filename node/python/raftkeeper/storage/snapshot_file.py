@@ -9,11 +9,14 @@
 Numbers are little-endian. Each chunk is compressed and checksummed independently.
 """
 
+import hashlib
 import json
+import os
 import struct
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import BinaryIO
 
 import zstandard
 
@@ -31,6 +34,7 @@ _HEADER = struct.Struct("<4sIII")
 _CHUNK = struct.Struct("<III")
 _TRAILER = struct.Struct("<IQQQI")
 _MAGIC = b"RKSN"
+_HASHED_BYTES = 256 * 1024
 _TIME_MS_MAX = 1 << 47  # in the year 6429, which `datetime` can still represent
 
 
@@ -173,6 +177,15 @@ def read_contents(
                 ) from error
 
     return meta, chunks()
+
+
+def compute_sha256(file: BinaryIO, progress: Progress) -> str:
+    """Return the SHA-256 of a newly opened file, which identifies a download or a backup."""
+    digest, size = hashlib.sha256(), os.fstat(file.fileno()).st_size
+    while data := file.read(_HASHED_BYTES):
+        digest.update(data)
+        progress("Computing the checksum", file.tell(), size)
+    return digest.hexdigest()
 
 
 def decompress_frame(frame: bytes, bytes_max: int) -> bytes:

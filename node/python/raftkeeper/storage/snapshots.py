@@ -189,7 +189,9 @@ class SnapshotStore:
         (index, _, size), incoming = self._part, self._incoming
         return size - (incoming.offset if incoming else 0) if index > after_index else 0
 
-    def quarantine_corrupt(self, index_max: int | None = None) -> None:
+    def quarantine_corrupt(
+        self, index_max: int | None = None, progress: Progress = no_progress
+    ) -> None:
         """Rename corrupt snapshots to `*.corrupt`, starting with the newest and stopping at the first valid one.
 
         Snapshots after `index_max` are ignored, if it is given.
@@ -198,7 +200,7 @@ class SnapshotStore:
             if index_max is not None and position.index > index_max:
                 continue
             try:
-                self._check(position)
+                self._check(position, progress)
             except FileNotFoundError:
                 continue  # removed by another thread
             except StorageError as error:

@@ -1,5 +1,6 @@
 """A node whose admin API is served over real HTTP and backed by a FakeEnsemble."""
 
+import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -33,11 +34,16 @@ class FakeSnapshotter:
         self.indexes = [42]
         """The log indexes at which the upcoming snapshots will be taken, in order."""
         self.works = True
+        self.pauses_s: list[float] = []
+        """The duration of each step of a snapshot."""
         self.progress = ProgressTracker(FakeClock().now_us)
         self._directory = data / SNAPSHOTS
         self._directory.mkdir(parents=True)
 
-    async def take(self, timeout_s: float) -> bool:
+    async def take(self) -> bool:
+        for done, pause_s in enumerate(self.pauses_s):
+            self.progress("Writing a snapshot", done, len(self.pauses_s))
+            await asyncio.sleep(pause_s)
         if self.works:
             self.last_index, self.last_zxid = self.indexes.pop(0), 0x2A
             (self._directory / snapshot_name(self.last_index, 3)).write_bytes(self.content)

@@ -329,6 +329,33 @@ async def test_stalled_snapshot_download_releases_its_slot(
     assert status == 404
 
 
+@pytest.mark.parametrize("header", ["", "Report-Progress: true\r\n"])
+async def test_snapshot_may_outlast_its_timeout_while_it_advances(
+    node: AdminNode, monkeypatch: pytest.MonkeyPatch, header: str
+) -> None:
+    # The steps and the checks share an event loop, so a busy machine delays both alike.
+    monkeypatch.setattr(limits, "STALL_CHECK_S", 0.005)
+    node.snapshotter.pauses_s = [0.005] * 50
+    body = '{"timeout_ms": 100}'
+    async with serving(node) as client:
+        reader, writer = await asyncio.open_connection(client.host, client.port)
+        writer.write(
+            f"POST /v1/snapshot HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer {TOKEN}\r\n{header}"
+            f"Connection: close\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+        )
+        response = await asyncio.wait_for(reader.read(), TIMEOUT_S)
+        writer.close()
+    assert b"HTTP/1.1 200" in response
+    assert (b"/50 Writing a snapshot" in response) == bool(header)
+
+
+async def test_stalled_snapshot_times_out(node: AdminNode) -> None:
+    node.snapshotter.pauses_s = [0, TIMEOUT_S]
+    async with serving(node) as client:
+        error = await error_of(client, "POST", "/v1/snapshot", 504, json={"timeout_ms": 10})
+    assert error["message"] == "the snapshot made no progress for 10 ms"
+
+
 async def test_failed_snapshot_returns_500(node: AdminNode) -> None:
     node.snapshotter.works = False
     async with serving(node) as client:

@@ -5,7 +5,6 @@ import hashlib
 import json
 import socket
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -228,8 +227,8 @@ async def test_failed_download_keeps_existing_file(node: AdminNode, tmp_path: Pa
 async def test_corrupt_download_leaves_no_file(
     node: AdminNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    wrong = SimpleNamespace(file_digest=lambda *_: hashlib.sha256(b"other content"))
-    monkeypatch.setattr(snapshot_api, "hashlib", wrong)
+    wrong = hashlib.sha256(b"other content").hexdigest()
+    monkeypatch.setattr(snapshot_api, "compute_sha256", lambda *_: wrong)
     node.snapshotter.indexes *= 100  # the command retries until its timeout
     async with serving(node) as client:
         result = await run(

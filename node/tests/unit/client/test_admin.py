@@ -1,8 +1,10 @@
 """Tests for the admin API client's error handling and retries."""
 
 import errno
+import hashlib
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,17 +15,19 @@ import pytest
 
 from harness.polling import TIMEOUT_S
 from raftkeeper.client.admin import Access, AdminClient, AdminError, read_token, split_endpoint
+from raftkeeper.diagnostics.fanout import Fanout
 from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.diagnostics.reports import MemberState
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import Route
+from raftkeeper.protocol.admin_models.tree import UsageQuery
 
 TRUNCATED_RESPONSE = b'HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n{"identity"'
 
 
 @contextmanager
-def one_shot_server(response: bytes) -> Iterator[str]:
+def one_shot_server(response: bytes, delay_s: float = 0) -> Iterator[str]:
     """Yield the address of a server that sends `response` to one request and disconnects."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
 
@@ -31,6 +35,7 @@ def one_shot_server(response: bytes) -> Iterator[str]:
             connection, _ = listener.accept()
             with connection:
                 connection.recv(65_536)
+                time.sleep(delay_s)
                 connection.sendall(response)
 
         thread = threading.Thread(target=respond_once)
@@ -60,6 +65,30 @@ def test_failed_download_leaves_no_file(
     assert list(tmp_path.iterdir()) == []
 
 
+def test_interim_responses_are_reported_as_progress(tmp_path: Path) -> None:
+    reports = ("1/2 Hashing", "1/2 \x1b[2J", "2/2 Hashing")
+    response = "".join(f"HTTP/1.1 102 Processing\r\nProgress: {one}\r\n\r\n" for one in reports)
+    sha256 = hashlib.sha256(b"x").hexdigest()
+    response += f"HTTP/1.1 200 OK\r\nSnapshot-SHA256: {sha256}\r\nSnapshot-Bytes: 1\r\n\r\nx"
+    progress = Mock()
+    with one_shot_server(response.encode()) as endpoint:
+        client = AdminClient(Access((endpoint,), timeout_s=TIMEOUT_S))
+        client.download(endpoint, "newest", tmp_path / "snapshot", progress)
+    assert [call.args for call in progress.call_args_list] == [
+        ("Hashing", 1, 2),
+        ("Hashing", 2, 2),
+        ("Downloading the snapshot", 1, 1),
+    ]
+
+
+def test_usage_scan_has_no_overall_deadline() -> None:
+    interim = b"HTTP/1.1 102 Processing\r\n\r\n"
+    with one_shot_server(interim + b"HTTP/1.1 404 Not Found\r\n\r\n{}", delay_s=0.2) as endpoint:
+        fanout = Fanout(Access((endpoint,), timeout_s=0.01))
+        results = fanout.ask([endpoint], routes.USAGE, UsageQuery())
+    assert "returned HTTP 404" in str(results[endpoint])
+
+
 def test_html_response_is_reported_as_not_coming_from_the_admin_api() -> None:
     page = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>"
     with one_shot_server(page) as endpoint:
@@ -86,6 +115,7 @@ class ScriptedClient(LeaderClient):
         route: Route[Any, Any],
         request: object,
         headers: dict[str, str] | None = None,
+        **_options: object,
     ) -> Any:
         if route.method == "GET":
             self.config_index += 1

@@ -1,7 +1,14 @@
 """Tests of what counts as progress (ADR 42)."""
 
+import asyncio
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
 from harness.memory_nodes import FakeClock
 from raftkeeper.progress import ProgressTracker
+from raftkeeper.server import limits
+from raftkeeper.server.shutdown import drain
 from raftkeeper.server.state.loading_progress import LoadingProgress
 
 
@@ -37,3 +44,28 @@ def test_replay_advances_only_while_the_lag_shrinks() -> None:
     assert loading.idle_ms == 3
     loading.sample_replay(100, 140)
     assert (loading.idle_ms, loading.latest.describe()) == (0, "replaying the log (60%)")
+
+
+@pytest.mark.parametrize("advances", [True, False])
+async def test_shutdown_waits_for_its_snapshot_only_while_it_advances(
+    monkeypatch: pytest.MonkeyPatch, advances: bool
+) -> None:
+    # The steps and the checks share an event loop, so a busy machine delays both alike.
+    monkeypatch.setattr(limits, "STALL_CHECK_S", 0.002)
+    monkeypatch.setattr(limits, "SHUTDOWN_SNAPSHOT_STALL_S", 0.02)
+    tracker, finished = ProgressTracker(FakeClock().now_us), asyncio.Event()
+
+    async def take() -> bool:
+        for done in range(50):
+            tracker("Writing", done if advances else 0, 0)
+            await asyncio.sleep(0.002)
+        finished.set()
+        return True
+
+    parts = Mock(
+        snapshotter=Mock(progress=tracker, take=take),
+        operations=AsyncMock(),
+        clients=Mock(close_all=AsyncMock()),
+    )
+    await drain(parts, snapshot=True)
+    assert finished.is_set() == advances

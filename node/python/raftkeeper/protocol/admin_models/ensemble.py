@@ -159,6 +159,14 @@ class Shed(Operation):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class TakeSnapshot(Operation):
+    """A request for a snapshot, which may take any time as long as it advances."""
+
+    timeout_ms: TimeoutMs = 60_000
+    """How long to wait for a snapshot that makes no progress, in milliseconds."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SnapshotQuery:
     """A snapshot to download."""
 

@@ -44,7 +44,7 @@ class UsageQuery:
     limit: Limit = 20
     """Maximum number of entries in each of the two lists: subtrees and child lists."""
     timeout_ms: TimeoutMs = 30_000
-    """Maximum duration of the subtree scan, in milliseconds."""
+    """How long to wait for a scan that makes no progress, in milliseconds."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -78,7 +78,8 @@ class Snapshot(Section):
     )
     on_exit: bool = Field(
         False,
-        description="Take a snapshot on SIGTERM. This slows down shutdown and speeds up the next start.",
+        description="Take a snapshot on SIGTERM. This slows down shutdown and speeds up the next start. The node "
+        "waits as long as the snapshot advances, so give its supervisor a long enough stop timeout.",
     )
 
 

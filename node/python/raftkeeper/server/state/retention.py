@@ -231,7 +231,9 @@ class Retention:
         if deletes_last_fallback and self._verified_index != newest.index:
             # Invariant 2. The snapshot may have been written long ago. If it is corrupt, the next plan is another one.
             # A later file must not end the verification, because it may not be durable.
-            await asyncio.to_thread(self._data.snapshots.quarantine_corrupt, newest.index)
+            await asyncio.to_thread(
+                self._data.snapshots.quarantine_corrupt, newest.index, self._snapshotter.progress
+            )
             self._verified_index = newest.index
             await self._apply_budget()
             return

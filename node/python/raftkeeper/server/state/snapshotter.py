@@ -139,11 +139,11 @@ class Snapshotter:
         if self.is_available:
             self.start()
 
-    async def take(self, timeout_s: float) -> bool:
+    async def take(self, timeout_s: float | None = None) -> bool:
         """Take a snapshot, or wait for the one in progress.
 
         Returns:
-            Whether the snapshot became durable within `timeout_s`.
+            Whether the snapshot became durable, within `timeout_s` if that is given.
         """
         if not self.running and self.start() is None:
             return False
@@ -228,6 +228,7 @@ class Snapshotter:
             log.info("snapshot.begin", index=index, zxid=f"0x{zxid:x}")
             # A snapshot is smaller than the tree in memory, so this stage ends before it reaches its total.
             done, total = 0, min(engine.state_size())
+            self.progress.reset()
             self.progress("Writing a snapshot", done, total)
             begun = self._thread.submit(self._data.snapshots.begin, meta)
             self._job = job = await asyncio.wrap_future(begun)

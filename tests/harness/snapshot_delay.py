@@ -1,0 +1,50 @@
+"""Slows the snapshots that a node writes and loads, so that a small tree takes as long as a large one."""
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+SITECUSTOMIZE = """
+import os, time, zstandard
+from raftkeeper.server import limits
+from raftkeeper.server.state import snapshot_loader
+
+limits.SNAPSHOT_PIECE_BYTES = snapshot_loader.READ_AHEAD_BYTES = 1
+limits.STALL_CHECK_S = 0.02
+CONTROL = os.path.join(os.path.dirname(__file__), "delay")
+
+class Delayed:
+    def __init__(self, codec):
+        self.codec = codec
+
+    def __getattr__(self, name):
+        began = time.monotonic()
+        while time.monotonic() - began < os.path.getsize(CONTROL) / 1000:
+            time.sleep(0.005)
+        return getattr(self.codec, name)
+
+compressor, decompressor = zstandard.ZstdCompressor, zstandard.ZstdDecompressor
+zstandard.ZstdCompressor = lambda **options: Delayed(compressor(**options))
+zstandard.ZstdDecompressor = lambda **options: Delayed(decompressor(**options))
+"""
+"""A module that makes snapshot chunks as small as possible, and delays their compression and decompression."""
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotDelay:
+    """An adjustable delay for each snapshot chunk, shared by the nodes that were started with `install()`."""
+
+    directory: Path
+
+    def install(self) -> dict[str, str]:
+        """Return the environment variables that apply the delay, which is 0 at first, to a node."""
+        self.directory.mkdir()
+        (self.directory / "sitecustomize.py").write_text(SITECUSTOMIZE)
+        self.set(0)
+        paths = filter(None, [str(self.directory), os.environ.get("PYTHONPATH")])
+        return {"PYTHONPATH": os.pathsep.join(paths)}
+
+    def set(self, delay_ms: int) -> None:
+        """Change the delay, also of the chunks that are already waiting."""
+        with (self.directory / "delay").open("ab") as file:
+            file.truncate(delay_ms)
