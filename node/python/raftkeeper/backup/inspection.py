@@ -13,6 +13,7 @@ from pathlib import Path
 
 from raftkeeper._engine import Engine, EngineError, describe_entry
 from raftkeeper.backup.local_engine import empty_engine
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, RaftConfig
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
@@ -116,10 +117,11 @@ class _ReadOnlySegmentMaker(SegmentAllocator):
 class Inspector:
     """Reads and verifies one data directory without modifying it."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, progress: Progress = no_progress) -> None:
         self.files = ReadOnlyFiles()
         self._path = path.absolute()
         self._store = SnapshotStore(self.files, self._path / SNAPSHOTS)
+        self._progress = self._store.progress = progress
 
     def run(self) -> Inspection:
         """Lock the directory and read its identity, hard state, snapshots and log.
@@ -180,7 +182,9 @@ class Inspector:
         pieces = self.pieces(snapshot) if snapshot else None
         first = snapshot.index + 1 if snapshot else 1
         try:
-            load_state(engine, pieces, self.entries(found, first, recovered.last_index))
+            load_state(
+                engine, pieces, self.entries(found, first, recovered.last_index), self._progress
+            )
             return engine
         except EngineError as error:
             found.errors.append(
@@ -230,7 +234,9 @@ class Inspector:
             path = directory / name
             size = path.stat().st_size
             try:
-                found.append(SnapshotFile(path, size, check_snapshot(self.files, path)))
+                found.append(
+                    SnapshotFile(path, size, check_snapshot(self.files, path, self._progress))
+                )
             except StorageError as error:
                 found.append(SnapshotFile(path, size, None, str(error)))
         return list(reversed(found))

@@ -9,7 +9,6 @@ the identity file last. A node therefore never starts from a partial restore, an
 rerun.
 """
 
-import hashlib
 import os
 import shutil
 import time
@@ -42,7 +41,7 @@ from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import IDENTITY
-from raftkeeper.storage.snapshot_file import read_contents
+from raftkeeper.storage.snapshot_file import compute_sha256, read_contents
 
 _SOURCES = {state for state in ServingState if state.service > Service.NONE} | {
     ServingState.NO_QUORUM,
@@ -107,8 +106,7 @@ def create_backup(
                 if error.code in ACCESS_DENIED or time.monotonic() > deadline:
                     raise
             time.sleep(RETRY_S)
-        progress("Verifying", 0, 0)
-        backup, record = prepare_backup(file, path, name)
+        backup, record = prepare_backup(file, path, name, progress=progress)
         member_id = status["identity"]["member_id"]
         record = replace(record, member_id=member_id, version=status["version"])
         repository.store(record, backup, progress)
@@ -116,7 +114,13 @@ def create_backup(
 
 
 def reuse_backup(
-    client: AdminClient, repository: Repository, name: str, *, path: str, work_dir: Path | None
+    client: AdminClient,
+    repository: Repository,
+    name: str,
+    *,
+    path: str,
+    work_dir: Path | None,
+    progress: Progress = no_progress,
 ) -> BackupRecord | None:
     """Verify and return the backup `name`. Return None unless it exists, and is of this ensemble and `path`.
 
@@ -132,12 +136,17 @@ def reuse_backup(
     if record.cluster_id not in {status["identity"]["cluster_id"] for status in statuses}:
         return None
     with _temporary_snapshot(work_dir) as file:
-        fetch_backup(repository, name, file, no_progress)
+        fetch_backup(repository, name, file, progress)
     return record
 
 
 def prepare_backup(
-    file: Path, path: str, name: str, *, taken_ms: int | None = None
+    file: Path,
+    path: str,
+    name: str,
+    *,
+    taken_ms: int | None = None,
+    progress: Progress = no_progress,
 ) -> tuple[Path, BackupRecord]:
     """Verify a snapshot in a temporary directory, remove its session secret, and reduce it to the subtree at `path`.
 
@@ -149,18 +158,24 @@ def prepare_backup(
     Raises:
         BackupError: The snapshot is corrupt, or `path` does not exist in it.
     """
-    snapshot = read_snapshot(file)
+    snapshot = read_snapshot(file, progress)
     file.unlink()  # make room for the copy
     snapshot.engine.replace_secret(os.urandom(SECRET_BYTES))
     try:
         if path == "/":
-            file = write_snapshot(snapshot.engine, snapshot.meta, file.parent / "backup")
+            file = write_snapshot(snapshot.engine, snapshot.meta, file.parent / "backup", progress)
         else:
-            file = extract_subtree(snapshot.engine, snapshot.meta, path, file.parent / "backup")
+            file = extract_subtree(
+                snapshot.engine, snapshot.meta, path, file.parent / "backup", progress
+            )
     except StorageError as error:
         raise BackupError(str(error)) from error
     del snapshot  # free the tree before the copy is verified
-    snapshot = read_snapshot(file)
+
+    def verifying(stage: str, done: int, total: int) -> None:
+        progress(f"Verifying the backup: {stage.lower()}", done, total)
+
+    snapshot = read_snapshot(file, verifying)
     meta = snapshot.meta
     taken = datetime.now(UTC) if taken_ms is None else datetime.fromtimestamp(taken_ms / 1000, UTC)
     return file, BackupRecord(
@@ -170,14 +185,14 @@ def prepare_backup(
         zxid=meta.zxid,
         znodes=snapshot.znodes,
         file_bytes=file.stat().st_size,
-        sha256=_sha256(file),
+        sha256=_sha256(file, verifying),
         cluster_id=meta.cluster_id.hex(),
         taken_at=f"{taken:%Y-%m-%dT%H:%M:%SZ}",
         path=path,
     )
 
 
-def read_snapshot(file: Path) -> LoadedSnapshot:
+def read_snapshot(file: Path, progress: Progress = no_progress) -> LoadedSnapshot:
     """Verify a snapshot's checksums and load it into an engine, as a node would.
 
     Raises:
@@ -187,8 +202,8 @@ def read_snapshot(file: Path) -> LoadedSnapshot:
     engine = empty_engine()
     try:
         with opened(files, files.open(file)) as fd:
-            meta, chunks = read_contents(files, fd, file)
-            load_state(engine, chunks)
+            meta, chunks = read_contents(files, fd, file, progress)
+            load_state(engine, chunks, progress=progress)
     except OSError as error:
         raise BackupError(f"cannot read {file}: {error.strerror}") from error
     except (StorageError, EngineError) as error:
@@ -332,7 +347,7 @@ def restore_member(
     with _work_directory(target.data_dir) as work:
         snapshot = fetch_backup(repository, name, Path(work) / "snapshot", progress, sha256)
         check_origin(snapshot.meta.cluster_id.hex(), snapshot.znodes)
-        created = create_member(target, snapshot) | {"path": snapshot.meta.subtree}
+        created = create_member(target, snapshot, progress) | {"path": snapshot.meta.subtree}
     return {"restored": True, **selected, **created}
 
 
@@ -348,7 +363,9 @@ def check_unused(data_dir: Path) -> None:
         raise BackupError(str(error)) from error
 
 
-def create_member(target: RestoreTarget, snapshot: LoadedSnapshot) -> dict[str, Any]:
+def create_member(
+    target: RestoreTarget, snapshot: LoadedSnapshot, progress: Progress
+) -> dict[str, Any]:
     """Write a snapshot into an unused directory as the first member of a new ensemble, and return a summary.
 
     Raises:
@@ -358,7 +375,14 @@ def create_member(target: RestoreTarget, snapshot: LoadedSnapshot) -> dict[str, 
     znodes = snapshot.znodes
     try:
         membership = _membership(snapshot, identity, target)
-        begin_in(target.data_dir, snapshot.engine, identity, membership, snapshot.meta.term)
+        begin_in(
+            target.data_dir,
+            snapshot.engine,
+            identity,
+            membership,
+            snapshot.meta.term,
+            progress=progress,
+        )
     except (StorageError, EngineError) as error:
         raise BackupError(str(error)) from error
     return {
@@ -402,14 +426,13 @@ def fetch_backup(
     """Download a backup to `file`, verify it against its metadata record and any `sha256`, and load it."""
     record = repository.record(name)
     repository.fetch(name, file, progress)
-    progress("Verifying", 0, 0)
-    _check_sha256(f"{repository.url}/{name}.snap", found := _sha256(file), sha256)
+    _check_sha256(f"{repository.url}/{name}.snap", found := _sha256(file, progress), sha256)
     if record is not None and found != record.sha256:
         raise BackupError(
             f"corrupt backup: the SHA-256 of {repository.url}/{name}.snap does not match its metadata file: "
             f"found {found}, expected {record.sha256}"
         )
-    snapshot = read_snapshot(file)
+    snapshot = read_snapshot(file, progress)
     if record is not None and (record.index, record.znodes) != (
         snapshot.meta.index,
         snapshot.znodes,
@@ -441,6 +464,6 @@ def _check_sha256(url: str, found: str, expected: str) -> None:
         )
 
 
-def _sha256(file: Path) -> str:
+def _sha256(file: Path, progress: Progress) -> str:
     with file.open("rb") as source:
-        return hashlib.file_digest(source, "sha256").hexdigest()
+        return compute_sha256(source, progress)

@@ -14,7 +14,6 @@ import io
 import json
 import re
 import secrets
-import shutil
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -255,9 +254,9 @@ class DirectoryRepository(Repository):
 
     def fetch(self, name: str, target: Path, progress: Progress = no_progress) -> None:
         path = self._directory / f"{name}{SNAPSHOT}"
-        progress("Copying", 0, 0)
         try:
-            shutil.copyfile(path, target)
+            with path.open("rb") as source, target.open("wb") as copy:
+                _copy(source, copy, progress)
         except OSError as error:
             raise BackupError(f"cannot copy {path} to {target}: {error.strerror}") from error
 
@@ -281,18 +280,21 @@ class DirectoryRepository(Repository):
             return self._write_atomically(record.name + RECORD, content, overwrite=overwrite)
 
     def _create_snapshot(self, name: str, file: Path, progress: Progress) -> bool:
-        progress("Copying", 0, 0)
         with self._translate_errors(), file.open("rb") as source:
             for leftover in self._directory.glob(f"{name}{SNAPSHOT}~*"):
                 leftover.unlink(missing_ok=True)
-            return self._write_atomically(name + SNAPSHOT, source, overwrite=False)
+            return self._write_atomically(
+                name + SNAPSHOT, source, overwrite=False, progress=progress
+            )
 
-    def _write_atomically(self, file_name: str, source: BinaryIO, *, overwrite: bool) -> bool:
+    def _write_atomically(
+        self, file_name: str, source: BinaryIO, *, overwrite: bool, progress: Progress = no_progress
+    ) -> bool:
         path = self._directory / file_name
         temporary = path.with_name(f"{file_name}~{secrets.token_hex(8)}")
         try:
             with create_private(temporary, FILE_MODE) as copy:
-                shutil.copyfileobj(source, copy, COPY_BUFFER_BYTES)
+                _copy(source, copy, progress)
                 copy.flush()
                 sync_to_disk(copy.fileno())
             try:
@@ -381,6 +383,14 @@ class ObjectStoreRepository(Repository):
 
     def _key(self, name: str, suffix: str) -> str:
         return f"{self._prefix}{name}{suffix}"
+
+
+def _copy(source: BinaryIO, target: BinaryIO, progress: Progress) -> None:
+    size = source.seek(0, io.SEEK_END)
+    source.seek(0)
+    while data := source.read(COPY_BUFFER_BYTES):
+        target.write(data)
+        progress("Copying", source.tell(), size)
 
 
 def _split_name(path: str) -> tuple[str, str]:

@@ -21,17 +21,20 @@ from collections.abc import Sequence
 from raftkeeper._engine import Engine
 from raftkeeper.backup.inspection import Inspection, Inspector, describe_membership
 from raftkeeper.backup.repository import BackupError
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft.quorum import has_quorum
 
 
-def load_member(newest: Inspection, members: Sequence[Inspection]) -> Engine:
+def load_member(
+    newest: Inspection, members: Sequence[Inspection], progress: Progress = no_progress
+) -> Engine:
     """Load the state of `newest`. Raise BackupError if it is corrupt, or `members` are not one ensemble."""
     clusters = {one.identity.cluster_id.hex(): one.path for one in members if one.identity}
     if len(clusters) > 1:
         # The terms and member IDs of different ensembles are unrelated, so `newest` and the quorum mean nothing.
         listed = ", ".join(f"{path} has cluster ID {name}" for name, path in clusters.items())
         raise BackupError(f"the directories are not from the same ensemble: {listed}")
-    engine = Inspector(newest.path).try_state(newest)
+    engine = Inspector(newest.path, progress).try_state(newest)
     if engine is None:
         raise BackupError("; ".join(newest.errors))
     return engine

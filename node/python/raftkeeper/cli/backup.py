@@ -82,9 +82,16 @@ def create(
     repository, name_in_url = open_repository(location)
     name = name or name_in_url
     old = None
-    if if_absent and name:
-        old = reuse_backup(client, repository, check_name(name), path=path, work_dir=work_dir)
     with progress_bar() as progress:
+        if if_absent and name:
+            old = reuse_backup(
+                client,
+                repository,
+                check_name(name),
+                path=path,
+                work_dir=work_dir,
+                progress=progress,
+            )
         record = old or create_backup(
             client,
             repository,

@@ -109,8 +109,7 @@ def convert(
             result |= asdict(outage)
             next_step = f"{outage.as_text()}\nNothing was written."
         else:
-            progress("Writing", 0, 0)
-            identity, snapshot = write_first_member(loaded.state, to, address)
+            identity, snapshot = write_first_member(loaded.state, to, address, progress)
             result |= {"converted": True, "cluster_id": identity.cluster_id.hex()}
             result["snapshot"] = str(snapshot)
             next_step = f"Start the first member with: raftkeeper server --storage-data-dir {to}"
@@ -145,22 +144,21 @@ def export(
     check_empty(to)
     with progress_bar("Reading") as progress:
         if len(sources) > 1 or not sources[0].is_file():
-            engine, selected, positions, risk = _read_own_members(sources)
+            engine, selected, positions, risk = _read_own_members(sources, progress)
             if risk and not acknowledge_data_loss:
                 raise ConversionError(
                     f"{risk}. Stop all members, and pass the directories of a majority of the voters. If those are"
                     " lost, add --acknowledge-data-loss"
                 )
         else:
-            engine, selected, positions = read_snapshot(sources[0]).engine, sources[0], {}
+            engine, selected, positions = read_snapshot(sources[0], progress).engine, sources[0], {}
             risk = "a backup lacks every write that was committed after it"
         if engine.held:
             raise ConversionError(
                 f"{selected} holds an unfinished migration; use its source's data"
             )
-        progress("Writing", 0, 0)
         znodes, zxid = int(engine.metrics()["znode_count"]), f"0x{engine.last_zxid:x}"
-        path, maxbuffer, overflowed = write_zookeeper(engine, to)
+        path, maxbuffer, overflowed = write_zookeeper(engine, to, progress)
     warnings = [f"WARNING: {risk}"] if risk else []
     lines = [
         *describe_positions(positions, str(selected)),
@@ -192,12 +190,14 @@ def export(
     print_result(result, "\n".join(lines), as_json=as_json)
 
 
-def _read_own_members(directories: list[Path]) -> tuple[Engine, Path, dict[str, str], str]:
+def _read_own_members(
+    directories: list[Path], progress: Progress
+) -> tuple[Engine, Path, dict[str, str], str]:
     """Return the most recent state, its directory, all positions, and why writes may be missing, or ''."""
     members: list[Inspection] = []
 
     def read(directory: Path) -> tuple[Position, Inspection]:
-        members.append(found := Inspector(directory).run())
+        members.append(found := Inspector(directory, progress).run())
         if found.errors or found.diverged or found.membership is None:
             problem = "; ".join(found.errors) or found.diverged or "it contains no data"
             raise ConversionError(f"cannot export {directory}: {problem}")
@@ -206,7 +206,7 @@ def _read_own_members(directories: list[Path]) -> tuple[Engine, Path, dict[str, 
 
     selected, newest, positions = select_most_recent(directories, read)
     risk = explain_missing_quorum(newest, members)
-    return load_member(newest, members), selected, positions, risk
+    return load_member(newest, members, progress), selected, positions, risk
 
 
 def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path, Path | None]]:

@@ -61,11 +61,10 @@ def inspect(
 
     The directory is not modified. Exits with 1 if a node could not start from it.
     """
-    inspector = Inspector(directory)
     with progress_bar("Verifying files") as progress:
+        inspector = Inspector(directory, progress)
         found = inspector.run()
         if not (log or snapshot):
-            progress("Replaying the log", 0, 0)
             inspector.try_state(found)
     if log:
         _print_log(inspector, found, first, last, as_json=as_json)

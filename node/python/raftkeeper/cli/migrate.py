@@ -17,7 +17,12 @@ import typer
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup, ResultFileOption
 from raftkeeper.cli.connection import AdminFilesGroup, Credentials, parse_credentials, parse_servers
 from raftkeeper.cli.durations import duration_option
-from raftkeeper.cli.output import print_result, terminal_safe, write_result_file
+from raftkeeper.cli.output import (
+    PROGRESS_INTERVAL_S,
+    print_result,
+    terminal_safe,
+    write_result_file,
+)
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CannotReach, Server
@@ -47,9 +52,6 @@ EXIT_RESUMABLE = 3
 
 EXIT_CLIENTS_MISSING = 4
 """Exit code for a released target whose clients are not known to have arrived. The source must stay stopped."""
-
-PROGRESS_INTERVAL_S = 30.0
-"""Interval between progress lines when standard error is not a terminal."""
 
 POLL_S = 0.1
 """Interval between reads of --cutover-file. It is short because any delay lengthens the write pause."""

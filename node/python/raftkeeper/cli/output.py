@@ -4,7 +4,8 @@ import json
 import shutil
 import sys
 import textwrap
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict
 from datetime import UTC, datetime
@@ -13,10 +14,14 @@ from typing import NoReturn, TextIO
 
 import typer
 
+from raftkeeper.progress import Progress, ProgressReport
 from raftkeeper.server.node_error import EXIT_FAILED
 
 WIDTH_MAX = 100
 """Maximum width of wrapped text. Longer lines are hard to read."""
+
+PROGRESS_INTERVAL_S = 30.0
+"""Interval between progress lines when standard error is not a terminal."""
 
 
 def terminal_safe(text: str, *, multiline: bool = False, markup: bool = False) -> str:
@@ -120,20 +125,20 @@ def format_time(time_ms: int) -> str:
 
 
 @contextmanager
-def progress_bar(first_stage: str = "") -> Iterator[Callable[[str, int, int], None]]:
-    """Show a progress bar, and yield a callback that updates it with a stage, bytes done and total bytes.
+def progress_bar(first_stage: str = "") -> Iterator[Progress]:
+    """Show the progress that is reported to the yielded callback.
 
-    A total of 0 means unknown. The bar is drawn only if standard error is a terminal, and is erased
-    at the end.
+    If standard error is a terminal, it shows a bar, which is erased at the end. Otherwise it gets an occasional line.
     """
     if not sys.stderr.isatty():
-        yield lambda _stage, _done, _total: None
+        yield _progress_lines()
         return
     from rich.console import Console
-    from rich.progress import BarColumn, Progress, TaskID, TaskProgressColumn, TimeElapsedColumn
+    from rich.progress import BarColumn, TaskID, TaskProgressColumn, TimeElapsedColumn
+    from rich.progress import Progress as Bar
 
     columns = ("{task.description}", BarColumn(), TaskProgressColumn(), TimeElapsedColumn())
-    with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+    with Bar(*columns, console=Console(stderr=True), transient=True) as bar:
         current: tuple[str, TaskID] | None = None
 
         def update(stage: str, done: int, total: int) -> None:
@@ -142,8 +147,21 @@ def progress_bar(first_stage: str = "") -> Iterator[Callable[[str, int, int], No
                 if current is not None:
                     bar.remove_task(current[1])
                 current = stage, bar.add_task(stage, total=total or None)
-            bar.update(current[1], completed=done)
+            label = f"{stage} ({done:,})" if done and not total else stage
+            bar.update(current[1], description=label, completed=done, total=total or None)
 
         if first_stage:
             update(first_stage, 0, 0)
         yield update
+
+
+def _progress_lines() -> Progress:
+    printed_s = time.monotonic()
+
+    def update(stage: str, done: int, total: int) -> None:
+        nonlocal printed_s
+        if time.monotonic() - printed_s >= PROGRESS_INTERVAL_S:
+            printed_s = time.monotonic()
+            print(ProgressReport(stage, done, total).describe(), file=sys.stderr, flush=True)
+
+    return update

@@ -10,6 +10,7 @@ import typer
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption
 from raftkeeper.cli.output import format_fields, print_result, progress_bar
+from raftkeeper.progress import Progress
 from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
@@ -81,16 +82,17 @@ def recover(
         parse_recovery(f"{survivor.epoch}@{survivor.address}")
     except ValueError as error:
         raise ConfigError([f"--epoch and --address: {error}"]) from error
-    with progress_bar("Recovering"):
-        result = _recover(settings, survivor)
+    with progress_bar("Recovering") as progress:
+        result = _recover(settings, survivor, progress)
     print_result(result, format_fields(result), as_json=as_json, result_file=result_file)
 
 
-def _recover(settings: Config, survivor: Survivor) -> dict[str, Any]:
+def _recover(settings: Config, survivor: Survivor, progress: Progress) -> dict[str, Any]:
     path: Path = settings.storage.data_dir
     if not (path / LOCK).exists():
         raise RecoveryRejected(f"{path} is not a data directory: it has no lock file")
     directory = open_directory(settings, survivor.epoch)
+    directory.snapshots.progress = progress
     try:
         if not is_due(directory.identity, survivor.epoch):
             return {

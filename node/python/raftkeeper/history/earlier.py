@@ -73,9 +73,8 @@ def load_point(
 
     with work_directory(work_dir) as directory:
         state = rebuild(source, point, directory, progress, follow)
-        progress("Verifying", 0, 0)
         try:
-            client = EngineClient(read_snapshot(state.file).engine)
+            client = EngineClient(read_snapshot(state.file, progress).engine)
         except BackupError as error:
             raise HistoryError(str(error)) from error
     _check_existed(client, path, f"at {point}")

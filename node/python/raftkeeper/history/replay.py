@@ -61,8 +61,7 @@ class Replayer:
         if base.index:
             with TemporaryDirectory(dir=directory) as download:
                 file = member.files.fetch_snapshot(base, Path(download), progress)
-                progress("Loading the snapshot", 0, 0)
-                self._load(file)
+                self._load(file, progress)
         self._progress = progress
         self._indexes = range(base.index + 1, member.last_index + 1)
         self._entries = member.files.read_entries(base.index + 1, member.last_index)
@@ -94,11 +93,11 @@ class Replayer:
         for _ in self.steps(until):
             pass
 
-    def _load(self, file: Path) -> None:
+    def _load(self, file: Path, progress: Progress) -> None:
         files = ReadOnlyFiles()
         self.state.restore_begin()
         with opened(files, files.open(file)) as fd:
-            meta, chunks = read_contents(files, fd, file)
+            meta, chunks = read_contents(files, fd, file, progress)
             for chunk in chunks:
                 self._memory.add(len(chunk))
                 self.state.restore_chunk(chunk)
@@ -124,9 +123,8 @@ def rebuild(
         replayer = replay_until(member, point, directory, progress)
         state = replayer.state
         zxid, time_ms = state.zxid, state.time_ms
-        progress("Writing the state", 0, 0)
         meta = replace(replayer.meta, time_ms=time_ms)
-        file = write_snapshot(state, meta, directory / secrets.token_hex(4))
+        file = write_snapshot(state, meta, directory / secrets.token_hex(4), progress)
         follow(replayer)
         return RebuiltState(file, member.window.member_id, zxid, time_ms, member.origin)
 

@@ -147,12 +147,10 @@ def restore_data_directory(
         check_unused(target.data_dir)
         with work_directory(work_dir) as directory:
             state = rebuild(source, point, directory, progress)
-            progress("Verifying", 0, 0)
-            snapshot = read_snapshot(state.file)
+            snapshot = read_snapshot(state.file, progress)
         result = _summarize(state, snapshot.znodes, applied=not dry_run)
         if not dry_run:
-            progress("Writing the data directory", 0, 0)
-            result["cluster_id"] = create_member(target, snapshot)["cluster_id"]
+            result["cluster_id"] = create_member(target, snapshot, progress)["cluster_id"]
     except BackupError as error:
         raise HistoryError(str(error)) from error
     return {**result, "data_dir": str(target.data_dir)}
@@ -193,10 +191,11 @@ def restore_backup(
             repository.check_absent(check_name(name))
         with work_directory(work_dir) as directory:
             state = rebuild(source, point, directory, progress)
-            progress("Verifying", 0, 0)
             # Timestamp the backup with the time of the restored state, not the current time.
             # Otherwise a restore would treat this old state as the newest backup.
-            file, record = prepare_backup(state.file, path, name, taken_ms=state.time_ms)
+            file, record = prepare_backup(
+                state.file, path, name, taken_ms=state.time_ms, progress=progress
+            )
             if not dry_run:
                 repository.store(with_fields(record, member_id=state.member_id), file, progress)
     except BackupError as error:

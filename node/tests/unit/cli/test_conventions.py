@@ -178,6 +178,15 @@ def test_progress_bar_is_silent_without_terminal(capsys: pytest.CaptureFixture[s
     assert capsys.readouterr() == ("", "")
 
 
+def test_long_work_prints_progress_lines_without_terminal(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("raftkeeper.cli.output.PROGRESS_INTERVAL_S", 0)
+    with progress_bar() as progress:
+        progress("Uploading", 1, 2)
+    assert capsys.readouterr() == ("", "uploading (50%)\n")
+
+
 def test_progress_bar_is_drawn_on_terminal() -> None:
     code = (
         "from raftkeeper.cli.output import progress_bar\n"

@@ -12,6 +12,7 @@ from raftkeeper.migration.conversion.zookeeper_source import (
     ZXIDS_PER_EPOCH,
 )
 from raftkeeper.private_files import create_private
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.state.forced_recovery import begin_in, fork_state
@@ -26,7 +27,9 @@ JUTE_HEADROOM_BYTES = 1024
 """Allowance for request and response headers, added to a znode's size to compute the required jute.maxbuffer."""
 
 
-def write_first_member(state: StateImport, directory: Path, address: str) -> tuple[Identity, Path]:
+def write_first_member(
+    state: StateImport, directory: Path, address: str, progress: Progress = no_progress
+) -> tuple[Identity, Path]:
     """Durably write the state as the first member of a new ensemble, and return its identity and snapshot path.
 
     The identity is written last, so a node never starts from a partial result. `address` is the
@@ -35,13 +38,17 @@ def write_first_member(state: StateImport, directory: Path, address: str) -> tup
     identity = Identity(os.urandom(16), FIRST_MEMBER_ID, os.urandom(16))
     me = Member(identity.member_id, identity.incarnation, address)
     try:
-        begin_in(directory, state, identity, Membership.initial([me]), FIRST_TERM)
+        begin_in(
+            directory, state, identity, Membership.initial([me]), FIRST_TERM, progress=progress
+        )
     except (StorageError, EngineError) as error:
         raise ConversionError(str(error)) from error
     return identity, next((directory / SNAPSHOTS).glob("*.snap"))
 
 
-def write_zookeeper(engine: Engine, directory: Path) -> tuple[Path, int, list[str]]:
+def write_zookeeper(
+    engine: Engine, directory: Path, progress: Progress = no_progress
+) -> tuple[Path, int, list[str]]:
     """Write a ZooKeeper snapshot atomically, at the start of a new ZooKeeper epoch.
 
     Returns:
@@ -59,7 +66,8 @@ def write_zookeeper(engine: Engine, directory: Path) -> tuple[Path, int, list[st
     try:
         files.make_directory(directory)
         with create_private(unfinished) as file:
-            for chunk in snapshot:
+            for done, chunk in enumerate(snapshot):
+                progress("Writing snapshot chunks", done, 0)
                 file.write(chunk)
             file.flush()
             sync_to_disk(file.fileno())

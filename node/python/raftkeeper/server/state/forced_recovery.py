@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Protocol
 
 from raftkeeper._engine import Engine, EngineError
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server import limits
 from raftkeeper.server.clock import SystemClock
@@ -204,13 +205,20 @@ def begin_successor(
 
 
 def begin_in(
-    path: Path, state: CompleteState, identity: Identity, membership: Membership, term: int
+    path: Path,
+    state: CompleteState,
+    identity: Identity,
+    membership: Membership,
+    term: int,
+    *,
+    progress: Progress = no_progress,
 ) -> None:
     """Write `state` into the empty directory at `path` as the first snapshot of a new ensemble.
 
     This is not atomic: after a crash, the caller must start over.
     """
     directory = DataDirectory.open(path, StorageOptions(), restoring=True)
+    directory.snapshots.progress = progress
     try:
         begin_successor(directory, state, identity, membership, term)
     finally:
