@@ -16,6 +16,7 @@ import pytest
 from kazoo.client import KazooClient
 from tests.integration.migration_process import AUTH, populate, read_tree
 from tests.unit.backup.s3_server import BUCKET, run_s3_server
+from tests.unit.server.test_resource_checks import exhaust
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
@@ -34,6 +35,7 @@ from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.wire import EPHEMERAL
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.node_error import InsufficientResources
 
 
 def run(*arguments: object, code: int = 0, **variables: str) -> tuple[Any, str]:
@@ -367,6 +369,23 @@ def without_stats(tree: dict[str, Any]) -> dict[str, Any]:
 
 
 @pytest.mark.slow
+def test_backup_that_would_not_fit_starts_no_snapshot(
+    single: tuple[Node, str], tmp_path: Path
+) -> None:
+    node, endpoint = single
+    client = AdminClient(Access((endpoint,), TOKEN, timeout_s=60))
+    client.take_snapshot(endpoint)
+    with RawClient(node.port) as writer:
+        writer.handshake()
+    repository, _ = open_repository(str(tmp_path / "backups"))
+    for resource in ("memory", "disk space"):
+        with pytest.MonkeyPatch.context() as monkeypatch:
+            exhaust(resource, monkeypatch)
+            with pytest.raises(InsufficientResources, match=f"not enough {resource}"):
+                create_backup(client, repository)
+    assert client.ask(endpoint, "GET", "/v1/status")["snapshot"]["taken"] == 1
+
+
 def test_backup_does_not_retry_with_a_rejected_token(tmp_path: Path) -> None:
     reader_token = "r" * 32
     (tmp_path / "reader").write_text(reader_token)

@@ -229,6 +229,8 @@ def _memory(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
         "limit_bytes": monitor.limit.limit_bytes,
         "limit_source": monitor.limit.source,
         "used_bytes": monitor.used_bytes,
+        # The state size overstates small znodes, and the allocated memory includes the space of deleted ones.
+        "tree_bytes": min(parts.engine.state_size()),
     }
 
 

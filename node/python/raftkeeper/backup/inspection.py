@@ -17,6 +17,7 @@ from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, RaftConfig
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.resource_checks import check_memory
 from raftkeeper.server.state.recovered_state import build_core, load_state
 from raftkeeper.storage import (
     CORRUPTION_HINT,
@@ -203,7 +204,9 @@ class Inspector:
         return read_entries(self.files, index, first, last)
 
     def pieces(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """Iterate over a snapshot's decompressed chunks."""
+        """Iterate over a snapshot's decompressed chunks. Raise InsufficientResources if its tree would not fit."""
+        _, raw_bytes = self._store.measure(meta.index)
+        check_memory(raw_bytes)
         return self._store.read(meta)
 
     def _lock(self) -> None:

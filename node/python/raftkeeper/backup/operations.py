@@ -12,7 +12,7 @@ rerun.
 import os
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -30,9 +30,11 @@ from raftkeeper.diagnostics.fanout import ACCESS_DENIED, probe
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.ensemble import Status, TakenSnapshot
+from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.serving_state import Service, ServingState
 from raftkeeper.raft import Member, Membership, MembershipTooNew
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
+from raftkeeper.server.resource_checks import check_disk, check_memory, check_work_directory
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state.forced_recovery import SECRET_BYTES, begin_in
 from raftkeeper.server.state.recovered_state import load_state
@@ -41,7 +43,7 @@ from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import IDENTITY
-from raftkeeper.storage.snapshot_file import compute_sha256, read_contents
+from raftkeeper.storage.snapshot_file import compute_sha256, read_contents, read_raw_bytes
 
 _SOURCES = {state for state in ServingState if state.service > Service.NONE} | {
     ServingState.NO_QUORUM,
@@ -93,14 +95,21 @@ def create_backup(
     Raises:
         AdminError: No member provided a snapshot.
         BackupError: The snapshot stalled, is corrupt or could not be stored. No backup was added.
+        InsufficientResources: The tree does not fit in memory, or its snapshot on the disk.
     """
     if name:
         repository.check_absent(name)
     with _temporary_snapshot(work_dir) as file:
+
+        def check_room(size_bytes: int) -> None:
+            check_work_directory(file.parent, size_bytes)
+            if path == "/":  # The size of a subtree is unknown.
+                repository.check_room(size_bytes)
+
         deadline = time.monotonic() + client.access.timeout_s
         while True:
             try:
-                status = _fetch_from_any(client, file, progress)
+                status = _fetch_from_any(client, file, check_room, progress)
                 break
             except AdminError as error:
                 if error.code in ACCESS_DENIED or time.monotonic() > deadline:
@@ -197,11 +206,13 @@ def read_snapshot(file: Path, progress: Progress = no_progress) -> LoadedSnapsho
 
     Raises:
         BackupError: The file is unreadable or corrupt.
+        InsufficientResources: The tree does not fit in memory.
     """
     files = RealFiles()
     engine = empty_engine()
     try:
         with opened(files, files.open(file)) as fd:
+            check_memory(read_raw_bytes(files, fd))
             meta, chunks = read_contents(files, fd, file, progress)
             load_state(engine, chunks, progress=progress)
     except OSError as error:
@@ -228,7 +239,9 @@ def _temporary_snapshot(work_dir: Path | None) -> Iterator[Path]:
         ) from error
 
 
-def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> Status:
+def _fetch_from_any(
+    client: AdminClient, file: Path, check_room: Callable[[int], None], progress: Progress
+) -> Status:
     """Download a new snapshot from the best member that has one. Return that member's status."""
     progress("Requesting a snapshot", 0, 0)
     statuses = probe(client.access, routes.STATUS)
@@ -236,7 +249,12 @@ def _fetch_from_any(client: AdminClient, file: Path, progress: Progress) -> Stat
     ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["state"] in _SOURCES}
     for endpoint in sorted(ready, key=lambda e: _rank_as_source(ready[e])):
         try:
+            tree_bytes = ready[endpoint]["memory"]["tree_bytes"]
+            check_memory(tree_bytes)
+            if earlier := client.call(endpoint, routes.SNAPSHOTS, NoParameters())["snapshots"]:
+                check_room(min(earlier[0]["bytes"], tree_bytes))  # The tree may have shrunk.
             taken = _take_snapshot(client, endpoint, progress)
+            check_room(taken["bytes"])
             client.download(endpoint, taken["id"], file, progress)
             return ready[endpoint]
         except AdminError as error:
@@ -345,6 +363,8 @@ def restore_member(
             origin = check_origin(snapshot.meta.cluster_id.hex(), snapshot.znodes)
         return {"restored": False, **selected, **origin, "reason": "dry run"}
     with _work_directory(target.data_dir) as work:
+        # The download is kept until the member's own snapshot is written.
+        check_disk(target.data_dir, 2 * repository.size(name))
         snapshot = fetch_backup(repository, name, Path(work) / "snapshot", progress, sha256)
         check_origin(snapshot.meta.cluster_id.hex(), snapshot.znodes)
         created = create_member(target, snapshot, progress) | {"path": snapshot.meta.subtree}
@@ -425,6 +445,7 @@ def fetch_backup(
 ) -> LoadedSnapshot:
     """Download a backup to `file`, verify it against its metadata record and any `sha256`, and load it."""
     record = repository.record(name)
+    check_work_directory(file.parent, repository.size(name))
     repository.fetch(name, file, progress)
     _check_sha256(f"{repository.url}/{name}.snap", found := _sha256(file, progress), sha256)
     if record is not None and found != record.sha256:

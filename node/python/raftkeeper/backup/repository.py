@@ -26,6 +26,7 @@ from urllib.parse import unquote, urlsplit
 from raftkeeper.backup.object_store import SCHEMES, Bucket, ObjectStoreError
 from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
+from raftkeeper.server.resource_checks import check_disk
 from raftkeeper.storage.files import RealFiles, UnsupportedFileSystem, sync_to_disk
 
 SNAPSHOT, RECORD = ".snap", ".snap.json"
@@ -135,6 +136,10 @@ class Repository(Protocol):
     def _create_snapshot(self, name: str, file: Path, progress: Progress) -> bool:
         """Write a snapshot file atomically. Return False if it exists."""
 
+    def check_room(self, size_bytes: int) -> None:
+        """Raise InsufficientResources if the location is known to have no room for a backup of this size."""
+        return
+
     def check_absent(self, name: str) -> None:
         """Fail if a backup of this name exists."""
         self.record(name)  # unlike the HEAD request below, this reports why a store denies access
@@ -228,6 +233,11 @@ class DirectoryRepository(Repository):
         self._has_warned = False
         self._directory = directory
         self.url = directory.as_uri()
+
+    def check_room(self, size_bytes: int) -> None:
+        check_disk(
+            self._directory, size_bytes, "enlarge the volume, or run `raftkeeper backup prune`"
+        )
 
     def names(self) -> list[str]:
         try:

@@ -25,6 +25,8 @@ from raftkeeper.migration.conversion.report import Outage, Report, describe_posi
 from raftkeeper.migration.conversion.source import Loaded, Position, Source
 from raftkeeper.migration.conversion.targets import write_first_member, write_zookeeper
 from raftkeeper.progress import Progress
+from raftkeeper.server.memory.guard import MemoryGuard
+from raftkeeper.server.resource_checks import check_disk
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage import StorageError
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
@@ -158,6 +160,7 @@ def export(
                 f"{selected} holds an unfinished migration; use its source's data"
             )
         znodes, zxid = int(engine.metrics()["znode_count"]), f"0x{engine.last_zxid:x}"
+        check_disk(to, int(engine.metrics()["approximate_data_size"]))
         path, maxbuffer, overflowed = write_zookeeper(engine, to, progress)
     warnings = [f"WARNING: {risk}"] if risk else []
     lines = [
@@ -225,10 +228,12 @@ def _read_members(
     if len({source.server for _, source in members}) > 1:
         kinds = ", ".join(f"{directory} is {source.server}" for directory, source in members)
         raise ConversionError(f"the directories are not from the same ensemble: {kinds}")
+    memory = MemoryGuard()
     done, total = 0, sum(source.size for _, source in members)
 
     def advance(count: int) -> None:
         nonlocal done
+        memory.add(count)
         done += count
         progress("Reading", done, total)
 

@@ -1,6 +1,7 @@
 """The `data recover` command. The recovery itself is in `server.state.forced_recovery`."""
 
 import os
+from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Any
@@ -12,6 +13,7 @@ from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOpti
 from raftkeeper.cli.output import format_fields, print_result, progress_bar
 from raftkeeper.progress import Progress
 from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.resource_checks import check_disk, check_memory
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.server.settings.sources import ConfigError, flag_name, load_config
@@ -100,6 +102,10 @@ def _recover(settings: Config, survivor: Survivor, progress: Progress) -> dict[s
                 "reason": f"recovery {survivor.epoch} has already been applied; if the directory was "
                 "restored from a copy since then, use a higher epoch",
             }
+        with suppress(OSError):  # The recovery reports an unreadable snapshot.
+            file_bytes, raw_bytes = directory.snapshots.measure(directory.snapshots.newest_index())
+            check_memory(raw_bytes)
+            check_disk(path, file_bytes, "enlarge the volume, because the old data is kept")
         return _describe(recover_as_sole_member(directory, build_engine(settings), survivor))
     finally:
         directory.close()

@@ -21,6 +21,7 @@ from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models.fields import PATH_CHARACTERS_MAX
 from raftkeeper.protocol.plans import EnsembleRef
 from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.node_error import InsufficientResources
 from raftkeeper.server.scheduler import Scheduler
 
 _IDENTITY_HINT: Final = "Add an identity with the key button in the menu."
@@ -53,7 +54,9 @@ class PageError(Exception):
         self.hint = hint
 
     @classmethod
-    def from_cause(cls, error: AdminError | HistoryError | ZnodeError) -> Self:
+    def from_cause(
+        cls, error: AdminError | HistoryError | InsufficientResources | ZnodeError
+    ) -> Self:
         code = error.error if isinstance(error, ZnodeError) else getattr(error, "code", None)
         status, title, hint = _FAILURES.get(code, (502, "The request failed", ""))
         return cls(status, title, str(error), hint or getattr(error, "hint", ""))

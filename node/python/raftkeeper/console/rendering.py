@@ -23,6 +23,7 @@ from raftkeeper.protocol.paths import child_path, parent_of
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.server.clock import SystemClock
 from raftkeeper.server.logs import format_without_message, get_logger
+from raftkeeper.server.node_error import InsufficientResources
 
 log = get_logger(__name__)
 
@@ -105,7 +106,7 @@ async def show_errors(request: web.Request, handler: Handler) -> web.StreamRespo
         return await handler(request)
     except PageError as error:
         failure = error
-    except (AdminError, HistoryError, ZnodeError) as error:
+    except (AdminError, HistoryError, InsufficientResources, ZnodeError) as error:
         failure = PageError.from_cause(error)
     except web.HTTPException:
         raise

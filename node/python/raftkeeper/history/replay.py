@@ -13,16 +13,17 @@ from raftkeeper.backup.inspection import ReadOnlyFiles
 from raftkeeper.backup.subtree import write_snapshot
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED
-from raftkeeper.history.memory_guard import MemoryGuard
 from raftkeeper.history.model import HistoryError, OutsideWindow, Point, Window
 from raftkeeper.history.sources import MemberHistory, Source
 from raftkeeper.progress import Progress
 from raftkeeper.protocol.plans import EnsembleRef
 from raftkeeper.raft import EntryKind
+from raftkeeper.server.memory.guard import MemoryGuard
+from raftkeeper.server.resource_checks import check_memory
 from raftkeeper.server.state.history_bases import Base
 from raftkeeper.storage import Record, SnapshotMeta, StorageError
 from raftkeeper.storage.files import opened
-from raftkeeper.storage.snapshot_file import read_contents
+from raftkeeper.storage.snapshot_file import read_contents, read_raw_bytes
 
 T = TypeVar("T")
 
@@ -97,6 +98,7 @@ class Replayer:
         files = ReadOnlyFiles()
         self.state.restore_begin()
         with opened(files, files.open(file)) as fd:
+            check_memory(read_raw_bytes(files, fd))
             meta, chunks = read_contents(files, fd, file, progress)
             for chunk in chunks:
                 self._memory.add(len(chunk))

@@ -18,6 +18,7 @@ from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.admin_models.history import LogQuery, RetainedHistory
 from raftkeeper.protocol.plans import EnsembleRef
+from raftkeeper.server.resource_checks import check_work_directory
 from raftkeeper.server.state.history_bases import (
     Base,
     find_bases,
@@ -181,6 +182,7 @@ class _RemoteFiles:
     endpoint: str
 
     def fetch_snapshot(self, base: Base, directory: Path, progress: Progress) -> Path:
+        check_work_directory(directory, base.file_bytes)
         file = directory / "snapshot"
         self.client.download(self.endpoint, f"{base.index}-{base.term}", file, progress)
         return file

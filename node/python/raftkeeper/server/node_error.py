@@ -15,3 +15,11 @@ class NodeError(Exception):
 
 class CorruptData(NodeError):
     """The data directory is corrupt, and restarting will not help."""
+
+
+class InsufficientResources(Exception):
+    """A command lacks the memory or the disk space for a tree. The message and the hint are written for the user."""
+
+    def __init__(self, message: str, *, hint: str) -> None:
+        super().__init__(message)
+        self.hint = hint

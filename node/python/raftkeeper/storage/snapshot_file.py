@@ -179,6 +179,19 @@ def read_contents(
     return meta, chunks()
 
 
+def read_raw_bytes(files: Files, fd: int) -> int:
+    """Return a snapshot's uncompressed size, or 0 if its trailer is corrupt.
+
+    A snapshot consists of the tree's own records, so the loaded tree takes at least this much memory.
+    """
+    trailer = files.read(fd, TRAILER_BYTES, max(0, files.size(fd) - TRAILER_BYTES))
+    body, crc = trailer[: _TRAILER.size], trailer[_TRAILER.size :]
+    if crc != crc32c(body).to_bytes(4, "little"):
+        return 0
+    _, _, raw_bytes, _, _ = _TRAILER.unpack(body)
+    return int(raw_bytes)
+
+
 def compute_sha256(file: BinaryIO, progress: Progress) -> str:
     """Return the SHA-256 of a newly opened file, which identifies a download or a backup."""
     digest, size = hashlib.sha256(), os.fstat(file.fileno()).st_size

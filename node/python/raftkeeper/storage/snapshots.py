@@ -33,6 +33,7 @@ from raftkeeper.storage.snapshot_file import (
     encode_header,
     read_chunks,
     read_contents,
+    read_raw_bytes,
 )
 from raftkeeper.storage.snapshot_transfer import IncomingSnapshot, SnapshotFile
 from raftkeeper.storage.storage_errors import StorageError, corruption_error
@@ -129,6 +130,14 @@ class SnapshotStore:
         with opened(self._files, self._files.open(path)) as fd:
             _, chunks = read_contents(self._files, fd, path, self.progress)
             yield from chunks
+
+    def measure(self, index: int) -> tuple[int, int]:
+        """Return the file size and the uncompressed size of the snapshot at `index`, or zeros if there is none."""
+        for position in self._positions():
+            if position.index == index:
+                with opened(self._files, self._files.open(position.path)) as fd:
+                    return self._files.size(fd), read_raw_bytes(self._files, fd)
+        return 0, 0
 
     def begin(self, meta: SnapshotMeta) -> "SnapshotJob":
         """Start writing a snapshot. Only one may be in progress at a time.

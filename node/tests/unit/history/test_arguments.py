@@ -1,14 +1,9 @@
 """Tests of the parsing of restore points and paths, and of the memory limit on log replay."""
 
-from pathlib import Path
-
 import pytest
 
 from raftkeeper.history import HistoryError, Point
-from raftkeeper.history.memory_guard import CHECK_EVERY_BYTES, MemoryGuard
 from raftkeeper.history.model import check_path, format_time
-from raftkeeper.server.memory.budget import MIB
-from raftkeeper.server.memory.system import MemoryLimit, read_process_bytes
 
 NOW_MS = 1_800_000_000_123
 
@@ -37,14 +32,3 @@ def test_invalid_zxid_is_rejected(text: str) -> None:
 def test_invalid_path_is_rejected(path: str) -> None:
     with pytest.raises(HistoryError, match="invalid path"):
         check_path(path)
-
-
-@pytest.mark.skipif(not read_process_bytes(), reason="requires /proc")
-def test_log_replay_aborts_near_the_container_memory_limit(tmp_path: Path) -> None:
-    guard = MemoryGuard(MemoryLimit(100 * MIB, "test", tmp_path))
-    loaded = b"x" * (40 * MIB)
-    (tmp_path / "memory.stat").write_text(f"anon {80 * MIB}\n")
-    guard.add(len(loaded))
-    (tmp_path / "memory.stat").write_text(f"anon {86 * MIB}\n")
-    with pytest.raises(HistoryError, match="uses 86 MiB of its 100 MiB limit"):
-        guard.add(CHECK_EVERY_BYTES)

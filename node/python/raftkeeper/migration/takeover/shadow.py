@@ -14,6 +14,8 @@ from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.migration.conversion.source import new_state, reject_reserved
 from raftkeeper.protocol.system_paths import VIRTUAL
 from raftkeeper.protocol.wire import CLOSE_SESSION, CREATE_SESSION, format_hex
+from raftkeeper.server.memory.guard import MemoryGuard
+from raftkeeper.server.node_error import InsufficientResources
 
 TRANSACTION_HEADER: Final = struct.Struct(">qiqqi")
 """The header of a transaction: session, xid, zxid, time and operation."""
@@ -44,6 +46,7 @@ class Shadow:
         self.state.zxid = zxid
         self.state.open("zookeeper snapshot body")
         self.session_counts = SessionCounts()
+        self._memory = MemoryGuard()
 
     @property
     def zxid(self) -> int:
@@ -57,6 +60,7 @@ class Shadow:
     def feed(self, chunk: bytes) -> bytes | None:
         """Read part of the snapshot. Return the bytes that follow its end, or None if it has not ended."""
         with self._explaining("its snapshot"):
+            self._memory.add(len(chunk))
             self.state.feed(chunk)
         return self.state.rest()
 
@@ -92,6 +96,8 @@ class Shadow:
     def _explaining(self, what: str) -> Iterator[None]:
         try:
             yield
+        except InsufficientResources as error:
+            raise ShadowError(f"{error}; {error.hint}") from error
         except (EngineError, ConversionError) as error:
             advice = ""
             if "digest mismatch" in str(error):

@@ -293,6 +293,8 @@ class MemoryStatus(TypedDict):
     limit_bytes: int
     limit_source: str
     used_bytes: int
+    tree_bytes: int
+    """The memory that another process needs to load the tree."""
 
 
 class WorkStatus(TypedDict):

@@ -2,8 +2,9 @@
 
 import ctypes
 import os
+import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 
 ROOT = Path("/")
@@ -77,6 +78,22 @@ def read_limit(configured_bytes: int, limit_files: list[Path]) -> MemoryLimit:
     if configured_bytes:
         return MemoryLimit(configured_bytes, SETTING)
     return min(_read_limits(limit_files), key=lambda limit: limit.limit_bytes)
+
+
+def read_attainable(root: Path = ROOT) -> MemoryLimit:
+    """Return the size to which this process can grow, given what the other processes use now.
+
+    It includes the process's current size, because the allocator reuses the memory of a tree that was freed.
+    """
+    own_bytes, bounds = read_process_bytes(), []
+    for limit in _read_limits(find_cgroup_limit_files(root)):
+        others_bytes = max(0, read_cgroup_bytes(limit.cgroup) - own_bytes) if limit.cgroup else 0
+        bounds.append(replace(limit, limit_bytes=max(0, limit.limit_bytes - others_bytes)))
+    if available := re.search(
+        r"^MemAvailable: +(\d+) kB", _read(root / "proc/meminfo"), re.MULTILINE
+    ):
+        bounds.append(MemoryLimit(int(available[1]) * 1024 + own_bytes, "physical memory"))
+    return min(bounds, key=lambda bound: bound.limit_bytes)
 
 
 def read_process_bytes() -> int:

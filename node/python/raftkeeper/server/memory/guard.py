@@ -1,8 +1,10 @@
-"""Aborts a log replay before the container runs out of memory. A running member may be in the same container."""
+"""Aborts the loading of a tree of unknown size before the container runs out of memory.
+
+A running member may be in the same container.
+"""
 
 from typing import Final
 
-from raftkeeper.history.model import HistoryError
 from raftkeeper.server.memory.budget import MIB, RELIEF_PERCENT
 from raftkeeper.server.memory.system import (
     MemoryLimit,
@@ -11,16 +13,17 @@ from raftkeeper.server.memory.system import (
     read_limit,
     read_process_bytes,
 )
+from raftkeeper.server.node_error import InsufficientResources
 
 CHECK_EVERY_BYTES: Final = 4 * MIB
 """Number of bytes of snapshot or log data to load between memory checks."""
 
 NEGLIGIBLE_PERCENT: Final = 2
-"""A replay that uses less than this percentage of the memory limit is never aborted."""
+"""A load that uses less than this percentage of the memory limit is never aborted."""
 
 
 class MemoryGuard:
-    """Aborts a log replay when the container's memory is nearly exhausted.
+    """Aborts a log replay or a migration when the container's memory is nearly exhausted.
 
     It does nothing outside a cgroup with a memory limit.
     """
@@ -31,7 +34,7 @@ class MemoryGuard:
         self._unchecked_bytes = 0
 
     def add(self, loaded_bytes: int) -> None:
-        """Account for loaded data, and raise HistoryError if the container's memory is nearly exhausted."""
+        """Account for loaded data, and raise InsufficientResources if the container's memory is nearly exhausted."""
         self._unchecked_bytes += loaded_bytes
         cgroup, limit_bytes = self._limit.cgroup, self._limit.limit_bytes
         if cgroup is None or self._unchecked_bytes < CHECK_EVERY_BYTES:
@@ -43,8 +46,8 @@ class MemoryGuard:
         )
         is_nearly_full = used_bytes * 100 >= limit_bytes * RELIEF_PERCENT
         if is_nearly_full and own_bytes * 100 >= limit_bytes * NEGLIGIBLE_PERCENT:
-            raise HistoryError(
-                f"not enough memory to replay the log: this container uses {used_bytes // MIB} MiB of its "
-                f"{limit_bytes // MIB} MiB limit; nothing was changed",
-                hint="run the command outside the member's container, with --endpoints",
+            raise InsufficientResources(
+                f"not enough memory to load the tree: this container uses {used_bytes // MIB} MiB of its "
+                f"{limit_bytes // MIB} MiB limit",
+                hint="run the command in a container of its own, or with a higher memory limit",
             )
