@@ -1318,8 +1318,9 @@ spec:
                     type: string
                     pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
                     maxLength: 24
-                    description: How long to wait for a restarted member to become ready before the rollout
-                      is considered stalled.
+                    description: How long a restarted member may be unready without making progress before
+                      the rollout is considered stalled. Loading its data and catching up count as progress,
+                      so a large tree needs no longer deadline.
                     default: 10m
                   soakPeriod:
                     type: string

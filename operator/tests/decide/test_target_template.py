@@ -151,6 +151,17 @@ def test_joining_pod_does_not_count_against_the_progress_deadline() -> None:
     assert decide(add_member(broken, learner)).action == RejectRevision("v2")
 
 
+def test_progress_deadline_counts_from_the_last_progress() -> None:
+    node = make_node(3, work="loading the snapshot (42%)")
+    loading = change_pod(stalled(), "x-2", running=True, problem="", node=node)
+    plan = decide(change_pod(loading, "x-2", progressed_ms=NOW - 599_000))
+    assert plan.action is None
+    assert "it is loading the snapshot (42%)" in plan.message
+    assert decide(change_pod(loading, "x-2", progressed_ms=NOW - 600_000)).action == RejectRevision(
+        "v2"
+    )
+
+
 def test_progress_deadline_restarts_after_an_election() -> None:
     led = change_pod(stalled(), "x-2", running=True, problem="", node=make_node(3))
     assert decide(led).action == RejectRevision("v2")

@@ -43,7 +43,10 @@ class UpgradeSpec(ApiModel):
     min_healthy_seconds: SecondsOrDuration = 15
     """How long a restarted member must be ready and caught up before the next one is restarted."""
     progress_deadline_ms: Annotated[DurationMs, Field(alias="progressDeadline")] = 10 * MINUTE_MS
-    """How long to wait for a restarted member to become ready before the rollout is considered stalled."""
+    """How long a restarted member may be unready without making progress before the rollout is considered stalled.
+
+    Loading its data and catching up count as progress, so a large tree needs no longer deadline.
+    """
     soak_period_ms: Annotated[DurationMsOrNever, Field(alias="soakPeriod")] = 24 * 60 * MINUTE_MS
     """How long all members must stay ready on a new release before the operator raises the feature level.
 

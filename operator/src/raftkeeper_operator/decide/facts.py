@@ -129,6 +129,11 @@ class Facts:
     def pod_at(self, slot: Slot) -> Pod | None:
         return self.state.pod(slot.pod)
 
+    def work_in(self, pod_name: str) -> str:
+        """Return `Pod.work` of the named pod, or '' if it does not exist."""
+        pod = self.state.pod(pod_name)
+        return pod.work if pod is not None else ""
+
     def node_in(self, pod: str) -> NodeStatus | None:
         """Return the status of a pod's node, or None if the pod does not exist or did not respond."""
         found = self.state.pod(pod)
@@ -309,7 +314,15 @@ class Facts:
         return ensemble if ensemble is not None and ensemble.settled else None
 
     @property
+    def loading_pods(self) -> tuple[Pod, ...]:
+        """The pods that are loading their data, and still advance. An election may have to wait for them."""
+        recent_ms = self.state.now_ms - LEADERLESS_TIMEOUT_MS
+        return tuple(pod for pod in self.state.pods if pod.work and pod.progressed_ms > recent_ms)
+
+    @property
     def leaderless_too_long(self) -> bool:
+        if self.loading_pods:
+            return False
         since_ms = self.state.previous.leaderless_since_ms
         return bool(since_ms) and self.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS
 
@@ -317,7 +330,10 @@ class Facts:
     def is_waking(self) -> bool:
         """Whether the members are starting after a hibernation, and still have time to elect their first leader."""
         previous = self.state.previous
-        waited_ms = self.state.now_ms - (previous.leaderless_since_ms or self.state.now_ms)
+        since_ms = previous.leaderless_since_ms or self.state.now_ms
+        waited_ms = self.state.now_ms - max(
+            [since_ms, *(pod.progressed_ms for pod in self.state.pods)]
+        )
         return previous.was_asleep and waited_ms < self.desired.progress_deadline_ms
 
     def is_ours(self, member: Member) -> bool:

@@ -93,10 +93,10 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
     if not learner.active:
         return explain_unhealthy(facts, [learner])
     if not learner.caught_up or pod is None or pod.terminating:
+        position = f"at index {learner.match_index} of {ensemble.commit_index}"
         return wait(
             "LearnerCatchingUp",
-            f"member {learner.id} of {slot.pod} is catching up: "
-            f"at index {learner.match_index} of {ensemble.commit_index}",
+            f"member {learner.id} of {slot.pod} is catching up: {facts.work_in(slot.pod) or position}",
             f"{slot.pod} must catch up",
             target=slot.pod,
         )

@@ -94,7 +94,7 @@ def explain_unhealthy(facts: Facts, members: list[Member]) -> Plan:
     lines = []
     for member in members:
         fallback = "it is lagging or not ready" if member.active else "the leader cannot reach it"
-        why = why_unavailable(facts, member.pod) or fallback
+        why = why_unavailable(facts, member.pod) or facts.work_in(member.pod) or fallback
         lines.append(f"{member.pod} (member {member.id}): {why}")
     return wait("MemberUnhealthy", f"waiting for {'; '.join(lines)}", *lines, target=members[0].pod)
 
@@ -308,6 +308,9 @@ def explain_leaderless(facts: Facts) -> Plan | None:
         return wait(
             "QuorumLost", f"there is no leader: {'; '.join(lines)}", *lines, recheck_ms=2_000
         )
+    if loading := [f"{pod.name}: {pod.work}" for pod in facts.loading_pods]:
+        message = f"waiting for the members to load their data: {'; '.join(loading)}"
+        return wait("NoLeader", message, recheck_ms=2_000)
     if facts.leaderless_too_long:
         return wait(
             "NoLeader",

@@ -246,7 +246,7 @@ def _explain_survivor(facts: Facts, order: RecoveryOrder) -> Plan:
     return wait(
         "Recovering",
         f"recovery {order.epoch}: {order.pod} is starting the new ensemble: "
-        f"{why_unavailable(facts, order.pod) or 'loading its data'}",
+        f"{why_unavailable(facts, order.pod) or facts.work_in(order.pod) or 'loading its data'}",
         target=order.pod,
         recheck_ms=RECHECK_MS,
     )

@@ -125,10 +125,11 @@ def _replace_broken(pod: Pod, why: str) -> Plan:
 def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: str) -> Plan:
     if unsettled := _unsettled(facts, ensemble, target):
         problem = f"; it is not running: {unsettled.problem}" if unsettled.problem else ""
+        work = f"; {unsettled.work}" if unsettled.work else ""
         return wait(
             "WaitingForPod",
             f"{unsettled.name} was restarted and must be healthy for "
-            f"{facts.desired.min_healthy_ms // 1000}s before the next restart{problem}",
+            f"{facts.desired.min_healthy_ms // 1000}s before the next restart{problem}{work}",
             f"{unsettled.name} must be healthy",
             target=unsettled.name,
             recheck_ms=1_000,

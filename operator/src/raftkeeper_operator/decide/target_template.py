@@ -66,7 +66,7 @@ def record_good_revision(facts: Facts) -> Plan | None:
 
 
 def stalled_pod(facts: Facts) -> Pod | None:
-    """Return a voter's pod that runs the new revision but did not become ready within the progress deadline."""
+    """Return a voter's pod that runs the new revision but is not ready, and has stopped making progress."""
     target = target_revision(facts)
     if facts.state.revisions.good == target:
         return None
@@ -83,7 +83,10 @@ def stalled_pod(facts: Facts) -> Pod | None:
         ):
             continue
         since_ms = max(pod.created_ms, pod.unready_since_ms, pod.runnable_since_ms, led_since_ms)
-        if facts.state.now_ms - since_ms >= facts.desired.progress_deadline_ms:
+        if (
+            facts.state.now_ms - max(since_ms, pod.progressed_ms)
+            >= facts.desired.progress_deadline_ms
+        ):
             return pod
     return None
 

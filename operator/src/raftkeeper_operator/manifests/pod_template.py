@@ -51,7 +51,7 @@ from raftkeeper_operator.manifests.pod_security import (
 )
 
 TERMINATION_SECONDS: Final = 60
-"""Termination grace period. Leadership transfer takes milliseconds, but the final snapshot may take longer."""
+"""Termination grace period. It does not grow with the tree, because killing a final snapshot loses no data."""
 TEMPORARY_BYTES: Final = "64Mi"
 ZONE_VARIABLE: Final = "RAFTKEEPER__ENSEMBLE__ZONE"
 CLIENT_PORT_NAMES: Final = {CLIENT_PORT: "client", CLIENT_TLS_PORT: "client-tls"}

@@ -207,6 +207,10 @@ class NodeStatus:
     """The most recent rebalancing rounds, oldest first. None if the node's release cannot shed connections."""
     reason: str = ""
     """Why the node is not serving, or '' if it is."""
+    work: str = ""
+    """What the node is doing in order to serve, such as `loading the snapshot (42%)`, or ''."""
+    work_idle_ms: int | None = None
+    """The time since that work last advanced, or None if the node does not report it."""
     peer_errors: tuple[PeerError, ...] = ()
     """Why the node cannot connect to other members, such as a name that does not resolve."""
     recovery_epoch: int = 0

@@ -140,6 +140,7 @@ def read_status(response: Mapping[str, Any], site: Names | None = None) -> NodeS
     `site` has the local names if the ensemble has several sites.
     """
     number, text = _reader(response)
+    idle_ms = get_field(response, "progress", "idle_ms")
     return NodeStatus(
         state=str(get_field(response, "identity", "state") or "starting"),
         member_id=int(get_field(response, "identity", "member_id") or 0),
@@ -170,6 +171,8 @@ def read_status(response: Mapping[str, Any], site: Names | None = None) -> NodeS
         clients=number("clients"),
         shed_rounds=_read_shed_rounds(response.get("shed_rounds")),
         reason=text("reason"),
+        work=str(get_field(response, "progress", "work") or ""),
+        work_idle_ms=None if idle_ms is None else int(idle_ms),
         peer_errors=tuple(map(_read_peer_error, response.get("peer_errors") or ())),
         recovery_epoch=int(get_field(response, "identity", "recovery_epoch") or 0),
         config=tuple(_read_member(row, 0, site) for row in response.get("config") or []),

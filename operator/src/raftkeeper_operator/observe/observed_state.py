@@ -107,10 +107,19 @@ class Pod:
     status_error: str = ""
     """Why the node's status could not be read, or '' if it was."""
     last_crash: Crash | None = None
+    restarts: int = 0
+    """How often the main container has been restarted."""
+    progressed_ms: int = 0
+    """Time at which the node last advanced toward serving, or 0 if unknown. Deadlines count from here (ADR 42)."""
     placement: str = ""
     """Digest of the scheduling constraints that an observer's pod was created with, or '' for a voter's pod."""
     secret_mounts: frozenset[str] = frozenset()
     """The Secrets that the pod mounts, in the form of `StatefulSet.secret_mounts`."""
+
+    @property
+    def work(self) -> str:
+        """The node's progress toward serving, such as `it is loading the snapshot (42%)`, or ''."""
+        return f"it is {self.node.work}" if self.node is not None and self.node.work else ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -81,7 +81,12 @@ from raftkeeper_operator.observe.stored_state import (
 )
 from raftkeeper_operator.observe.volume_claims import Storage, is_lost, read_volume
 from raftkeeper_operator.observe.warning_events import creation_error
-from raftkeeper_operator.observe.workloads import read_pod, read_stateful_set, revision_of
+from raftkeeper_operator.observe.workloads import (
+    read_pod,
+    read_stateful_set,
+    revision_of,
+    with_progress,
+)
 
 SPEC_DEPTH_MAX = 32
 SPEC_VALUES_MAX = 20_000
@@ -151,6 +156,8 @@ class Observer:
         self._pending_upgrades = PendingUpgrades(kube, operator, clock_ms)
         self._leaders: dict[str, tuple[int, int, int]] = {}
         self._losses: dict[str, dict[str, int]] = {}
+        self._progress: dict[str, dict[str, int]] = {}
+        """The time of each pod's last progress, by the UIDs of its cluster and itself."""
 
     async def observe(self, namespace: str, name: str) -> Observation | None:
         """Observe a cluster.
@@ -243,6 +250,7 @@ class Observer:
         """Drop the state kept for a deleted cluster."""
         self._leaders.pop(uid, None)
         self._losses.pop(uid, None)
+        self._progress.pop(uid, None)
 
     def _cluster(self, body: Object) -> ClusterContext:
         meta = body["metadata"]
@@ -298,7 +306,9 @@ class Observer:
             desired=read_desired(cluster, observation.template.revision),
             deleting=is_deleting(body),
             stateful_sets=await self._stateful_sets(observation, pods),
-            pods=_pods(observation, pods, zones, kube_nodes.states()),
+            pods=self._with_progress(
+                cluster.uid, _pods(observation, pods, zones, kube_nodes.states()), now_ms
+            ),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
             budget=_budget(objects.get(BUDGETS, names.disruption_budget)),
@@ -317,6 +327,12 @@ class Observer:
             client_addresses=read_client_addresses(cluster, objects),
             imports=await read_import(self._kube, cluster, observation.working_template),
         )
+
+    def _with_progress(self, uid: str, pods: tuple[Pod, ...], now_ms: int) -> tuple[Pod, ...]:
+        known = self._progress.get(uid, {})
+        pods = tuple(with_progress(pod, known.get(pod.uid, 0), now_ms) for pod in pods)
+        self._progress[uid] = {pod.uid: pod.progressed_ms for pod in pods}
+        return pods
 
     async def _stateful_sets(
         self, observation: Observation, pods: Mapping[str, Object]

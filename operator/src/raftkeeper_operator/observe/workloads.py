@@ -1,6 +1,7 @@
 """Parsing of StatefulSets and pods."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from raftkeeper_operator.api import labels
@@ -115,6 +116,7 @@ def read_pod(
         runnable_since_ms=runnable_since_ms(body, hosts),
         problem=pod_error(body),
         last_crash=_last_crash(body),
+        restarts=int(container_status(body, NODE_CONTAINER).get("restartCount") or 0),
         node_name=node_name,
         zone=zones.get(node_name, ""),
         cordoned=hosts is not None and node_name in hosts and hosts[node_name].cordoned,
@@ -126,6 +128,18 @@ def read_pod(
 
 def _is_running(body: Mapping[str, Any]) -> bool:
     return "running" in (container_status(body, NODE_CONTAINER).get("state") or {})
+
+
+def with_progress(pod: Pod, known_ms: int, now_ms: int) -> Pod:
+    """Return the pod with the time of its last progress. `known_ms` is that time from the previous observation."""
+    idle_ms = pod.node.work_idle_ms if pod.node is not None else None
+    if idle_ms is None:
+        # One unanswered request must not make a long load look stalled.
+        return replace(pod, progressed_ms=known_ms)
+    if pod.restarts:
+        # A node that is killed during every load would otherwise advance forever.
+        return replace(pod, progressed_ms=known_ms)
+    return replace(pod, progressed_ms=now_ms - idle_ms)
 
 
 def _last_crash(body: Mapping[str, Any]) -> Crash | None:

@@ -46,9 +46,9 @@ from raftkeeper_operator.report.verdict import Evaluator, Verdict, no, unknown, 
 C, R = ConditionType, Reason
 
 LEARNER_STALLED_MS = 30 * 60_000
-"""A learner is reported as stalled once its pod is older than this.
+"""A learner is reported as stalled once it has made no progress for this long.
 
-The value is high enough to allow a large snapshot to be transferred.
+It makes none while the leader takes a snapshot for it.
 """
 OUT_OF_MEMORY_MS = 60 * 60_000
 """How long an OOM kill continues to be reported, unless the pod is replaced first."""
@@ -239,7 +239,7 @@ def _size(facts: Facts) -> Verdict:
     learners = facts.learners(ensemble)
     for learner in learners:
         pod = facts.state.pod(learner.pod)
-        since_ms = pod.created_ms if pod is not None else 0
+        since_ms = max(pod.created_ms, pod.progressed_ms) if pod is not None else 0
         if since_ms and facts.state.now_ms - since_ms >= LEARNER_STALLED_MS:
             return no(
                 C.SIZE_ALIGNED,

@@ -1,0 +1,61 @@
+"""Tests that the operator waits for a member as long as it advances (ADR 42)."""
+
+from dataclasses import replace
+
+import pytest
+from tests.decide.states import (
+    LONG_AGO,
+    NOW,
+    add_member,
+    add_pod,
+    change_node,
+    change_pod,
+    healthy_cluster,
+    leaderless,
+    make_member,
+    make_pod,
+    make_waiting,
+    want,
+)
+from tests.decide.states import decide_after_budget as decide
+
+from raftkeeper_operator.observe.members import read_status
+from raftkeeper_operator.observe.workloads import read_pod, with_progress
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
+
+WORK = "loading the snapshot (42%)"
+
+
+@pytest.mark.parametrize(
+    ("responds", "restarts", "expected_ms"), [(True, 0, 95), (False, 0, 50), (True, 1, 50)]
+)
+def test_progress_survives_a_missed_status_and_ends_with_a_restart(
+    responds: bool, restarts: int, expected_ms: int
+) -> None:
+    node = read_status({"progress": {"work": WORK, "idle_ms": 5}})
+    container = {"name": "raftkeeper", "restartCount": restarts}
+    body = {"metadata": {"name": "x-0"}, "status": {"containerStatuses": [container]}}
+    pod = read_pod(body, {}, node if responds else None)
+    assert with_progress(pod, known_ms=50, now_ms=100).progressed_ms == expected_ms
+
+
+@pytest.mark.parametrize(("was_asleep", "phase"), [(False, "Repairing"), (True, "Waking")])
+def test_quorum_is_not_lost_while_a_member_loads_its_data(was_asleep: bool, phase: str) -> None:
+    state = change_node(leaderless(healthy_cluster()), "x-0", work=WORK)
+    previous = replace(state.previous, leaderless_since_ms=LONG_AGO, was_asleep=was_asleep)
+    stalled = replace(state, previous=previous)
+    assert evaluate_cluster(stalled, decide(stalled))[0] == "QuorumLost"
+    loading = change_pod(stalled, "x-0", progressed_ms=NOW)
+    assert evaluate_cluster(loading, decide(loading))[0] == phase
+    assert WORK in decide(loading).message
+
+
+@pytest.mark.parametrize(
+    ("progressed_ms", "reason"), [(NOW, "ScalingUp"), (LONG_AGO, "LearnerStalled")]
+)
+def test_learner_is_stalled_only_without_progress(progressed_ms: int, reason: str) -> None:
+    pod = replace(make_pod("x-3", make_waiting("life-4")), progressed_ms=progressed_ms)
+    state = add_pod(want(healthy_cluster(), replicas=5), pod)
+    state = add_member(state, make_member(4, "x-3", "learner", caught_up=False))
+    _, verdicts = evaluate_cluster(state, decide(state))
+    assert [found for kind, _, found, _ in verdicts if kind == "SizeAligned"] == [reason]
