@@ -204,7 +204,8 @@ spec:
                 type: string
                 pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
                 maxLength: 24
-                description: Maximum duration of each backup, after which it is marked as failed.
+                description: How long each backup may make no progress, or wait for its pod, before it
+                  is marked as failed.
                 default: 1h
           status:
             type: object

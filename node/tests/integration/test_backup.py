@@ -386,6 +386,17 @@ def test_backup_that_would_not_fit_starts_no_snapshot(
     assert client.ask(endpoint, "GET", "/v1/status")["snapshot"]["taken"] == 1
 
 
+def test_unattended_backup_exits_if_its_file_system_hangs(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "b.snap.json")
+    result = tmp_path / "result"
+    run(
+        *("backup", "create", tmp_path / "b.snap", "--if-absent"),
+        *("--stall-timeout", "100ms", "--result-file", result),
+        code=1,
+    )
+    assert "no progress for 100 ms" in json.loads(result.read_text())["error"]
+
+
 def test_backup_does_not_retry_with_a_rejected_token(tmp_path: Path) -> None:
     reader_token = "r" * 32
     (tmp_path / "reader").write_text(reader_token)

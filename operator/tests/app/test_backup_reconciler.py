@@ -168,6 +168,29 @@ async def test_backup_finishes_even_if_a_sidecar_is_still_running(
     assert await kube.list_objects(JOBS, "default") == []
 
 
+@pytest.mark.parametrize(
+    ("state", "ready", "started", "phase"),
+    [
+        ("running", "True", "2026-01-01T00:00:00Z", "Running"),
+        ("running", "False", "2026-01-01T00:00:00Z", "Failed"),
+        ("waiting", "False", "2026-01-01T00:00:00Z", "Failed"),
+        ("waiting", "False", "2030-03-17T17:00:00Z", "Running"),  # 47 minutes ago
+    ],
+)
+async def test_only_a_running_backup_may_outlast_its_timeout(
+    api: FakeApi, kube: Kube, *, state: str, ready: str, started: str, phase: str
+) -> None:
+    pod_status = {
+        "containerStatuses": [{"name": "backup", "state": {state: {}}}],
+        "conditions": [{"type": "Ready", "status": ready}],
+    }
+    api.put(await start_job(api, kube, pod_status), status={"startTime": started})
+    for _ in range(2):
+        await reconcile_backups(kube, observation())
+    assert (await status(kube))["phase"] == phase
+    assert bool(await kube.list_objects(JOBS, "default")) == (phase == "Running")
+
+
 async def test_status_shows_the_last_error_while_the_job_retries(api: FakeApi, kube: Kube) -> None:
     ended = {"exitCode": 1, "message": '{"error": "access denied"}'}
     containers = [{"name": "backup", "state": {"terminated": ended}}]

@@ -21,6 +21,7 @@ from raftkeeper.cli.durations import duration_option
 from raftkeeper.cli.ensemble import Admin, SnapshotAdmin
 from raftkeeper.cli.output import format_table, print_result, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
+from raftkeeper.cli.watchdog import exit_on_stall
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import probe
 from raftkeeper.protocol import admin_routes as routes
@@ -67,6 +68,15 @@ def create(
     work_dir: Annotated[
         Path | None, typer.Option(help="Directory for the temporary copy of the snapshot.")
     ] = None,
+    stall_timeout_s: Annotated[
+        float,
+        duration_option(
+            "--stall-timeout",
+            min_s=0,
+            hidden=True,
+            help="Exit if any stage, even a local one, makes no progress for this long.",
+        ),
+    ] = 0.0,
     as_json: JsonOption = False,
     result_file: ResultFileOption = None,
     client: SnapshotAdmin,
@@ -74,15 +84,16 @@ def create(
     """Take a snapshot of the ensemble, verify it and store it.
 
     The command waits as long as the snapshot advances: --timeout limits only the time without progress.
+    It needs memory for the whole tree, and room for the compressed snapshot in --work-dir.
 
     Object store credentials come from the provider's environment variables (AWS_*, GOOGLE_*,
     AZURE_*), web identity or instance metadata. For an S3-compatible server, set AWS_ENDPOINT_URL
     and, for a private CA, AWS_CA_BUNDLE.
     """
-    repository, name_in_url = open_repository(location)
-    name = name or name_in_url
-    old = None
-    with progress_bar() as progress:
+    with progress_bar() as bar, exit_on_stall(bar, stall_timeout_s, result_file) as progress:
+        repository, name_in_url = open_repository(location)
+        name = name or name_in_url
+        old = None
         if if_absent and name:
             old = reuse_backup(
                 client,

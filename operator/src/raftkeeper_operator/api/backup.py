@@ -123,7 +123,7 @@ class BackupSpec(ApiModel):
     """Name of the RaftKeeperCluster to back up, in the same namespace."""
     destination: BackupDestination
     timeout_ms: Annotated[DurationMs, Field(alias="timeout")] = 60 * MINUTE_MS
-    """Maximum duration of the backup, after which it is marked as failed."""
+    """How long the backup may make no progress, or wait for its pod, before it is marked as failed."""
 
 
 class BackupStatus(ApiModel):
@@ -185,7 +185,7 @@ class BackupScheduleSpec(ApiModel):
     destination: BackupDestination
     retention: BackupRetention = BackupRetention()
     timeout_ms: Annotated[DurationMs, Field(alias="timeout")] = 60 * MINUTE_MS
-    """Maximum duration of each backup, after which it is marked as failed."""
+    """How long each backup may make no progress, or wait for its pod, before it is marked as failed."""
 
 
 class BackupScheduleStatus(ApiModel):

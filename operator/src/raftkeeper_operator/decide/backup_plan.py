@@ -5,10 +5,11 @@ Every action is idempotent.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, TypeAlias
 
+from raftkeeper_operator.api.scalars import format_duration
 from raftkeeper_operator.decide.cron import InvalidSchedule, parse_schedule
 from raftkeeper_operator.observe.fields import parse_json_object
 from raftkeeper_operator.observe.observed_backups import (
@@ -73,7 +74,7 @@ class DeleteBackup:
 
 @dataclass(frozen=True, slots=True)
 class DeleteJob:
-    """Delete the Job of a finished backup whose pod is kept running by a sidecar. This frees the pod's volume."""
+    """Delete the Job of a finished backup that timed out, or that a sidecar keeps running. This frees its volume."""
 
     job: str
     uid: str
@@ -106,7 +107,7 @@ def next_due_ms(schedule: ObservedSchedule, now_ms: int) -> int:
 
 def _finish(observed: ObservedBackups) -> Iterator[BackupAction]:
     for backup in observed.backups:
-        if backup.ended and backup.job is not None and backup.job.held_by_sidecar:
+        if backup.ended and backup.job and (backup.job.held_by_sidecar or not backup.job.done):
             yield DeleteJob(backup.job.name, backup.job.uid)
         if backup.phase != "Running":
             continue
@@ -115,14 +116,23 @@ def _finish(observed: ObservedBackups) -> Iterator[BackupAction]:
             yield FinishBackup(backup.name, backup.uid, None, message)
         elif backup.job.done:
             yield _outcome(backup, backup.job)
+        elif _is_overdue(backup.job, observed.now_ms - backup.spec.timeout_ms):
+            failure = (
+                f"no pod is running after the timeout of {format_duration(backup.spec.timeout_ms)}"
+            )
+            yield _outcome(backup, replace(backup.job, failure=failure))
+
+
+def _is_overdue(job: ObservedJob, cutoff_ms: int) -> bool:
+    """Return whether a Job that started by `cutoff_ms` has no running pod. A running one detects its own stalls."""
+    return not job.running and 0 < job.started_ms <= cutoff_ms
 
 
 def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
     result = parse_json_object(job.termination_message)
     if job.succeeded and "sha256" in result:
         return FinishBackup(backup.name, backup.uid, result)
-    # If the Job exceeded its deadline, Kubernetes has deleted the pod and its termination message. In that case,
-    # use the last message recorded in the backup's status.
+    # If the pod and its termination message are gone, use the last message recorded in the backup's status.
     cause = result.get("error") or job.problem or job.termination_message or backup.message
     message = "; ".join(str(part) for part in (cause, job.failure) if part)
     return FinishBackup(

@@ -78,12 +78,15 @@ def build_backup_job(
     place = cluster.names.site_domain or cluster.namespace
     origin = hashlib.sha256(f"{place}/{backup}/{cluster_id}".encode()).hexdigest()
     name = f"{backup[:FILE_PREFIX_MAX]}-{origin[:12]}"
+    # The Job has no deadline. The command limits its own stalls, and `decide_backups` a pod that does not run.
+    arguments = _arguments(cluster, storage.address, name, pods)
+    arguments += ["--stall-timeout", f"{max(1, spec.timeout_ms // 1_000)}s"]
     return _job(
         cluster,
         (backup, uid, job_name(backup)),
-        max(1, spec.timeout_ms // 1_000),
+        None,
         JOB_TTL_S,
-        _pod(cluster, template, backup, _arguments(cluster, storage.address, name, pods), storage),
+        _pod(cluster, template, backup, arguments, storage),
     )
 
 
@@ -112,7 +115,7 @@ def build_removal_job(
 def _job(
     cluster: ClusterContext,
     identity: tuple[str, str, str],
-    timeout_s: int,
+    timeout_s: int | None,
     ttl_s: int,
     pod: Object,
 ) -> Object:
@@ -128,7 +131,7 @@ def _job(
         },
         "spec": {
             "backoffLimit": RETRIES_MAX,
-            "activeDeadlineSeconds": timeout_s,
+            **({"activeDeadlineSeconds": timeout_s} if timeout_s else {}),
             "ttlSecondsAfterFinished": ttl_s,
             "template": pod,
         },

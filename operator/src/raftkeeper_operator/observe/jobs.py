@@ -14,6 +14,7 @@ from raftkeeper_operator.observe.fields import (
     condition,
     get_field,
     is_deleting,
+    milliseconds,
     name_of,
     uid_of,
 )
@@ -56,6 +57,8 @@ async def evaluate_job(kube: Kube, job: Object, pods: list[Object], container: s
         problem="" if succeeded else await _problem(kube, job, pods, container),
         held_by_sidecar=held,
         failure=str(ended.get("message") or "") if not succeeded else "",
+        started_ms=milliseconds(get_field(job, "status", "startTime")),
+        running=any(_is_running(pod, container) for pod in pods),
     )
 
 
@@ -69,6 +72,12 @@ def terminal_condition(job: Object) -> Mapping[str, Any]:
 
 def _exit_of(pod: Object, container: str) -> Mapping[str, Any]:
     return get_field(container_status(pod, container), "state", "terminated") or {}
+
+
+def _is_running(pod: Object, container: str) -> bool:
+    # When its Kubernetes node fails, a pod keeps its container's last state, but becomes unready.
+    state = container_status(pod, container).get("state") or {}
+    return "running" in state and condition(pod, "Ready").get("status") != "False"
 
 
 def _is_held_by_sidecar(pod: Object, container: str) -> bool:

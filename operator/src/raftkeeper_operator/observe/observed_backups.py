@@ -24,6 +24,10 @@ class ObservedJob:
     """Whether the main container has exited while another container keeps the pod running."""
     failure: str = ""
     """Why Kubernetes marked the Job as failed, such as an exceeded deadline. Empty if it has not failed."""
+    started_ms: int = 0
+    """Time at which Kubernetes began to process the Job, or 0 if it has not."""
+    running: bool = False
+    """Whether the main container is running in a pod that Kubernetes is in contact with."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,6 @@ metadata:
     blockOwnerDeletion: true
 spec:
   backoffLimit: 2
-  activeDeadlineSeconds: 3600
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
@@ -96,6 +95,8 @@ spec:
         - --if-absent
         - --result-file
         - /dev/termination-log
+        - --stall-timeout
+        - 3600s
         env: []
         volumeMounts:
         - name: admin
