@@ -20,7 +20,7 @@ from tests.decide.states import (
 from tests.decide.states import decide_after_budget as decide
 
 from raftkeeper_operator.observe.members import read_status
-from raftkeeper_operator.observe.workloads import read_pod, with_progress
+from raftkeeper_operator.observe.workloads import read_pod, with_progress_time
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 
 WORK = "loading the snapshot (42%)"
@@ -36,7 +36,7 @@ def test_progress_survives_a_missed_status_and_ends_with_a_restart(
     container = {"name": "raftkeeper", "restartCount": restarts}
     body = {"metadata": {"name": "x-0"}, "status": {"containerStatuses": [container]}}
     pod = read_pod(body, {}, node if responds else None)
-    assert with_progress(pod, known_ms=50, now_ms=100).progressed_ms == expected_ms
+    assert with_progress_time(pod, known_ms=50, now_ms=100).progressed_ms == expected_ms
 
 
 @pytest.mark.parametrize(("was_asleep", "phase"), [(False, "Repairing"), (True, "Waking")])

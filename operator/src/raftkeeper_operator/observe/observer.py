@@ -85,7 +85,7 @@ from raftkeeper_operator.observe.workloads import (
     read_pod,
     read_stateful_set,
     revision_of,
-    with_progress,
+    with_progress_time,
 )
 
 SPEC_DEPTH_MAX = 32
@@ -330,7 +330,7 @@ class Observer:
 
     def _with_progress(self, uid: str, pods: tuple[Pod, ...], now_ms: int) -> tuple[Pod, ...]:
         known = self._progress.get(uid, {})
-        pods = tuple(with_progress(pod, known.get(pod.uid, 0), now_ms) for pod in pods)
+        pods = tuple(with_progress_time(pod, known.get(pod.uid, 0), now_ms) for pod in pods)
         self._progress[uid] = {pod.uid: pod.progressed_ms for pod in pods}
         return pods
 

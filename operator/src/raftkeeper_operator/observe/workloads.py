@@ -130,7 +130,7 @@ def _is_running(body: Mapping[str, Any]) -> bool:
     return "running" in (container_status(body, NODE_CONTAINER).get("state") or {})
 
 
-def with_progress(pod: Pod, known_ms: int, now_ms: int) -> Pod:
+def with_progress_time(pod: Pod, known_ms: int, now_ms: int) -> Pod:
     """Return the pod with the time of its last progress. `known_ms` is that time from the previous observation."""
     idle_ms = pod.node.work_idle_ms if pod.node is not None else None
     if idle_ms is None:
