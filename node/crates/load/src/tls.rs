@@ -7,7 +7,7 @@ use rustls::client::Resumption;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore};
+use rustls::{ClientConfig, ClientConnection, NamedGroup, RootCertStore};
 
 pub struct Tls(Arc<ClientConfig>);
 
@@ -24,7 +24,11 @@ impl Tls {
         if roots.is_empty() {
             return Err("the CA file contains no valid certificate".into());
         }
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        // Prefer X25519, as the Java client does. The provider prefers P-384, which would make a handshake cost both
+        // sides several times as much.
+        let mut provider = ring::default_provider();
+        provider.kx_groups.sort_by_key(|group| group.name() != NamedGroup::X25519);
+        let builder = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
             .with_root_certificates(roots);
