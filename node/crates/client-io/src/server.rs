@@ -98,9 +98,9 @@ impl Common {
         self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts a server-side TLS session with the current certificate.
-    pub fn accept_tls(&self) -> Option<ServerConnection> {
-        self.tls.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.accept().ok()
+    /// Starts a server-side TLS session with the current certificate. `hello` is the unread input of the socket.
+    pub fn accept_tls(&self, hello: &[u8]) -> Option<ServerConnection> {
+        self.tls.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.accept(hello).ok()
     }
 
     /// Sends a notice to the event loop.

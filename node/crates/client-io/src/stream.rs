@@ -96,6 +96,12 @@ impl Stream {
         self.tls = Some(Box::new(session));
     }
 
+    /// Returns the start of the unread input without consuming it. Returns nothing if the socket has failed.
+    pub fn peek<'a>(&self, scratch: &'a mut [u8]) -> &'a [u8] {
+        let count = self.socket.peek(scratch).unwrap_or(0);
+        &scratch[..count]
+    }
+
     /// Peeks at the socket and returns whether the first TLS record is still incomplete. `scratch` must be large
     /// enough for a TLS record.
     ///

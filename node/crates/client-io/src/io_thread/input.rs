@@ -120,14 +120,14 @@ impl IoThread {
         let Some(&socket) = self.by_ticket.get(&ticket) else {
             return self.handshakes.release(ticket);
         };
-        match (self.sockets[socket as usize].as_deref_mut(), self.common.accept_tls()) {
-            (Some(connection), Some(session)) => {
-                connection.stream.start_tls(session);
-                (connection.stage, connection.since_us) = (Stage::Handshake, self.now_us);
-                self.read_again(socket);
-            }
-            _ => self.remove(socket, "cannot start a TLS session".into()),
-        }
+        let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
+        let hello = connection.stream.peek(&mut self.encrypted);
+        let Some(session) = self.common.accept_tls(hello) else {
+            return self.remove(socket, "cannot start a TLS session".into());
+        };
+        connection.stream.start_tls(session);
+        (connection.stage, connection.since_us) = (Stage::Handshake, self.now_us);
+        self.read_again(socket);
     }
 
     fn check_handshake(&mut self, socket: u32) {

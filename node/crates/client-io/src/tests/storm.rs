@@ -9,9 +9,11 @@ use std::time::{Duration, Instant};
 
 use mio::Poll;
 use raftkeeper_engine::front::Value;
-use rustls::ClientConnection;
+use rustls::NamedGroup::{X25519, secp256r1, secp384r1};
 use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore};
 
+use super::certificates::provider;
 use super::churn::{NAME, certificate, trust};
 use super::node::{listen, serving_engine, settings, wait_until};
 use super::openssl::TestCertificate;
@@ -31,6 +33,7 @@ struct Member {
     key: LoopKey,
     address: SocketAddr,
     tls_address: SocketAddr,
+    authority: TestCertificate,
     hello: Vec<u8>,
 }
 
@@ -50,7 +53,7 @@ impl Member {
         let mut keys = engine.add_threads(vec![waker_for(&poll)?], Box::new(|| ()));
         let thread =
             IoThread::new(Arc::new(common), Arc::new(engine), keys.remove(0), poll, acceptor);
-        Ok(Self { thread, key, address, tls_address, hello })
+        Ok(Self { thread, key, address, tls_address, authority, hello })
     }
 
     fn turn(&mut self) {
@@ -128,6 +131,31 @@ fn socket_costs_no_signature_if_the_event_of_its_close_is_still_waiting() -> Out
     crowd[0].shutdown(Shutdown::Write)?;
     assert_eq!(member.serve(&crowd, 0), []);
     assert_eq!(wait_until(|| crowd[0].peek(&mut [0]).ok()), Some(0));
+    Ok(())
+}
+
+#[test]
+fn handshake_uses_the_group_that_the_client_prefers_and_needs_no_second_hello() -> Outcome {
+    let mut member = Member::new()?;
+    let mut roots = RootCertStore::empty();
+    roots.add(member.authority.read())?;
+    for preferred in [X25519, secp256r1, secp384r1] {
+        let mut provider = provider();
+        provider.kx_groups.sort_by_key(|group| group.name() != preferred);
+        let config = ClientConfig::builder_with_provider(Arc::new(provider))
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots.clone())
+            .with_no_client_auth();
+        let mut client = ClientConnection::new(Arc::new(config), ServerName::try_from(NAME)?)?;
+        let mut socket = open(member.tls_address)?;
+        socket.set_nonblocking(true)?;
+        wait_until(|| {
+            member.turn();
+            client.complete_io(&mut socket).ok().filter(|_| !client.is_handshaking())
+        });
+        let group = client.negotiated_key_exchange_group().ok_or("no key exchange")?;
+        assert_eq!((group.name(), client.handshake_kind()), (preferred, Some(HandshakeKind::Full)));
+    }
     Ok(())
 }
 
