@@ -21,11 +21,13 @@
 //!
 //! The availability deadline disconnects the clients of an isolated member while they still have time to reconnect to
 //! another member. A member that was paused or short of CPU time has had no chance to get a grant, so that time does
-//! not count. Only `check_leases` learns of it, and so input and output do not enforce this deadline.
+//! not count. Only `check_leases` learns of it, and so input and output do not enforce this deadline. It does not
+//! apply to ClickHouse, which never resumes a session (`abandoned.rs`).
 
 use std::collections::BTreeSet;
 
 use super::Sessions;
+use super::abandoned::Resumption;
 use crate::front::config::Config;
 use crate::front::connection::{Connection, Connections, State};
 use crate::front::limits::{LEASE_MARGIN_PARTS, UNRENEWED_PARTS, UNRENEWED_US_MAX};
@@ -103,8 +105,12 @@ impl MemberLease {
     }
 
     /// Returns the availability deadline, or the member deadline if that is earlier.
-    fn availability_deadline_us(&self, timeout_ms: i32) -> i64 {
-        let wait_us = self.timing.patience_us(timeout_ms) + self.stalled_us;
+    fn availability_deadline_us(&self, connection: &Connection) -> i64 {
+        if connection.resumption == Resumption::Never {
+            // This client needs no time to move its session, because any disconnect ends it.
+            return self.member_deadline_us();
+        }
+        let wait_us = self.timing.patience_us(connection.timeout_ms) + self.stalled_us;
         self.after_renewal_us(wait_us).min(self.member_deadline_us())
     }
 
@@ -231,7 +237,7 @@ impl Sessions {
         if !self.lease.required || matches!(connection.state, State::Handshake | State::Closed) {
             return LeaseCheck::Valid;
         }
-        let available_us = self.lease.availability_deadline_us(connection.timeout_ms);
+        let available_us = self.lease.availability_deadline_us(connection);
         let mut deadline_us = self.lease.safety_deadline_us(connection).map_or_else(
             || self.admission_deadline_us(config),
             |safe_us| safe_us.min(available_us),

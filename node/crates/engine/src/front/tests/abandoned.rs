@@ -3,11 +3,11 @@
 use super::clickhouse::{wide_handshake, widen};
 use super::*;
 
-fn features() -> Vec<u8> {
+pub(super) fn features() -> Vec<u8> {
     get(1, "/keeper/feature_flags")
 }
 
-fn filtered_list() -> Vec<u8> {
+pub(super) fn filtered_list() -> Vec<u8> {
     request(2, ops::FILTERED_LIST, &[text("/"), vec![0, 0]].concat())
 }
 

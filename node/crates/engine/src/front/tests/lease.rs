@@ -1,5 +1,6 @@
 //! Tests for session leases: a member must stop responding to a session before the leader can expire it.
 
+use super::abandoned::{features, filtered_list};
 use super::forwarding::copy_state;
 use super::touches::Pair;
 use super::*;
@@ -258,6 +259,17 @@ fn isolated_member_keeps_a_session_for_the_tolerance_if_that_leaves_it_time_to_m
         let timing = LeaseTiming { tolerance_us, ..USUAL };
         let (_, mut follower, _) = renewed(timeout_ms, timing);
         assert_eq!(wait_for_release_ms(&mut follower, timing), expected_ms, "{timeout_ms} ms");
+    }
+}
+
+#[test]
+fn clickhouse_is_kept_for_as_long_as_safety_and_the_tolerance_allow() {
+    for (tolerance_us, expected_ms) in [(10_000_000, 9_800), (6_000_000, 6_000)] {
+        let timing = LeaseTiming { tolerance_us, ..USUAL };
+        let (_, mut follower, client) = renewed(10_000, timing);
+        follower.now_us += 100_000;
+        follower.feed(client.conn, &[features(), filtered_list()].concat());
+        assert_eq!(100 + wait_for_release_ms(&mut follower, timing), expected_ms);
     }
 }
 
