@@ -237,7 +237,7 @@ def test_every_surface_agrees_with_the_clients(
         "/metrics": (float(serves), [state]),
         "/v1/status": (is_ready, state, True),
         "/v1/summary": (serves, state, True),
-        "raftkeeper status": serves,
+        "raftkeeper status": (serves, state if serves else None),
     }
     with stage(tmp_path) as node:
         wait_for_state(node, state)
@@ -315,7 +315,10 @@ def observe(node: Node, reason: str, *, patient: bool) -> dict[str, object]:
         "/metrics": (node.metric("raftkeeper_serving"), states),
         "/v1/status": (status["ready"], status["state"], reason in status["reason"]),
         "/v1/summary": (summary["serving"], summary["state"], reason in summary["reason"]),
-        "raftkeeper status": assess_reports(reports[:1]).health is not Health.UNAVAILABLE,
+        "raftkeeper status": (
+            assess_reports(reports[:1]).health is not Health.UNAVAILABLE,
+            next((one.state for one in reports[:1] if one.state and one.state.is_serving), None),
+        ),
         "client": opens_session(node, read_only=False, patient=patient),
         "read-only client": opens_session(node, read_only=True, patient=patient),
     }

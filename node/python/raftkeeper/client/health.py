@@ -265,9 +265,13 @@ def _read_details(report: MemberReport, details: str) -> None:
         int(peer) for peer, spec, _ in members if spec.endswith(":observer")
     )
     with suppress(ValueError):  # a later release may report a state that is unknown here
-        if report.state is None and (match := _STATE.search(details)):
+        match = _STATE.search(details)
+        if match and report.state is None:
             report.error += f": {match[2]}" if match[2] else ""
             report.role = report.state = ServingState(match[1])
+        elif match and report.state is ServingState.SERVING and ServingState(match[1]).is_serving:
+            # `mntr` shows only that the member accepts sessions. It may do so despite a fault.
+            report.state = ServingState(match[1])
     with suppress(ValueError, TypeError):
         if match := _PROBLEMS.search(details):
             report.problems = tuple(
