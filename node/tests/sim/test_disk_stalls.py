@@ -100,6 +100,16 @@ def test_member_whose_memory_is_exhausted_hands_over(role: str) -> None:
     assert (core.last_index, stall.is_connected) == (last_index, False)
 
 
+def test_stalled_leader_is_unhealthy_even_if_nothing_commits() -> None:
+    stall = Stall("leader", seconds=3)
+    stalled, healthy = stall.world.followers()
+    GrayFaults(stall.world).hang_log(stalled, 3 * SECOND_US)
+    stall.world.wait(2)
+    assert not stall.driver.storage_health.disk_fault
+    members = stall.driver.members()
+    assert [one.id for one in members if not standing_of(one).fault] == [healthy.member]
+
+
 def test_everything_that_was_applied_fits_in_the_log_of_a_full_disk() -> None:
     """Otherwise no snapshot could finish, and only a snapshot frees space."""
     stall = Stall("follower", seconds=12, value_bytes=1_900)

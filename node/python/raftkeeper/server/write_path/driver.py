@@ -266,14 +266,15 @@ class Driver:
             self.core,
             self.links,
             self.settings.tick_s,
-            self.why_ineligible(),
+            # A follower's hung write shows in its acknowledgements, but the leader's does not.
+            self.why_ineligible(self.storage_health.hung_write),
             self.peering.voter_links.reported,
             restart_blockers=self.peering.restart_check.blockers(),
         )
 
-    def why_ineligible(self, not_serving: str = "") -> str:
+    def why_ineligible(self, known_fault: str) -> str:
         """Return why this member should not become the leader, or ''. A stop verdict judges its health by this."""
-        fault = not_serving or self.storage_health.disk_fault
+        fault = known_fault or self.storage_health.disk_fault
         return self.leader_placement.report(fault, draining=self.draining)
 
     def propose_collection(self) -> bool:

@@ -1,6 +1,7 @@
 """Detects when the log stops making progress, and whether the fault lies with this member or with all of them.
 
     condition      meaning                                          effect
+    hung_write     a write takes 1 s                                stop verdicts fail
     disk_fault     a committed entry is not on this disk for 1 s    readiness and stop verdicts fail
     why_not_lead   a write hangs while other members commit         leadership is transferred
     stalled        an entry stays unapplied                         readiness fails
@@ -98,6 +99,11 @@ class StorageHealth:
         return self.behind or (STALLED_DISK if self._lag_samples >= self._stall_samples else "")
 
     @property
+    def hung_write(self) -> str:
+        """The disk's fault if a write is late, even though no quorum commits without it. Otherwise ''."""
+        return STALLED_DISK if self._write_samples >= self._late_samples else ""
+
+    @property
     def why_restart(self) -> str:
         """Why this process should be restarted, or '' if it is healthy or a restart would not help."""
         is_dead = self._write_samples >= self._dead_samples
@@ -140,15 +146,18 @@ class StorageHealth:
         """For how many samples the oldest committed entry that is not on this disk has been committed."""
         return max(0, len(self._unpersisted) - 1)
 
+    @property
+    def _late_samples(self) -> int:
+        """After how many samples the disk is late. If all are slow, the last trails the quorum by about one write."""
+        patience = max(self._fault_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
+        return min(patience, self._stall_samples)
+
     def _check_disk(self, core: LogPositions) -> None:
         # Not the leader's commit index: the disk is not to blame for entries that have not arrived.
         self._unpersisted.append(core.commit_index)
         while self._unpersisted and self._unpersisted[0] <= core.persisted_index:
             self._unpersisted.popleft()
-        # If all disks are slow, the last of them trails the quorum by about one write.
-        patience = max(self._fault_samples, limits.DISK_STALL_FACTOR * self._previous_write_samples)
-        is_stalled = self._lag_samples >= min(patience, self._stall_samples)
-        self.disk_fault = STALLED_DISK if is_stalled else ""
+        self.disk_fault = STALLED_DISK if self._lag_samples >= self._late_samples else ""
 
     def _check_progress(self, core: LogPositions) -> None:
         applied, was_reported = core.applied_index, self.reported
