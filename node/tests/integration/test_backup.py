@@ -1,5 +1,6 @@
 """Tests for creating and restoring backups with real nodes."""
 
+import errno
 import json
 import os
 import shutil
@@ -369,6 +370,19 @@ def without_stats(tree: dict[str, Any]) -> dict[str, Any]:
 
 
 @pytest.mark.slow
+def test_backup_does_not_retry_if_its_own_disk_fills(
+    single: tuple[Node, str], tmp_path: Path
+) -> None:
+    def fail_during_the_download(stage: str, _done: int, _total: int) -> None:
+        if stage == "Downloading the snapshot":
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    client = AdminClient(Access((single[1],), TOKEN, timeout_s=60))
+    repository, _ = open_repository(str(tmp_path / "backups"))
+    with pytest.raises(BackupError, match=r"No space left.*--work-dir"):
+        create_backup(client, repository, progress=fail_during_the_download)
+
+
 def test_backup_that_would_not_fit_starts_no_snapshot(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:

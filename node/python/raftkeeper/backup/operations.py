@@ -9,6 +9,7 @@ the identity file last. A node therefore never starts from a partial restore, an
 rerun.
 """
 
+import errno
 import os
 import shutil
 import time
@@ -51,6 +52,9 @@ _SOURCES = {state for state in ServingState if state.service > Service.NONE} | {
     ServingState.DISK_STALLED,
 }
 """The states in which a member's data can be backed up. A backup must remain possible without a quorum."""
+
+_DISK_ERRORS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EROFS})
+"""The errors of a download that cannot come from its socket."""
 
 RETRY_S = 0.5
 """Delay before retrying when no member could provide a snapshot."""
@@ -260,6 +264,11 @@ def _fetch_from_any(
         except AdminError as error:
             if error.code in ACCESS_DENIED:
                 raise  # A reader's token may ask for the status, but not for a snapshot.
+            if isinstance(cause := error.__cause__, OSError) and cause.errno in _DISK_ERRORS:
+                # The fault is on this host, so another member's snapshot would be wasted too.
+                raise BackupError(
+                    f"cannot write to {file.parent}: {cause.strerror}; choose another directory with --work-dir"
+                ) from error
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
     reasons += [f"{e} is not ready" for e in statuses if e not in {*problems, *ready}]
