@@ -1,5 +1,7 @@
 """Tests of the memory and disk checks that precede long commands."""
 
+import gc
+import mmap
 import os
 import shutil
 from pathlib import Path
@@ -79,10 +81,14 @@ def test_memory_of_other_processes_is_not_attainable(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(not read_process_bytes(), reason="requires /proc")
 def test_log_replay_aborts_near_the_container_memory_limit(tmp_path: Path) -> None:
+    gc.collect()  # Garbage that is freed later would hide the growth.
     guard = MemoryGuard(MemoryLimit(100 * MIB, "test", tmp_path))
-    loaded = b"x" * (40 * MIB)
-    (tmp_path / "memory.stat").write_text(f"anon {80 * MIB}\n")
-    guard.add(len(loaded))
-    (tmp_path / "memory.stat").write_text(f"anon {86 * MIB}\n")
-    with pytest.raises(InsufficientResources, match="uses 86 MiB of its 100 MiB limit"):
-        guard.add(CHECK_EVERY_BYTES)
+    # Map new pages, because the allocator could reuse resident ones that earlier tests have freed.
+    with mmap.mmap(-1, 40 * MIB, mmap.MAP_PRIVATE) as loaded:
+        for offset in range(0, len(loaded), mmap.PAGESIZE):
+            loaded[offset] = 1
+        (tmp_path / "memory.stat").write_text(f"anon {80 * MIB}\n")
+        guard.add(len(loaded))
+        (tmp_path / "memory.stat").write_text(f"anon {86 * MIB}\n")
+        with pytest.raises(InsufficientResources, match="uses 86 MiB of its 100 MiB limit"):
+            guard.add(CHECK_EVERY_BYTES)
