@@ -28,6 +28,7 @@ from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.server.resource_checks import check_disk
 from raftkeeper.storage.files import RealFiles, UnsupportedFileSystem, sync_to_disk
+from raftkeeper.writeback import write_paced
 
 SNAPSHOT, RECORD = ".snap", ".snap.json"
 
@@ -399,7 +400,7 @@ def _copy(source: BinaryIO, target: BinaryIO, progress: Progress) -> None:
     size = source.seek(0, io.SEEK_END)
     source.seek(0)
     while data := source.read(COPY_BUFFER_BYTES):
-        target.write(data)
+        write_paced(target, data)
         progress("Copying", source.tell(), size)
 
 

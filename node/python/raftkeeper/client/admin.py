@@ -22,6 +22,7 @@ from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import ADMIN_PORT, split_address
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import Route
+from raftkeeper.writeback import write_paced
 
 RequestT = TypeVar("RequestT")
 ResponseT = TypeVar("ResponseT")
@@ -355,7 +356,7 @@ def _save(
         with create_private(part) as file:
             while chunk := response.read(CHUNK_BYTES):
                 digest.update(chunk)
-                file.write(chunk)
+                write_paced(file, chunk)
                 progress("Downloading the snapshot", file.tell(), size)
             length = file.tell()
             file.flush()
