@@ -84,7 +84,7 @@ class SnapshotsSpec(ApiModel):
     every_log_bytes: Quantity = "256Mi"
     """Take a snapshot after this many bytes of log. This limits the amount of log that a member replays at startup.
 
-    The interval grows up to fourfold with the snapshot's size, and is at most a quarter of the log's volume.
+    The interval grows with the snapshot's size, and is at most a quarter of the log's volume.
     """
     every_entries: Annotated[int, Field(ge=100, le=1_000_000_000)] = 1_000_000
     """Take a snapshot after this many log entries. Each entry is a batch of requests."""

@@ -60,14 +60,15 @@ class Snapshot(Section):
         ge=64 * KIB,
         le=1024 * 1024 * MIB,
         description="Take a snapshot after the log has grown by this many bytes on disk. This limits log replay at "
-        "startup. The interval grows to twice the size of a large snapshot, but at most fourfold, and "
-        "is never more than a quarter of the log's volume.",
+        "startup. The interval grows to twice the size of a large snapshot, but at most fourfold. It is at least "
+        "the snapshot's size, and never more than a quarter of the log's volume.",
     )
     every_entries: int = Field(
         1_000_000,
         ge=100,
         le=1_000_000_000,
-        description="Take a snapshot after this many log entries. Each entry is a batch of requests.",
+        description="Take a snapshot after this many log entries. Each entry is a batch of requests. With "
+        "large snapshots, this grows by the same factor as snapshot.every_log_bytes.",
     )
     retain: int = Field(
         3,

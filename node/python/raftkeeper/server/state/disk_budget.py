@@ -96,11 +96,13 @@ def _measure_volume(*directories: Path) -> DiskSpace:
 
 
 def decide_interval(every_log_bytes: int, snapshot_bytes: int, log_budget_bytes: int) -> int:
-    """Return after how many bytes of log the next snapshot is due."""
+    """Return after how many bytes of log the next snapshot is due (section 5.1.2 of Ongaro's dissertation)."""
     # Snapshots should be at most a third of what the disk writes.
     interval = max(every_log_bytes, 2 * snapshot_bytes)
     # The replay at startup should be at most four times as long as configured.
     interval = min(interval, 4 * every_log_bytes)
+    # But no snapshot should be larger than the log that it replaces, or a large tree would take them back to back.
+    interval = max(interval, snapshot_bytes)
     # A small volume should still hold a few intervals.
     interval = min(interval, log_budget_bytes // 4)
     return max(1, interval)

@@ -290,7 +290,8 @@ class Retention:
         # Every member keeps a short tail, because it may become the leader of a follower that lags slightly.
         tail_index = self._writer.before_tail(newest.index)
         slowest_index = self._core.first_needed_index - 1
-        lag_bytes_max = limits.FOLLOWER_LOG_FACTOR * self._config.snapshot.every_log_bytes
+        unit_bytes = max(self._config.snapshot.every_log_bytes, newest.file_bytes)
+        lag_bytes_max = limits.FOLLOWER_LOG_FACTOR * unit_bytes
         if self._writer.wal.bytes_after(slowest_index) >= lag_bytes_max:
             # A follower so far behind catches up faster from a snapshot.
             return tail_index

@@ -118,7 +118,9 @@ def test_log_is_kept_for_the_retained_snapshots_and_history_does_not_hold_back_r
 
 
 def test_interval_grows_with_the_snapshot_within_the_replay_limit_and_the_volume() -> None:
-    assert [decide_interval(256, size, 10**6) for size in (1, 300, 5_000)] == [256, 600, 1_024]
+    assert [decide_interval(256, size, 10**6) for size in (1, 300, 900)] == [256, 600, 1_024]
+    assert decide_interval(256, 5_000, 10**6) == 5_000
+    assert decide_interval(256, 5_000, 12_000) == 3_000
     assert decide_interval(256, 300, 400) == 100
 
 
