@@ -6,10 +6,10 @@ from pathlib import Path
 
 SITECUSTOMIZE = """
 import os, time, zstandard
-from raftkeeper.server import limits
-from raftkeeper.server.state import snapshot_loader
+from raftkeeper.server import limits, threads
 
-limits.SNAPSHOT_PIECE_BYTES = snapshot_loader.READ_AHEAD_BYTES = 1
+limits.SNAPSHOT_PIECE_BYTES = threads.READ_AHEAD_BYTES = 1
+limits.SNAPSHOT_CHUNK_BYTES = 88  # A backup needs the whole header in the first chunk.
 limits.STALL_CHECK_S = 0.02
 CONTROL = os.path.join(os.path.dirname(__file__), "delay")
 

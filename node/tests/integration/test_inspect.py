@@ -242,7 +242,7 @@ def test_snapshot_in_an_unknown_format_is_reported(directory: Path) -> None:
     (snapshot,) = (directory / "snapshots").glob("*.snap")
     files = RealFiles()
     with opened(files, files.open(snapshot)) as fd:
-        meta = next(read_chunks(files, fd, snapshot))
+        meta, _ = read_chunks(files, fd, snapshot)
     assert isinstance(meta, SnapshotMeta)
     snapshot.unlink()
     job = SnapshotStore(files, directory / "snapshots").begin(meta)

@@ -343,7 +343,9 @@ class Node:
             settings=self._config.snapshot,
             clock=self._clock,
             restored=data.snapshot,
+            queue_bytes=self._view.memory.budget.snapshot_queue_bytes,
             why_blocked=driver.serving_gate.why_no_snapshot,
+            stop_after_entry=driver.applier.stop_after_entry,
             on_fatal=driver.runner.fail,
         )
         driver.installer.on_replace = snapshotter.on_install

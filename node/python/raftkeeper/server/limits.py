@@ -145,13 +145,25 @@ READ_RETRY_S: Final = 0.5
 
 # Limits on snapshots
 
-SNAPSHOT_PIECE_BYTES: Final = 256 * 1024
-"""Size of one snapshot chunk. The engine serializes about 1 GB/s, so a chunk takes well under a millisecond."""
+SNAPSHOT_PIECE_BYTES: Final = 192 * 1024
+"""Amount of a snapshot that the engine serializes at once, which takes well under a millisecond.
+
+It is below the size from which malloc maps new pages for every buffer (`tune_allocator`).
+"""
+
+SNAPSHOT_CHUNK_BYTES: Final = 5 * SNAPSHOT_PIECE_BYTES
+"""Amount of a running node's snapshot that is compressed and written at once.
+
+After each chunk, a worker thread can wait 5 ms for a busy event loop's GIL. Smaller chunks would starve the snapshot.
+"""
+
+SNAPSHOT_SLICE_US: Final = 5_000
+"""The longest time spent serializing a snapshot per event loop iteration."""
 
 SNAPSHOT_BACKLOG_WAIT_S: Final = 0.001
 """Delay before applying more log entries while a snapshot in progress holds too many copy-on-write records.
 
-This is about the time needed to write one snapshot chunk.
+This is about the time needed to write one piece of a snapshot.
 """
 
 SNAPSHOT_RETRY_S: Final = 60.0
@@ -161,13 +173,7 @@ SNAPSHOT_FULL_RETRY_S: Final = 5.0
 """Delay before retrying a snapshot that found no space. Writes may be waiting for the space that it frees."""
 
 RESTORE_SLICE_US: Final = 5_000
-"""Duration of one time slice of a snapshot restore, after which the restore pauses."""
-
-RESTORE_PAUSE_S: Final = 0.005
-"""Pause between the time slices of a snapshot restore.
-
-This limits the restore to half a CPU and lets the node respond to vote requests.
-"""
+"""Duration of one time slice of a snapshot restore, after which the node handles votes and heartbeats."""
 
 RESTORE_CHECK_ZNODES: Final = 5_000
 """Number of znodes to validate per step at the end of a snapshot restore.
@@ -379,7 +385,8 @@ SHED_ROUNDS_KEPT: Final = 32
 FOLLOWER_LOG_FACTOR: Final = 8
 """The leader keeps up to `FOLLOWER_LOG_FACTOR * snapshot.every_log_bytes` of log for active followers.
 
-A follower that is further behind receives a snapshot.
+If a snapshot is larger than that setting, its size counts instead. A follower that is further behind receives a
+snapshot.
 """
 
 DISCONNECT_POLL_S: Final = 0.005

@@ -93,7 +93,7 @@ def build_engine(config: Config) -> Engine:
         linearizable_reads=config.client.linearizable_reads,
         read_only_mode=config.client.read_only_mode,
     )
-    engine.limit_snapshot_backlog(budget.snapshot_bytes)
+    engine.limit_snapshot_backlog(budget.snapshot_bytes - budget.snapshot_queue_bytes)
     engine.allow_large_writes(config.large_write_bytes_max)
     return engine
 

@@ -1,10 +1,14 @@
-"""Runs blocking work that must finish before its caller releases a resource."""
+"""Runs blocking work in threads that end before their caller releases a resource."""
 
 import asyncio
-from collections.abc import Callable
-from typing import TypeVar
+from collections.abc import Callable, Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Final, TypeVar
 
 T = TypeVar("T")
+
+READ_AHEAD_BYTES: Final = 1024 * 1024
+"""Amount of data that the reader thread prepares while its caller processes the previous data."""
 
 
 async def finish_in_thread(work: Callable[[], T]) -> T:
@@ -19,3 +23,20 @@ async def finish_in_thread(work: Callable[[], T]) -> T:
     except asyncio.CancelledError:
         await asyncio.gather(running, return_exceptions=True)
         raise
+
+
+def read_ahead(chunks: Iterator[bytes]) -> Generator[bytes, None, None]:
+    """Yield the chunks in order, while another thread produces the next ones."""
+
+    def read_batch() -> list[bytes]:
+        batch, size = [], 0
+        while size < READ_AHEAD_BYTES and (chunk := next(chunks, None)) is not None:
+            batch.append(chunk)
+            size += len(chunk)
+        return batch
+
+    with ThreadPoolExecutor(1, thread_name_prefix="snapshot-reader") as reader:
+        pending = reader.submit(read_batch)
+        while batch := pending.result():
+            pending = reader.submit(read_batch)
+            yield from batch

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from raftkeeper._engine import block_overlap, scan_block, scan_run
+from raftkeeper.progress import Progress, no_progress
 from raftkeeper.storage.files import Files, read_whole
 from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd
 from raftkeeper.storage.layout import (
@@ -70,6 +71,7 @@ class LogScan:
         cluster_id: bytes,
         durable_end: LogEnd = UNKNOWN_END,
         begin: LogEnd = UNKNOWN_END,
+        progress: Progress = no_progress,
     ) -> None:
         """Prepare a scan that starts at `begin`, as if the log before that position had been purged."""
         self._files = files
@@ -77,6 +79,7 @@ class LogScan:
         self._cluster_id = cluster_id
         self._durable_end = durable_end
         self._begin = begin
+        self._progress = progress
         self._opened: list[Segment] = []
         self._image = LogImage()
         self._chained = False
@@ -153,6 +156,7 @@ class LogScan:
             path = self._directory / segment_name(sequence)
             self._opened.append(open_segment(self._files, path, sequence, self._cluster_id))
             yield self._opened[-1]
+            self._progress("Verifying the log", len(self._opened), len(sequences))
 
     def _check_beginning(self) -> None:
         """Raise StorageError if leading segments are missing.

@@ -83,7 +83,14 @@ def recover(
     mark = hard_state.mark if hard_state else LogMark()
 
     def scan_from(begin: LogEnd) -> LogScan:
-        return LogScan(files, root / LOG, cluster_id=cluster_id, durable_end=mark.end, begin=begin)
+        return LogScan(
+            files,
+            root / LOG,
+            cluster_id=cluster_id,
+            durable_end=mark.end,
+            begin=begin,
+            progress=snapshots.progress,
+        )
 
     image, skipped, begin = read_needed(scan_from, snapshot_index, mark)
     if hard_state is None:

@@ -16,7 +16,7 @@ import struct
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 
 import zstandard
 
@@ -36,6 +36,11 @@ _TRAILER = struct.Struct("<IQQQI")
 _MAGIC = b"RKSN"
 _HASHED_BYTES = 256 * 1024
 _TIME_MS_MAX = 1 << 47  # in the year 6429, which `datetime` can still represent
+_SURPLUS_BYTES = 1024 * 1024
+"""How far each read extends into the next chunks. After every read, a thread waits for a busy event loop's GIL."""
+
+LOADING = "Loading the snapshot"
+"""The stage in the progress reports of a load."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +65,13 @@ class SnapshotMeta:
     """When the snapshot was taken, or 0 if the header does not record it."""
     subtree: str = "/"
     """The root of the znodes that the snapshot contains. Only a backup can have less than the whole tree."""
+
+
+class CompressedChunk(NamedTuple):
+    """One zstd frame, and the size of its contents."""
+
+    frame: bytes
+    raw_bytes: int
 
 
 class Summary:
@@ -111,72 +123,101 @@ def read_chunks(
     path: Path,
     progress: Progress = no_progress,
     stage: str = "Verifying the snapshot",
-) -> Iterator[SnapshotMeta | tuple[bytes, int]]:
-    """Yield the metadata, then (compressed data, raw length) for each chunk, and finally verify the trailer.
+) -> tuple[SnapshotMeta, Iterator[CompressedChunk]]:
+    """Return a snapshot's metadata, and an iterator that reads its chunks from `fd` and then verifies the trailer.
 
     Raises:
-        StorageError: The file is corrupt or truncated.
+        StorageError: The file is corrupt or truncated. The iterator also raises this.
     """
-    summary = Summary()
-    chunks_end = files.size(fd) - TRAILER_BYTES
+    reader = _Reader(files, fd, path)
+    meta = _read_header(path, reader.take(_HEADER.size), reader.take)
+    return meta, reader.chunks(progress, stage)
 
-    def take(length: int) -> bytes:
-        data = files.read(fd, length, summary.file_bytes)
+
+class _Reader:
+    """Reads a snapshot file from start to end, and keeps the totals that its trailer must have."""
+
+    def __init__(self, files: Files, fd: int, path: Path) -> None:
+        self._files = files
+        self._fd = fd
+        self._path = path
+        self._summary = Summary()
+        self._buffer = b""
+        self._buffer_offset = 0
+        self._surplus_bytes = 0
+        """Stays 0 until the chunks are read, because many callers need only the header."""
+
+    def take(self, length: int) -> bytes:
+        data = self._peek(length)
         if len(data) != length:
-            raise corruption_error(path, "the snapshot is truncated", offset=summary.file_bytes)
-        summary.add(data)
+            raise corruption_error(
+                self._path, "the snapshot is truncated", offset=self._summary.file_bytes
+            )
+        self._summary.add(data)
         return data
 
-    yield _read_header(path, take(_HEADER.size), take)
-    while True:
-        offset = summary.file_bytes
-        header = files.read(fd, _CHUNK.size, offset)
-        length, raw_length, crc = _CHUNK.unpack(header) if len(header) == _CHUNK.size else (0, 0, 0)
-        if not length:
-            break
-        if max(length, raw_length) > ENTRY_BYTES_MAX:
-            raise corruption_error(
-                path,
-                f"a snapshot chunk has an invalid length of {max(length, raw_length)} bytes",
-                offset=offset,
+    def chunks(self, progress: Progress, stage: str) -> Iterator[CompressedChunk]:
+        path, summary = self._path, self._summary
+        self._surplus_bytes = _SURPLUS_BYTES
+        chunks_end = self._files.size(self._fd) - TRAILER_BYTES
+        while True:
+            offset = summary.file_bytes
+            header = self._peek(_CHUNK.size)
+            length, raw_length, crc = (
+                _CHUNK.unpack(header) if len(header) == _CHUNK.size else (0, 0, 0)
             )
-        data = take(_CHUNK.size + length)[_CHUNK.size :]
-        if crc32c(data, crc32c(header[:8])) != crc:
-            raise corruption_error(path, "checksum mismatch in a snapshot chunk", offset=offset)
-        summary.chunks += 1
-        summary.raw_bytes += raw_length
-        progress(stage, summary.file_bytes, chunks_end)
-        yield data, raw_length
-    trailer = files.read(fd, TRAILER_BYTES + 1, summary.file_bytes)
-    if trailer != summary.trailer():
-        raise corruption_error(
-            path, "the snapshot trailer does not match the contents", offset=summary.file_bytes
-        )
+            if not length:
+                break
+            if max(length, raw_length) > ENTRY_BYTES_MAX:
+                raise corruption_error(
+                    path,
+                    f"a snapshot chunk has an invalid length of {max(length, raw_length)} bytes",
+                    offset=offset,
+                )
+            summary.add(header)
+            data = self.take(length)
+            if crc32c(data, crc32c(header[:8])) != crc:
+                raise corruption_error(path, "checksum mismatch in a snapshot chunk", offset=offset)
+            summary.chunks += 1
+            summary.raw_bytes += raw_length
+            progress(stage, summary.file_bytes, chunks_end)
+            yield CompressedChunk(data, raw_length)
+        if self._peek(TRAILER_BYTES + 1) != summary.trailer():
+            raise corruption_error(
+                path, "the snapshot trailer does not match the contents", offset=summary.file_bytes
+            )
+
+    def _peek(self, length: int) -> bytes:
+        offset = self._summary.file_bytes
+        if offset + length > self._buffer_offset + len(self._buffer):
+            self._buffer = self._files.read(self._fd, length + self._surplus_bytes, offset)
+            self._buffer_offset = offset
+        start = offset - self._buffer_offset
+        return self._buffer[start : start + length]
 
 
 def read_contents(
-    files: Files, fd: int, path: Path, progress: Progress = no_progress
+    files: Files,
+    fd: int,
+    path: Path,
+    progress: Progress = no_progress,
+    stage: str = LOADING,
 ) -> tuple[SnapshotMeta, Iterator[bytes]]:
     """Return a snapshot's metadata, and an iterator that reads and decompresses its chunks from `fd`.
 
     Raises:
         StorageError: The file is corrupt or truncated. The iterator also raises this.
     """
-    parts = read_chunks(files, fd, path, progress, "Loading the snapshot")
-    meta = next(parts)
-    assert isinstance(meta, SnapshotMeta)
+    meta, chunks = read_chunks(files, fd, path, progress, stage)
+    return meta, (decompress_chunk(path, chunk) for chunk in chunks)
 
-    def chunks() -> Iterator[bytes]:
-        for part in parts:
-            assert not isinstance(part, SnapshotMeta)
-            try:
-                yield decompress_frame(*part)
-            except zstandard.ZstdError as error:
-                raise corruption_error(
-                    path, f"cannot decompress a snapshot chunk: {error}"
-                ) from error
 
-    return meta, chunks()
+def decompress_chunk(path: Path, chunk: CompressedChunk) -> bytes:
+    """Decompress a chunk of the snapshot at `path`. Raise StorageError if it is corrupt."""
+    try:
+        return decompress_frame(chunk.frame, chunk.raw_bytes)
+    except zstandard.ZstdError as error:
+        raise corruption_error(path, f"cannot decompress a snapshot chunk: {error}") from error
 
 
 def read_raw_bytes(files: Files, fd: int) -> int:

@@ -1,7 +1,7 @@
 """The snapshot directory: writing snapshots, finding the newest valid one, and removing old ones.
 
-A snapshot is renamed into place only after it is complete, durable and verified. `SnapshotJob.add` and `finish` block:
-run them on a worker thread, one at a time.
+A snapshot is renamed into place only after it is complete, durable and verified. A `SnapshotJob`'s methods block:
+run them on a worker thread, one at a time. Only `compress` may have a thread of its own.
 
 Snapshots are created, received and sent on different threads. To add, rename or remove a snapshot, a thread must
 take the store's lock before listing the directory, and hold it until the change is complete.
@@ -11,9 +11,10 @@ import errno
 import logging
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Self
 
 import zstandard
 
@@ -27,6 +28,7 @@ from raftkeeper.storage.layout import (
     temporary_path,
 )
 from raftkeeper.storage.snapshot_file import (
+    CompressedChunk,
     SnapshotMeta,
     Summary,
     encode_chunk,
@@ -318,11 +320,9 @@ class SnapshotStore:
 def check_snapshot(files: Files, path: Path, progress: Progress = no_progress) -> SnapshotMeta:
     """Verify a whole snapshot file and return its metadata. Raise StorageError if it is corrupt."""
     with opened(files, files.open(path)) as fd:
-        parts = read_chunks(files, fd, path, progress)
-        meta = next(parts)
-        for _ in parts:
+        meta, chunks = read_chunks(files, fd, path, progress)
+        for _ in chunks:
             pass
-    assert isinstance(meta, SnapshotMeta)
     return meta
 
 
@@ -350,22 +350,32 @@ class SnapshotJob:
         return self._summary.file_bytes
 
     def add(self, piece: bytes) -> None:
-        """Compress and append one chunk of engine state.
+        """Compress and append one chunk of engine state. Raise StorageError if the write fails."""
+        self.append(self.compress(piece))
 
-        Raises:
-            StorageError: The write failed.
-        """
+    def compress(self, piece: bytes | bytearray) -> CompressedChunk:
+        """Compress one chunk of engine state. Another thread may append the earlier chunks meanwhile."""
+        return CompressedChunk(self._compressor.compress(piece), len(piece))
+
+    def append(self, chunk: CompressedChunk) -> None:
+        """Append a compressed chunk. Raise StorageError if the write fails."""
         with translate_os_errors(self._path, "writing a snapshot"):
-            self._write(encode_chunk(self._compressor.compress(piece), len(piece)))
+            self._write(encode_chunk(chunk.frame, chunk.raw_bytes))
         self._summary.chunks += 1
-        self._summary.raw_bytes += len(piece)
+        self._summary.raw_bytes += chunk.raw_bytes
 
     def write_all(self, pieces: Iterable[bytes], progress: Progress) -> None:
         """Append every chunk of a state, and finish the snapshot. On failure, abandon it and raise StorageError."""
-        try:
+        with self.finishing(progress):
             for piece in pieces:
                 self.add(piece)
                 progress("Writing snapshot chunks", self._summary.chunks, 0)
+
+    @contextmanager
+    def finishing(self, progress: Progress) -> Iterator[Self]:
+        """Finish the snapshot after the `with` block, or abandon it if either fails."""
+        try:
+            yield self
             self.finish(progress)
         except BaseException:
             self.abandon()

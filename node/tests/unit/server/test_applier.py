@@ -171,3 +171,25 @@ def test_blocked_applier_merges_queued_entry_ranges() -> None:
     fixture.loop.run()
     assert fixture.reads == [(1, 1001)]
     assert fixture.engine.applied_index == 1001
+
+
+def test_backlog_of_large_entries_stops_once_between_two_on_request() -> None:
+    fixture = Fixture()
+    fixture.engine.turns = dict.fromkeys(range(1, 10), 2)
+    results: list[bool] = []
+    apply = fixture.engine.apply
+
+    def record(index: int, payload: bytes, now_us: int) -> bool:
+        results.append(apply(index, payload, now_us))
+        return results[-1]
+
+    def slice_ends_between_entries() -> bool:
+        callback, arguments = fixture.loop.soon.popleft()
+        callback(*arguments)
+        return results[-1]
+
+    fixture.engine.apply = record  # type: ignore[method-assign]
+    fixture.applier.add(1, 9)
+    assert not any(slice_ends_between_entries() for _ in range(3))
+    fixture.applier.stop_after_entry()
+    assert sum(slice_ends_between_entries() for _ in range(6)) == 1

@@ -15,6 +15,9 @@ MIB: Final = 1024 * 1024
 RUNTIME_BYTES: Final = 56 * MIB
 """Memory reserved for the interpreter, libraries and fixed-size buffers such as those for snapshot compression."""
 
+SNAPSHOT_QUEUE_BYTES_MAX: Final = 16 * MIB
+"""Upper bound on the chunks of a snapshot that await compression or the disk. That bridges one fsync of the file."""
+
 CLIENTS_BYTES_MAX: Final = 512 * MIB
 """Upper bound on the default value of client.memory_bytes_max. It is enough for a million watches."""
 
@@ -63,7 +66,7 @@ class MemoryBudget:
     in flight.
     """
     snapshot_bytes: int
-    """Memory for the copy-on-write records of a snapshot in progress."""
+    """Memory for a snapshot in progress: its copy-on-write records, and the chunks on their way to the disk."""
 
     @classmethod
     def divide(cls, limit_bytes: int, clients_bytes: int = 0) -> "MemoryBudget":
@@ -101,6 +104,11 @@ class MemoryBudget:
     def is_overcommitted(self) -> bool:
         """Whether the other parts of the memory budget leave less than the minimum for the znode tree."""
         return self._available_bytes < self.state_bytes
+
+    @property
+    def snapshot_queue_bytes(self) -> int:
+        """The part of `snapshot_bytes` for the chunks."""
+        return min(self.snapshot_bytes // 4, SNAPSHOT_QUEUE_BYTES_MAX)
 
     @property
     def _available_bytes(self) -> int:

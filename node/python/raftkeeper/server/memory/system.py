@@ -28,11 +28,11 @@ The page cache is excluded, because the log fills it and the kernel evicts it on
 _MALLOC_TRIM = getattr(ctypes.CDLL(None), "malloc_trim", None)
 _MALLOPT = getattr(ctypes.CDLL(None), "mallopt", None)
 _ALLOCATOR = (
-    ("MALLOC_TRIM_THRESHOLD_", -1, 1024 * 1024),
-    ("MALLOC_MMAP_THRESHOLD_", -3, 256 * 1024),
-    ("MALLOC_ARENA_MAX", -8, 2),
+    ("MALLOC_TRIM_THRESHOLD_", -1, 1024 * 1024, 8 * 1024 * 1024),
+    ("MALLOC_MMAP_THRESHOLD_", -3, 256 * 1024, 4 * 1024 * 1024),
+    ("MALLOC_ARENA_MAX", -8, 2, 2),
 )
-"""Settings of glibc's malloc: the environment variable, the `mallopt` parameter and our value."""
+"""Settings of glibc's malloc: the environment variable, the `mallopt` parameter, our value, and that while loading."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,14 +109,17 @@ def read_cgroup_bytes(cgroup: Path) -> int:
     return sum(stat.get(name, 0) for name in names)
 
 
-def tune_allocator() -> None:
+def tune_allocator(*, is_loading: bool = False) -> None:
     """Make glibc's malloc return large buffers to the operating system. Call it before starting any thread.
 
     This saves 10 MB with a million znodes, at no CPU cost. A setting in the environment takes precedence.
+
+    Call it again with `is_loading` while a node reads its data, and without afterwards. Gigabytes then pass through
+    large buffers, and new pages for each of them would take a quarter of the time.
     """
-    for variable, parameter, value in _ALLOCATOR:
+    for variable, parameter, value, loading_value in _ALLOCATOR:
         if _MALLOC_TRIM is not None and _MALLOPT is not None and variable not in os.environ:
-            _MALLOPT(parameter, value)
+            _MALLOPT(parameter, loading_value if is_loading else value)
 
 
 def release_free_memory() -> None:

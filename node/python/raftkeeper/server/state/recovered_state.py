@@ -86,13 +86,14 @@ def restore_in_steps(
     for chunk in chunks:
         engine.restore_chunk(chunk)
         yield
-    checked = limits.RESTORE_CHECK_ZNODES
+    # The engine visits each znode in several passes, so a count of znodes would mislead.
+    steps = 1
     while engine.restore_step(limits.RESTORE_CHECK_ZNODES):
-        progress("Running consistency checks", checked, 0)
-        checked += limits.RESTORE_CHECK_ZNODES
+        progress("Running consistency checks", steps, 0)
+        steps += 1
         yield
     engine.restore_end()
-    progress("Running consistency checks", checked, checked)
+    progress("Running consistency checks", steps, steps)
 
 
 def load_state(

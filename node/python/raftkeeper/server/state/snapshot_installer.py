@@ -17,6 +17,7 @@ from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
 from raftkeeper.server.state.recovered_state import restore_in_steps
+from raftkeeper.server.threads import read_ahead
 from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.interfaces import Clients, DataFaults, Loop, PeerLinks, Snapshots
 from raftkeeper.server.write_path.step_runner import StepRunner
@@ -316,12 +317,11 @@ class SnapshotInstaller:
         if self._clients.connected:
             # Clients are disconnected before a restore. Wait until all of their sockets have closed.
             pause_s = limits.DISCONNECT_POLL_S
+            self._loop.call_later(pause_s, self._runner.guarded, self._restore_slice, steps, meta)
         elif self._run_for_a_slice(steps):
             self._finish(meta)
-            return
         else:
-            pause_s = limits.RESTORE_PAUSE_S
-        self._loop.call_later(pause_s, self._runner.guarded, self._restore_slice, steps, meta)
+            self._loop.call_soon(self._runner.guarded, self._restore_slice, steps, meta)
 
     def _run_for_a_slice(self, steps: Iterator[None]) -> bool:
         """Run restore steps until the time slice ends, and return whether the restore is complete."""
@@ -345,14 +345,14 @@ class SnapshotInstaller:
 
 
 class SnapshotsInThread:
-    """Implements `Snapshots` on a snapshot store, deleting files in a worker thread."""
+    """Implements `Snapshots` on a snapshot store, reading and deleting files in worker threads."""
 
     def __init__(self, store: SnapshotStore) -> None:
         self._store = store
 
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
         """Return the snapshot's chunks in order."""
-        return self._store.read(meta)
+        return read_ahead(self._store.read(meta))
 
     def keep_only(
         self, meta: SnapshotMeta, on_done: Callable[[BaseException | None], None]

@@ -7,22 +7,18 @@ It is repeated if recovery finds that snapshot corrupt.
 
 import asyncio
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from raftkeeper._engine import Engine, EngineError
 from raftkeeper.server.logs import get_logger
-from raftkeeper.server.memory.system import release_free_memory
+from raftkeeper.server.memory.system import release_free_memory, tune_allocator
 from raftkeeper.server.node_error import CorruptData
 from raftkeeper.server.state.recovered_state import restore_in_steps
-from raftkeeper.server.threads import finish_in_thread
+from raftkeeper.server.threads import finish_in_thread, read_ahead
 from raftkeeper.storage import DataDirectory, Recovered, SnapshotMeta, SnapshotStore, StorageError
 
 log = get_logger(__name__)
-
-READ_AHEAD_BYTES: Final = 1024 * 1024
-"""Amount of decompressed data that the reader thread prepares while the engine restores the previous data."""
 
 
 class LoadedState(NamedTuple):
@@ -55,6 +51,7 @@ async def recover_and_load(
                 return None
         return now_us() - began_us
 
+    tune_allocator(is_loading=True)
     try:
         # To save time, load the newest snapshot while recovery is still verifying the directory. Ignore read errors
         # for now: recovery either reports them or selects a snapshot, which is then loaded below.
@@ -67,6 +64,7 @@ async def recover_and_load(
                 raise
         recovered = await recovery
     finally:
+        tune_allocator()
         recovery.cancel()
         await asyncio.gather(recovery, return_exceptions=True)
     if load_us is None or newest != recovered.snapshot:
@@ -80,27 +78,10 @@ def _restore(engine: Engine, snapshots: SnapshotStore, snapshot: SnapshotMeta) -
     log.info("snapshot.restore", index=snapshot.index, zxid=f"0x{snapshot.zxid:x}")
     try:
         yield from restore_in_steps(
-            engine, _read_ahead(snapshots.read(snapshot)), snapshots.progress
+            engine, read_ahead(snapshots.read(snapshot)), snapshots.progress
         )
     except EngineError as error:
         raise CorruptData(
             f"snapshot {snapshot.index} is inconsistent: {error}; move it out of the snapshots "
             "directory to start from the previous snapshot"
         ) from error
-
-
-def _read_ahead(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """Yield the chunks in order, while another thread produces the next ones."""
-
-    def read_batch() -> list[bytes]:
-        batch, size = [], 0
-        while size < READ_AHEAD_BYTES and (chunk := next(chunks, None)) is not None:
-            batch.append(chunk)
-            size += len(chunk)
-        return batch
-
-    with ThreadPoolExecutor(1, thread_name_prefix="snapshot-reader") as reader:
-        pending = reader.submit(read_batch)
-        while batch := pending.result():
-            pending = reader.submit(read_batch)
-            yield from batch

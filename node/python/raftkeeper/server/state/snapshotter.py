@@ -1,11 +1,14 @@
 """Takes snapshots incrementally while the node serves requests.
 
-The engine freezes a view of its state and serializes it in chunks, which a worker thread compresses
-and writes. The event loop is never blocked for a whole snapshot. A failed snapshot is discarded and
-retried later.
+The engine freezes a view of its state. Three threads then work on consecutive chunks of it at once (ADR 43):
+
+    event loop: serialize  ──►  compressor thread  ──►  disk thread: write and sync
+
+The event loop is never blocked for a whole snapshot. A failed snapshot is discarded and retried later.
 """
 
 import asyncio
+from collections import deque
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 
@@ -25,6 +28,7 @@ from raftkeeper.storage import (
     StorageFull,
     Writer,
 )
+from raftkeeper.storage.snapshot_file import CompressedChunk
 
 log = get_logger(__name__)
 
@@ -46,13 +50,15 @@ class Snapshotter:
         settings: Snapshot,
         clock: Clock,
         restored: SnapshotMeta | None,
+        queue_bytes: int,
         why_blocked: Callable[[], str],
+        stop_after_entry: Callable[[], None],
         on_fatal: Callable[[BaseException], None],
     ) -> None:
         """Create a snapshotter.
 
-        `why_blocked` returns why no snapshot may be taken now, or '' if one may. `on_fatal` stops the
-        node.
+        `queue_bytes` is the memory for chunks that are not yet written. `why_blocked` returns why no snapshot may be
+        taken now, or '' if one may. `stop_after_entry` is that of the applier. `on_fatal` stops the node.
         """
         self.taken = 0
         self.failed = 0
@@ -69,12 +75,16 @@ class Snapshotter:
         self._cluster_id = cluster_id
         self._settings = settings
         self._clock = clock
+        self._queue_bytes = queue_bytes
         self.why_blocked = why_blocked
+        self._stop_after_entry = stop_after_entry
         self._on_fatal = on_fatal
         self._not_before_us = 0
         self._task: asyncio.Task[bool] | None = None
         self._job: SnapshotJob | None = None
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="snapshot")
+        self._compressor = ThreadPoolExecutor(1, thread_name_prefix="snapshot-compressor")
+        self._slice_end_us = 0
 
     @property
     def running(self) -> bool:
@@ -100,7 +110,10 @@ class Snapshotter:
         )
         if entries <= 0:
             return
-        interval = min(self._settings.every_entries, entries * interval_bytes // max(1, logged))
+        # Both limits grow with the snapshot's size. Otherwise small entries would cause large snapshots back to back.
+        growth = max(1.0, interval_bytes / self._settings.every_log_bytes)
+        every_entries = int(self._settings.every_entries * growth)
+        interval = min(every_entries, entries * interval_bytes // max(1, logged))
         voters = sorted(core.membership.voters | {member})
         if core.applied_index >= find_turn(
             self.last_index, interval, voters.index(member), len(voters)
@@ -153,11 +166,12 @@ class Snapshotter:
         return bool(done) and not task.cancelled() and task.result()
 
     async def close(self) -> None:
-        """Abort the snapshot in progress and stop the worker thread."""
+        """Abort the snapshot in progress and stop the worker threads."""
         self.interrupt()
         if self._task is not None and not self._task.done():
             await asyncio.wait({self._task})
         self._thread.shutdown(wait=True)
+        self._compressor.shutdown(wait=True)
 
     async def _take(self) -> bool:
         started_us = self._clock.now_us()
@@ -204,10 +218,11 @@ class Snapshotter:
         return False
 
     async def _write(self) -> SnapshotMeta:
-        """Serialize the state in chunks on the loop, and write each chunk in the worker thread."""
+        """Write a snapshot of the state after the entry that is being applied, and return once it is durable."""
         loop = asyncio.get_running_loop()
         engine, core = self._engine, self._core
-        while engine.entry_in_progress:  # noqa: ASYNC110  no event signals that an entry is fully applied
+        while engine.entry_in_progress:
+            self._stop_after_entry()
             await asyncio.sleep(0)
         index, zxid = engine.snapshot_begin()
         finished = False
@@ -227,15 +242,12 @@ class Snapshotter:
             )
             log.info("snapshot.begin", index=index, zxid=f"0x{zxid:x}")
             # A snapshot is smaller than the tree in memory, so this stage ends before it reaches its total.
-            done, total = 0, min(engine.state_size())
+            total = min(engine.state_size())
             self.progress.reset()
-            self.progress("Writing a snapshot", done, total)
+            self.progress("Writing a snapshot", 0, total)
             begun = self._thread.submit(self._data.snapshots.begin, meta)
             self._job = job = await asyncio.wrap_future(begun)
-            while chunk := self._next_chunk():
-                await loop.run_in_executor(self._thread, job.add, chunk)
-                done += len(chunk)
-                self.progress("Writing a snapshot", done, total)
+            await self._write_chunks(job, total)
             # The state may include buffered entries (ADR 41), and recovery rejects a snapshot that is ahead of the log.
             # The log has room for them, so this waits only for the disk, as the writes above do.
             while core.persisted_index < index:  # noqa: ASYNC110  an event would cost every write a call
@@ -253,11 +265,63 @@ class Snapshotter:
                     self._thread.submit(_abandon, begun)
         return meta
 
-    def _next_chunk(self) -> bytes:
-        began_us = self._clock.now_us()
-        chunk = self._engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES)
-        self.slice_times.add(self._clock.now_us() - began_us)
+    async def _write_chunks(self, job: SnapshotJob, total_bytes: int) -> None:
+        """Pass every chunk through the worker threads. Raise the error of the first one that was not written."""
+        writes: deque[Future[int]] = deque()
+        serialized_bytes = 0
+        written_bytes = 0
+        is_serialized = False
+        try:
+            while writes or not is_serialized:
+                queued_bytes = serialized_bytes - written_bytes
+                is_full = queued_bytes + limits.SNAPSHOT_CHUNK_BYTES > self._queue_bytes
+                if writes and writes[0].done():
+                    # Every result counts. After a failed write, a later one can succeed and leave a valid file
+                    # that lacks a chunk.
+                    written_bytes += writes.popleft().result()
+                    self.progress("Writing a snapshot", written_bytes, total_bytes)
+                elif writes and (is_full or is_serialized):
+                    await self._end_slice(asyncio.wrap_future(writes[0]))
+                elif chunk := await self._next_chunk():
+                    serialized_bytes += len(chunk)
+                    compressed = self._compressor.submit(job.compress, chunk)
+                    writes.append(self._thread.submit(_append, job, compressed))
+                else:
+                    is_serialized = True
+        finally:
+            for write in writes:
+                write.cancel()
+
+    async def _next_chunk(self) -> bytearray:
+        """Serialize the next chunk, which is empty at the end of the snapshot."""
+        chunk = bytearray()
+        while len(chunk) < limits.SNAPSHOT_CHUNK_BYTES:
+            if self._clock.now_us() >= self._slice_end_us:
+                await self._end_slice(asyncio.sleep(0))
+            began_us = self._clock.now_us()
+            piece = self._engine.snapshot_next(limits.SNAPSHOT_PIECE_BYTES)
+            self.slice_times.add(self._clock.now_us() - began_us)
+            if not piece:
+                break
+            chunk += piece
         return chunk
+
+    async def _end_slice(self, pause: Awaitable[object]) -> None:
+        """Leave the event loop to others during `pause`, and then begin a time slice of half that length.
+
+        A busy loop has long iterations. With one piece in each, the log would grow faster than the snapshot.
+        """
+        began_us = self._clock.now_us()
+        await pause
+        now_us = self._clock.now_us()
+        self._slice_end_us = now_us + min((now_us - began_us) // 2, limits.SNAPSHOT_SLICE_US)
+
+
+def _append(job: SnapshotJob, compressed: "Future[CompressedChunk]") -> int:
+    """Append a chunk once it is compressed, and return its uncompressed size."""
+    chunk = compressed.result()
+    job.append(chunk)
+    return chunk.raw_bytes
 
 
 def _abandon(begun: "Future[SnapshotJob]") -> None:

@@ -85,6 +85,7 @@ class Applier:
         """The limit for a slice that has waited long. A leader sends no heartbeats meanwhile."""
         self._waiting: deque[_Range] = deque()
         self._due = False
+        self._stops_after_entry = False
 
     @property
     def is_empty(self) -> bool:
@@ -148,6 +149,13 @@ class Applier:
         self.blocked = blocked
         self._work_soon()
 
+    def stop_after_entry(self) -> None:
+        """End the time slice that finishes the partly applied entry, so that a snapshot can begin.
+
+        Otherwise, every slice of a backlog of large entries would end inside one.
+        """
+        self._stops_after_entry = True
+
     def _work_soon(self) -> None:
         if not self._due and not self.blocked and self._waiting:
             self._due = True
@@ -201,6 +209,7 @@ class Applier:
             if index == self._consistency.at:
                 self._consistency.pass_index()
             now_us = self._clock.now_us()
-            if now_us >= until_us:
+            if now_us >= until_us or self._stops_after_entry:
+                self._stops_after_entry = False
                 return False
         return True

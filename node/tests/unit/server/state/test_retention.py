@@ -80,10 +80,12 @@ class Member:
             settings=Snapshot(every_entries=100),
             clock=self.clock,
             restored=recovered.snapshot,
+            queue_bytes=0,
             why_blocked=lambda: self.why_blocked,
+            stop_after_entry=lambda: None,
             on_fatal=self.runner.fail,
         )
-        self.snapshotter._thread = InlineThreads()
+        self.snapshotter._thread = self.snapshotter._compressor = InlineThreads()
 
     def bootstrap(self) -> None:
         """Become the leader of a new ensemble, in which members 2 to 6 are learners that have not responded."""

@@ -17,8 +17,10 @@ from raftkeeper.server import limits
 from raftkeeper.server.settings.config import Snapshot
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.storage import StorageError
+from raftkeeper.storage.snapshot_file import CompressedChunk
 
 DEADLINE_S = 10.0
+QUEUED_CHUNKS = 4
 
 
 class Fixture:
@@ -35,6 +37,9 @@ class Fixture:
         self.jobs: list[FakeJob] = []
         self.loop_thread = threading.get_ident()
         self.blocked: Callable[[], None] = lambda: None
+        self.state = [b"one"]
+        self.stop_requested = asyncio.Event()
+        self.before_append: Callable[[bytes], object] = lambda _frame: None
         self.purge_error: Exception | None = None
         self.newest_error: Exception | None = None
         core = SimpleNamespace(
@@ -60,7 +65,9 @@ class Fixture:
             settings=Snapshot(),
             clock=self.clock,
             restored=None,
+            queue_bytes=QUEUED_CHUNKS * limits.SNAPSHOT_CHUNK_BYTES,
             why_blocked=lambda: self.held,
+            stop_after_entry=self.stop_requested.set,
             on_fatal=self.fatal.append,
         )
         self.snapshotter.on_taken = self.purge
@@ -71,10 +78,11 @@ class Fixture:
 
     # Methods that fake the engine
     def snapshot_begin(self) -> tuple[int, int]:
-        self.chunks = [b"one"]
+        self.chunks = self.state[::-1]
         return self.applied_index, 70
 
     def snapshot_next(self, most: int) -> bytes:
+        self.clock.us += 100
         return self.chunks.pop() if self.chunks else b""
 
     def state_size(self) -> tuple[int, int]:
@@ -100,9 +108,16 @@ class FakeJob:
     def __init__(self, fixture: Fixture) -> None:
         self.fixture = fixture
         self.closed = self.canceled = self.published = False
+        self.compressed = 0
+        self.frames: list[bytes] = []
 
-    def add(self, chunk: bytes) -> None:
-        pass
+    def compress(self, chunk: bytearray) -> CompressedChunk:
+        self.compressed += 1
+        return CompressedChunk(bytes(chunk[:1]), len(chunk))
+
+    def append(self, chunk: CompressedChunk) -> None:
+        self.fixture.before_append(chunk.frame)
+        self.frames.append(chunk.frame)
 
     def finish(self, progress: object) -> None:
         self.fixture.blocked()
@@ -131,6 +146,7 @@ async def test_snapshot_waits_for_a_partially_applied_entry_to_finish() -> None:
     taken = asyncio.create_task(fixture.snapshotter.take(DEADLINE_S))
     for _ in range(50):
         await asyncio.sleep(0)
+    await async_wait_until(fixture.stop_requested.is_set, "the applier is asked to stop")
     assert fixture.jobs == []
     fixture.entry_in_progress = False
     assert await taken
@@ -247,3 +263,66 @@ async def test_voters_take_turns_wherever_their_last_snapshots_were(
                 taken.append(index)
         await snapshotter.close()
     assert min(after - before for before, after in pairwise(sorted(taken))) >= gap_min
+
+
+async def test_limit_on_entries_grows_with_the_interval() -> None:
+    fixture, settings = Fixture(), Snapshot()
+    fixture.core.membership = Membership.of([1])
+    # `applied_index` stays behind, so that the log has almost no bytes.
+    for factor, is_due in ((9, False), (10, True)):
+        fixture.core.applied_index = factor * settings.every_entries
+        fixture.snapshotter.start_if_due(10 * settings.every_log_bytes)
+        assert fixture.snapshotter.running is is_due
+    await fixture.snapshotter.close()
+
+
+def whole_chunks(count: int) -> list[bytes]:
+    return [bytes([number]) * limits.SNAPSHOT_CHUNK_BYTES for number in range(count)]
+
+
+async def test_chunks_are_prepared_during_a_write_until_the_queue_is_full() -> None:
+    fixture, resume = Fixture(), threading.Event()
+    fixture.state = whole_chunks(10)
+    fixture.before_append = lambda _frame: resume.wait(DEADLINE_S)
+    fixture.snapshotter.start()
+    await async_wait_until(
+        lambda: fixture.jobs and fixture.jobs[0].compressed >= QUEUED_CHUNKS, "the queue is full"
+    )
+    for _ in range(50):
+        await asyncio.sleep(0)
+    assert len(fixture.chunks) == 10 - QUEUED_CHUNKS
+    resume.set()
+    assert await fixture.snapshotter.take(DEADLINE_S)
+    assert b"".join(fixture.jobs[0].frames) == bytes(range(10))
+    await fixture.snapshotter.close()
+
+
+@pytest.mark.parametrize("failing", range(QUEUED_CHUNKS + 2))
+async def test_one_failed_write_fails_the_snapshot(failing: int) -> None:
+    def fail_once(frame: bytes) -> None:
+        if frame[0] == failing:
+            raise StorageError(Path("x"), "no space", "Free some disk space")
+
+    fixture = Fixture()
+    fixture.state = whole_chunks(QUEUED_CHUNKS + 2)
+    fixture.before_append = fail_once
+    assert not await fixture.snapshotter.take(DEADLINE_S)
+    await fixture.snapshotter.close()
+    assert fixture.jobs[0].closed
+    assert not fixture.jobs[0].published
+
+
+@pytest.mark.parametrize(("others_us", "pieces"), [(0, 1), (4_000, 20), (1_000_000, 50)])
+async def test_time_slice_grows_with_the_other_work_of_the_loop(
+    others_us: int, pieces: int
+) -> None:
+    fixture = Fixture()
+    fixture.state = fixture.chunks = [b"x"] * 200
+    fixture.snapshotter.start()
+    remaining = []
+    while fixture.snapshotter.running:
+        remaining.append(len(fixture.chunks))
+        fixture.clock.us += others_us
+        await asyncio.sleep(0)
+    assert max(before - after for before, after in pairwise(remaining)) == pieces
+    await fixture.snapshotter.close()
