@@ -471,9 +471,6 @@ class Engine:
             EngineError: There is no state, or the zxids are exhausted.
         """
 
-    def replace_secret(self, secret: bytes) -> None:
-        """Replace the 32-byte secret behind session passwords. Only for an offline copy of the state."""
-
     def restore_step(self, znodes: int) -> bool:
         """Verify about `znodes` more znodes of the restored snapshot, and return whether any remain.
 
@@ -1135,6 +1132,27 @@ def describe_entry(payload: bytes) -> dict[str, Any]:
     """
 
 # Log replay, which the history commands use to rebuild a past state.
+
+def replace_snapshot_secret(chunk: bytes, secret: bytes) -> bytes:
+    """Return a snapshot's first chunk with another 32-byte secret behind its session passwords.
+
+    Raises:
+        EngineError: The chunk does not start with a complete header.
+    """
+
+@final
+class SnapshotVerifier:
+    """Checks a snapshot in two passes, without holding its znodes in memory. Corrupt input raises EngineError."""
+
+    def __new__(cls, *, seed: int) -> Self: ...
+    def scan(self, chunk: bytes) -> None:
+        """Read the next chunk of the first pass, which records how the znodes are linked."""
+
+    def check(self, chunk: bytes) -> None:
+        """Read the next chunk of the second pass, which checks the links and computes the digest."""
+
+    def finish(self) -> tuple[int, int, int]:
+        """Compare the totals with the trailer, and return the applied index, the zxid and the number of znodes."""
 
 @final
 class Replay:

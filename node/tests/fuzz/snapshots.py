@@ -19,9 +19,11 @@ from tests.unit.migration.conversion.test_zookeeper_source import random_transac
 
 from raftkeeper._engine import (
     EngineError,
+    SnapshotVerifier,
     StateImport,
     ZookeeperSnapshot,
     crc32c,
+    replace_snapshot_secret,
     uncompress_snappy,
 )
 from raftkeeper.backup.local_engine import empty_engine
@@ -51,7 +53,7 @@ def run_file(data: bytes) -> None:
 
     def read(content: bytes) -> None:
         with memory_file(content) as path, path.open("rb") as file:
-            list(snapshot_file.read_chunks(RealFiles(), file.fileno(), path))
+            list(snapshot_file.read_chunks(RealFiles(), file.fileno(), path)[1])
 
     for unwrapped in data, FILE_HEAD + data:
         with suppress(StorageError):
@@ -75,6 +77,11 @@ def run_state(data: bytes) -> None:
     The fuzzer cannot produce a valid state digest. All parsing code still runs, because the digest
     is checked last.
     """
+    with suppress(EngineError):
+        verifier = SnapshotVerifier(seed=1)
+        verifier.scan(replace_snapshot_secret(data, bytes(32)))
+        verifier.check(data)
+        verifier.finish()
     engine = empty_engine()
     load_state(engine, iter([data[: len(data) // 2], data[len(data) // 2 :]]))
     list(ZookeeperSnapshot(engine))

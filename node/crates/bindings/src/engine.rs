@@ -453,17 +453,15 @@ impl Engine {
         self.with(|front| front.fork_cluster(cluster_id, secret, now_ms)).map_err(to_py)
     }
 
-    fn replace_secret(&mut self, secret: [u8; 32]) {
-        self.with(|front| front.replace_secret(secret));
-    }
-
     fn snapshot_begin(&mut self) -> PyResult<(u64, i64)> {
         self.with(Front::snapshot_begin).map_err(to_py)
     }
 
+    /// Releases the GIL, so that another thread can write the previous chunks meanwhile.
     fn snapshot_next<'py>(&mut self, py: Python<'py>, bytes_max: usize) -> Bound<'py, PyBytes> {
-        let mut chunk = Vec::with_capacity(bytes_max.min(views::CHUNK_CAPACITY_MAX));
-        self.with(|front| front.snapshot_next(bytes_max, &mut chunk));
+        // The last record ends beyond `bytes_max`. Without room for it, every chunk would be reallocated.
+        let mut chunk = Vec::with_capacity(bytes_max.min(views::CHUNK_CAPACITY_MAX) * 9 / 8);
+        py.detach(|| self.with(|front| front.snapshot_next(bytes_max, &mut chunk)));
         PyBytes::new(py, &chunk)
     }
 

@@ -17,6 +17,7 @@ mod message_stream;
 mod peer_messages;
 mod replay;
 mod rows;
+mod snapshots;
 mod state_import;
 mod views;
 
@@ -40,6 +41,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(log::scan_run, module)?)?;
     module.add_function(wrap_pyfunction!(peer_messages::frame_body, module)?)?;
     module.add_function(wrap_pyfunction!(state_import::uncompress_snappy, module)?)?;
+    module.add_function(wrap_pyfunction!(snapshots::replace_snapshot_secret, module)?)?;
     module.add_class::<clients::ClientServer>()?;
     module.add_class::<clients::TlsConfig>()?;
     module.add_class::<disk::DiskThread>()?;
@@ -57,6 +59,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<peer_messages::FrameReader>()?;
     module.add_class::<peer_messages::MessageCodec>()?;
     module.add_class::<replay::Replay>()?;
+    module.add_class::<snapshots::SnapshotVerifier>()?;
     module.add_class::<state_import::StateImport>()?;
     module.add_class::<state_import::ZookeeperSnapshot>()?;
     module.add("EngineError", module.py().get_type::<errors::EngineError>())?;

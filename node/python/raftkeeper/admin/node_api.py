@@ -231,6 +231,7 @@ def _memory(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
         "used_bytes": monitor.used_bytes,
         # The state size overstates small znodes, and the allocated memory includes the space of deleted ones.
         "tree_bytes": min(parts.engine.state_size()),
+        "znodes": parts.engine.metrics()["znode_count"],
     }
 
 

@@ -19,13 +19,21 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 from raftkeeper._engine import Engine, EngineError
 from raftkeeper.backup.local_engine import empty_engine
 from raftkeeper.backup.repository import BackupError, BackupRecord, Repository
 from raftkeeper.backup.selection import find_backup
-from raftkeeper.backup.subtree import extract_subtree, write_snapshot
+from raftkeeper.backup.subtree import extract_subtree
+from raftkeeper.backup.verification import (
+    BYTES_PER_ZNODE,
+    VerifiedSnapshot,
+    check_header,
+    copy_without_secret,
+    open_snapshot,
+    verify_snapshot,
+)
 from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED, probe
 from raftkeeper.progress import Progress, no_progress
@@ -37,14 +45,14 @@ from raftkeeper.raft import Member, Membership, MembershipTooNew
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.resource_checks import check_disk, check_memory, check_work_directory
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.state.forced_recovery import SECRET_BYTES, begin_in
+from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import Identity, SnapshotMeta, StorageError
 from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
 from raftkeeper.storage.identity import read_identity
 from raftkeeper.storage.layout import IDENTITY
-from raftkeeper.storage.snapshot_file import compute_sha256, read_contents, read_raw_bytes
+from raftkeeper.storage.snapshot_file import LOADING, compute_sha256, read_raw_bytes
 
 _SOURCES = {state for state in ServingState if state.service > Service.NONE} | {
     ServingState.NO_QUORUM,
@@ -77,6 +85,9 @@ class LoadedSnapshot:
         return int(self.engine.metrics()["znode_count"])
 
 
+SnapshotT = TypeVar("SnapshotT", LoadedSnapshot, VerifiedSnapshot)
+
+
 def create_backup(
     client: AdminClient,
     repository: Repository,
@@ -99,21 +110,21 @@ def create_backup(
     Raises:
         AdminError: No member provided a snapshot.
         BackupError: The snapshot stalled, is corrupt or could not be stored. No backup was added.
-        InsufficientResources: The tree does not fit in memory, or its snapshot on the disk.
+        InsufficientResources: There is too little memory or disk space.
     """
     if name:
         repository.check_absent(name)
     with _temporary_snapshot(work_dir) as file:
 
         def check_room(size_bytes: int) -> None:
-            check_work_directory(file.parent, size_bytes)
+            check_work_directory(file.parent, 2 * size_bytes)  # the download and its copy
             if path == "/":  # The size of a subtree is unknown.
                 repository.check_room(size_bytes)
 
         deadline = time.monotonic() + client.access.timeout_s
         while True:
             try:
-                status = _fetch_from_any(client, file, check_room, progress)
+                status = _fetch_from_any(client, file, path, check_room, progress)
                 break
             except AdminError as error:
                 if error.code in ACCESS_DENIED or time.monotonic() > deadline:
@@ -148,8 +159,9 @@ def reuse_backup(
     ]
     if record.cluster_id not in {status["identity"]["cluster_id"] for status in statuses}:
         return None
+    check_memory(record.znodes * BYTES_PER_ZNODE)
     with _temporary_snapshot(work_dir) as file:
-        fetch_backup(repository, name, file, progress)
+        fetch_backup(repository, name, file, verify_snapshot, progress)
     return record
 
 
@@ -171,24 +183,18 @@ def prepare_backup(
     Raises:
         BackupError: The snapshot is corrupt, or `path` does not exist in it.
     """
-    snapshot = read_snapshot(file, progress)
-    file.unlink()  # make room for the copy
-    snapshot.engine.replace_secret(os.urandom(SECRET_BYTES))
-    try:
-        if path == "/":
-            file = write_snapshot(snapshot.engine, snapshot.meta, file.parent / "backup", progress)
-        else:
-            file = extract_subtree(
-                snapshot.engine, snapshot.meta, path, file.parent / "backup", progress
-            )
-    except StorageError as error:
-        raise BackupError(str(error)) from error
-    del snapshot  # free the tree before the copy is verified
 
-    def verifying(stage: str, done: int, total: int) -> None:
-        progress(f"Verifying the backup: {stage.lower()}", done, total)
+    def preparing(stage: str, done: int, total: int) -> None:
+        # The member has reported stages of the same names, and a repeated stage would not count as progress.
+        progress(f"Backup: {stage.lower()}", done, total)
 
-    snapshot = read_snapshot(file, verifying)
+    original = file
+    check_work_directory(original.parent, original.stat().st_size)
+    file = copy_without_secret(original, original.parent / "backup", preparing)
+    original.unlink()
+    if path != "/":
+        file = _reduce_to_subtree(file, path, progress)
+    snapshot = verify_snapshot(file, preparing)
     meta = snapshot.meta
     taken = datetime.now(UTC) if taken_ms is None else datetime.fromtimestamp(taken_ms / 1000, UTC)
     return file, BackupRecord(
@@ -198,11 +204,23 @@ def prepare_backup(
         zxid=meta.zxid,
         znodes=snapshot.znodes,
         file_bytes=file.stat().st_size,
-        sha256=_sha256(file, verifying),
+        sha256=_sha256(file, preparing),
         cluster_id=meta.cluster_id.hex(),
         taken_at=f"{taken:%Y-%m-%dT%H:%M:%SZ}",
         path=path,
     )
+
+
+def _reduce_to_subtree(file: Path, path: str, progress: Progress) -> Path:
+    """Replace a snapshot with one of the subtree at `path`, and return its path. This loads the whole tree."""
+    snapshot = read_snapshot(file, progress)
+    file.unlink()  # make room for the result
+    try:
+        return extract_subtree(
+            snapshot.engine, snapshot.meta, path, file.parent / "subtree", progress
+        )
+    except StorageError as error:
+        raise BackupError(str(error)) from error
 
 
 def read_snapshot(file: Path, progress: Progress = no_progress) -> LoadedSnapshot:
@@ -214,20 +232,11 @@ def read_snapshot(file: Path, progress: Progress = no_progress) -> LoadedSnapsho
     """
     files = RealFiles()
     engine = empty_engine()
-    try:
+    with open_snapshot(file, progress, LOADING) as (meta, chunks):
         with opened(files, files.open(file)) as fd:
             check_memory(read_raw_bytes(files, fd))
-            meta, chunks = read_contents(files, fd, file, progress)
-            load_state(engine, chunks, progress=progress)
-    except OSError as error:
-        raise BackupError(f"cannot read {file}: {error.strerror}") from error
-    except (StorageError, EngineError) as error:
-        raise BackupError(f"corrupt backup: {error}") from error
-    if (engine.applied_index, engine.last_zxid) != (meta.index, meta.zxid):
-        raise BackupError(
-            f"corrupt backup: the header of {file} has index {meta.index} and zxid {meta.zxid:#x}, "
-            f"but the data has index {engine.applied_index} and zxid {engine.last_zxid:#x}"
-        )
+        load_state(engine, chunks, progress=progress)
+    check_header(file, meta, engine.applied_index, engine.last_zxid)
     return LoadedSnapshot(meta, engine)
 
 
@@ -244,7 +253,11 @@ def _temporary_snapshot(work_dir: Path | None) -> Iterator[Path]:
 
 
 def _fetch_from_any(
-    client: AdminClient, file: Path, check_room: Callable[[int], None], progress: Progress
+    client: AdminClient,
+    file: Path,
+    path: str,
+    check_room: Callable[[int], None],
+    progress: Progress,
 ) -> Status:
     """Download a new snapshot from the best member that has one. Return that member's status."""
     progress("Requesting a snapshot", 0, 0)
@@ -253,8 +266,10 @@ def _fetch_from_any(
     ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["state"] in _SOURCES}
     for endpoint in sorted(ready, key=lambda e: _rank_as_source(ready[e])):
         try:
-            tree_bytes = ready[endpoint]["memory"]["tree_bytes"]
-            check_memory(tree_bytes)
+            memory = ready[endpoint]["memory"]
+            tree_bytes = memory["tree_bytes"]
+            # Only the extraction of a subtree loads the tree.
+            check_memory(memory["znodes"] * BYTES_PER_ZNODE if path == "/" else tree_bytes)
             if earlier := client.call(endpoint, routes.SNAPSHOTS, NoParameters())["snapshots"]:
                 check_room(min(earlier[0]["bytes"], tree_bytes))  # The tree may have shrunk.
             taken = _take_snapshot(client, endpoint, progress)
@@ -368,13 +383,17 @@ def restore_member(
             origin = check_origin(record.cluster_id, record.znodes)
         else:
             with _temporary_snapshot(work_dir) as file:
-                snapshot = fetch_backup(repository, name, file, progress, sha256)
+                snapshot = fetch_backup(
+                    repository, name, file, read_snapshot, progress, sha256=sha256
+                )
             origin = check_origin(snapshot.meta.cluster_id.hex(), snapshot.znodes)
         return {"restored": False, **selected, **origin, "reason": "dry run"}
     with _work_directory(target.data_dir) as work:
         # The download is kept until the member's own snapshot is written.
         check_disk(target.data_dir, 2 * repository.size(name))
-        snapshot = fetch_backup(repository, name, Path(work) / "snapshot", progress, sha256)
+        snapshot = fetch_backup(
+            repository, name, Path(work) / "snapshot", read_snapshot, progress, sha256=sha256
+        )
         check_origin(snapshot.meta.cluster_id.hex(), snapshot.znodes)
         created = create_member(target, snapshot, progress) | {"path": snapshot.meta.subtree}
     return {"restored": True, **selected, **created}
@@ -450,9 +469,15 @@ def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
 
 
 def fetch_backup(
-    repository: Repository, name: str, file: Path, progress: Progress, sha256: str = ""
-) -> LoadedSnapshot:
-    """Download a backup to `file`, verify it against its metadata record and any `sha256`, and load it."""
+    repository: Repository,
+    name: str,
+    file: Path,
+    read: Callable[[Path, Progress], SnapshotT],
+    progress: Progress,
+    *,
+    sha256: str = "",
+) -> SnapshotT:
+    """Download a backup to `file`, verify it against its metadata record and any `sha256`, and pass it to `read`."""
     record = repository.record(name)
     check_work_directory(file.parent, repository.size(name))
     repository.fetch(name, file, progress)
@@ -462,7 +487,7 @@ def fetch_backup(
             f"corrupt backup: the SHA-256 of {repository.url}/{name}.snap does not match its metadata file: "
             f"found {found}, expected {record.sha256}"
         )
-    snapshot = read_snapshot(file, progress)
+    snapshot = read(file, progress)
     if record is not None and (record.index, record.znodes) != (
         snapshot.meta.index,
         snapshot.znodes,

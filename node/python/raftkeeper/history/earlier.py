@@ -96,7 +96,9 @@ def load_backup(
     """Load a subtree from a backup. Raise BackupError or HistoryError if it is corrupt or lacks the subtree."""
     record = repository.record(name)
     with work_directory(work_dir) as directory:
-        snapshot = fetch_backup(repository, name, directory / "snapshot", progress, sha256)
+        snapshot = fetch_backup(
+            repository, name, directory / "snapshot", read_snapshot, progress, sha256=sha256
+        )
     meta = snapshot.meta
     if not is_within(path, meta.subtree):
         raise HistoryError(f"backup {name} contains only the subtree {meta.subtree}, not {path}")

@@ -9,6 +9,7 @@ import pytest
 from tests.unit.backup.test_subtree import create
 from tests.unit.migration.fake_server import bootstrapped_engine
 
+from raftkeeper.backup import operations
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.operations import (
     RestoreTarget,
@@ -18,10 +19,14 @@ from raftkeeper.backup.operations import (
 )
 from raftkeeper.backup.repository import BackupError, open_repository
 from raftkeeper.backup.subtree import write_snapshot
+from raftkeeper.backup.verification import open_snapshot
 from raftkeeper.history import HistoryError, load_backup
+from raftkeeper.progress import no_progress
 from raftkeeper.raft import Member, Membership
 from raftkeeper.storage import SnapshotMeta
+from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.snapshot_file import encode_header
+from raftkeeper.storage.snapshots import SnapshotStore
 
 SECRET = bytes(range(100, 132))
 
@@ -44,6 +49,38 @@ def test_backup_lacks_the_session_secret(tmp_path: Path, path: str) -> None:
     file = snapshot(tmp_path)
     assert has_secret(file)
     assert not has_secret(prepare_backup(file, path, "b")[0])
+
+
+def test_full_backup_keeps_the_state_without_loading_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = snapshot(tmp_path)
+    original = read_snapshot(file)
+    with monkeypatch.context() as patch:
+        patch.setattr(operations, "empty_engine", lambda: pytest.fail("the tree was loaded"))
+        backup, record = prepare_backup(file, "/", "b")
+    assert record.znodes == original.znodes
+    assert read_snapshot(backup).engine.digest() == original.engine.digest()
+
+
+@pytest.mark.parametrize(
+    ("name", "index_error", "reason"),
+    [
+        (b"otter", 0, "digest mismatch"),
+        (b"ot/er", 0, "malformed znode"),
+        (b"other", 1, "has index"),
+    ],
+)
+def test_inconsistent_snapshot_with_valid_checksums_is_not_backed_up(
+    tmp_path: Path, name: bytes, index_error: int, reason: str
+) -> None:
+    with open_snapshot(snapshot(tmp_path), no_progress, "") as (meta, chunks):
+        job = SnapshotStore(RealFiles(), tmp_path).begin(
+            replace(meta, index=meta.index + index_error)
+        )
+        job.write_all((chunk.replace(b"other", name) for chunk in chunks), no_progress)
+    with pytest.raises(BackupError, match=reason):
+        prepare_backup(next(tmp_path.glob("*.snap")), "/", "b")
 
 
 def test_subtree_backup_without_its_record_does_not_pass_for_a_full_one(tmp_path: Path) -> None:

@@ -615,11 +615,6 @@ impl Front {
         Ok(())
     }
 
-    /// Replaces the secret behind session passwords. Only for an offline copy of the state.
-    pub const fn replace_secret(&mut self, secret: [u8; 32]) {
-        self.machine.replace_secret(secret);
-    }
-
     /// Turns the state into the initial state of a new cluster. Must be called before any client connects. Returns the
     /// wait, as `Machine::fork_cluster` does.
     ///

@@ -145,13 +145,6 @@ const fn clock_zxid(now_ms: i64) -> i64 {
 }
 
 impl Machine {
-    /// Replaces the secret behind session passwords, so that a copy of this state cannot take over live sessions.
-    pub const fn replace_secret(&mut self, secret: [u8; 32]) {
-        if let Some(identity) = &mut self.sessions.identity {
-            identity.secret = secret;
-        }
-    }
-
     /// Moves the zxid ahead under a new cluster identity, keeping the tree. Returns the milliseconds, at most about
     /// 8,000, that the caller must wait before it uses the state (invariant 2).
     ///

@@ -20,7 +20,7 @@
 //! | `inspect` | pages of children and subtree sizes for the admin API |
 //! | `acl` `acl_list` `acl_index` `ip` | access control |
 //! | `path` `stat` `quota` | path validation, `Stat` encoding and quotas |
-//! | `snapshot` | serializing and restoring the state |
+//! | `snapshot` `snapshot_verifier` | serializing and restoring the state, and checking it without a restore |
 //! | `fork` | turning the state into that of a new cluster |
 //! | `state_import` `journal` | building the state from another server's data, and sending it to an ensemble |
 //! | `work` | limits on the work per engine call and per atomic write |
@@ -59,6 +59,7 @@ mod sequence;
 mod sessions;
 mod set;
 mod snapshot;
+mod snapshot_verifier;
 mod stat;
 mod state_import;
 #[cfg(test)]
@@ -106,7 +107,8 @@ pub use sessions::{
     CLUSTER_ID_BYTES, ClusterIdentity, SECRET_BYTES, SessionView, zookeeper_password,
 };
 pub use set::SetAcl;
-pub use snapshot::Corrupt;
+pub use snapshot::{Corrupt, replace_snapshot_secret};
+pub use snapshot_verifier::SnapshotVerifier;
 pub use stat::{Kind, encode_stat, put as put_stat};
 pub use state_import::{StateImport, ZnodeHash, no_hash};
 #[cfg(test)]

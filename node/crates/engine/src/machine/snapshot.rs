@@ -36,7 +36,7 @@ const VERSION: u16 = 3;
 const HEADER: u8 = 1;
 const ACL: u8 = 2;
 const SESSION: u8 = 3;
-const ZNODES: u8 = 4;
+pub(super) const ZNODES: u8 = 4;
 const TRAILER: u8 = 5;
 const MEMBER: u8 = 6;
 const CAPACITIES: u8 = 7;
@@ -47,6 +47,9 @@ const FRAME_HEADER_BYTES: usize = 5;
 /// Maximum size of a snapshot frame. A valid frame holds at most about one snapshot chunk or one large znode,
 /// so a larger length indicates corruption.
 const FRAME_BYTES_MAX: usize = 1 << 30;
+
+pub(super) const MALFORMED_ZNODE: &str = "malformed znode";
+pub(super) const UNKNOWN_OWNER: &str = "an ephemeral znode is owned by an unknown session";
 
 /// A corrupt snapshot: the byte offset at which the restore failed, and the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,17 +110,114 @@ impl SnapshotWriter {
 /// The state of a restore in progress.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotReader {
+    frames: Frames,
+    restored: Restored,
+    is_verified: bool,
+    failed: Option<Corrupt>,
+}
+
+/// Splits the chunks of a snapshot into frames.
+#[derive(Debug, Default)]
+pub(super) struct Frames {
     /// Buffers a partially received snapshot frame until the rest arrives.
     pending: Vec<u8>,
     /// Where `pending` starts in the snapshot.
     offset: u64,
+}
+
+impl Frames {
+    /// Passes the tag and the payload of each frame that `chunk` completes to `on_frame`.
+    pub(super) fn split(
+        &mut self,
+        chunk: &[u8],
+        mut on_frame: impl FnMut(u8, &[u8]) -> Result<(), &'static str>,
+    ) -> Result<(), Corrupt> {
+        // Most chunks end with a frame, so the next one needs no copy.
+        let is_continued = !self.pending.is_empty();
+        if is_continued {
+            self.pending.extend_from_slice(chunk);
+        }
+        let data = if is_continued { &self.pending } else { chunk };
+        let mut used = 0;
+        while let Some((tag, payload)) =
+            next_frame(&data[used..]).map_err(|reason| self.corrupt(reason))?
+        {
+            on_frame(tag, payload).map_err(|reason| self.corrupt(reason))?;
+            let length = FRAME_HEADER_BYTES + payload.len();
+            used += length;
+            self.offset += length as u64;
+        }
+        if is_continued {
+            self.pending.drain(..used);
+        } else {
+            self.pending.extend_from_slice(&chunk[used..]);
+        }
+        Ok(())
+    }
+
+    /// Returns an error at the position of the next frame.
+    pub(super) const fn corrupt(&self, reason: &'static str) -> Corrupt {
+        Corrupt { offset: self.offset, reason }
+    }
+}
+
+/// Which frames of a snapshot have been restored.
+#[derive(Debug, Default)]
+pub(super) struct Restored {
     has_header: bool,
     seen: Counts,
     /// The record counts and the state digest from the snapshot's trailer. `None` until the trailer has been
     /// read.
     trailer: Option<(Counts, u64)>,
-    is_verified: bool,
-    failed: Option<Corrupt>,
+}
+
+impl Restored {
+    /// Checks that a frame with this tag may come next.
+    pub(super) const fn check_order(&self, tag: u8) -> Result<(), &'static str> {
+        if self.trailer.is_some() {
+            return Err("unexpected frame after the trailer");
+        }
+        if self.has_header == (tag == HEADER) {
+            return Err("missing or duplicate header");
+        }
+        Ok(())
+    }
+
+    /// Checks that the snapshot has ended with its trailer. Returns the expected number of znodes and state digest.
+    pub(super) fn check_complete(&self, frames: &Frames) -> Result<(u64, u64), &'static str> {
+        let (trailer, digest) = self.trailer.ok_or("truncated: the trailer is missing")?;
+        if !frames.pending.is_empty() {
+            return Err("unexpected data after the trailer");
+        }
+        if trailer != (Counts { znodes: trailer.znodes, ..self.seen }) {
+            return Err("the number of ACLs, sessions or members does not match the trailer");
+        }
+        Ok((trailer.znodes, digest))
+    }
+}
+
+/// Returns a snapshot's first chunk with another secret behind its session passwords, so that a copy of the snapshot
+/// cannot take over live sessions. The state digest does not cover the secret.
+///
+/// # Errors
+/// Fails unless the chunk starts with a complete header.
+pub fn replace_snapshot_secret(
+    chunk: &[u8],
+    secret: [u8; SECRET_BYTES],
+) -> Result<Vec<u8>, Corrupt> {
+    let corrupt = |reason| Corrupt { offset: 0, reason };
+    let Some((HEADER, header)) = next_frame(chunk).map_err(corrupt)? else {
+        return Err(corrupt("the first chunk lacks the header"));
+    };
+    let mut machine = Machine::new(0);
+    machine.restore_frame(&mut Restored::default(), HEADER, header).map_err(corrupt)?;
+    if let Some(identity) = &mut machine.sessions.identity {
+        identity.secret = secret;
+    }
+    let mut replaced = Vec::with_capacity(chunk.len());
+    put_frame(HEADER, &mut replaced, |out| machine.put_header(out));
+    replaced.extend_from_slice(&chunk[FRAME_HEADER_BYTES + header.len()..]);
+    Ok(replaced)
 }
 
 impl Machine {
@@ -217,29 +317,13 @@ impl Machine {
         };
         let result = match reading.failed {
             Some(error) => Err(error),
-            None => self.restore_frames(&mut reading, data),
+            None => reading.frames.split(data, |tag, payload| {
+                self.restore_frame(&mut reading.restored, tag, payload)
+            }),
         };
         reading.failed = result.err();
         self.reading = Some(reading);
         result
-    }
-
-    fn restore_frames(&mut self, reading: &mut SnapshotReader, data: &[u8]) -> Result<(), Corrupt> {
-        let mut pending = core::mem::take(&mut reading.pending);
-        pending.extend_from_slice(data);
-        let mut used = 0;
-        while let Some(rest) = pending.get(used..) {
-            let offset = reading.offset + used as u64;
-            let frame = next_frame(rest).map_err(|reason| Corrupt { offset, reason })?;
-            let Some((tag, payload)) = frame else { break };
-            self.restore_frame(reading, tag, payload)
-                .map_err(|reason| Corrupt { offset, reason })?;
-            used += FRAME_HEADER_BYTES + payload.len();
-        }
-        pending.drain(..used);
-        reading.pending = pending;
-        reading.offset += used as u64;
-        Ok(())
     }
 
     /// Verifies the next part of a restored snapshot, covering about `znodes` znodes. Call it after the last
@@ -255,7 +339,7 @@ impl Machine {
             Some(error) => Err(error),
             None => self
                 .verify_step(&mut reading, znodes)
-                .map_err(|reason| Corrupt { offset: reading.offset, reason }),
+                .map_err(|reason| reading.frames.corrupt(reason)),
         };
         reading.failed = result.err();
         self.reading = Some(reading);
@@ -277,14 +361,8 @@ impl Machine {
         reading: &mut SnapshotReader,
         znodes: u32,
     ) -> Result<bool, &'static str> {
-        let (trailer, digest) = reading.trailer.ok_or("truncated: the trailer is missing")?;
-        if !reading.pending.is_empty() {
-            return Err("unexpected data after the trailer");
-        }
-        if trailer != (Counts { znodes: trailer.znodes, ..reading.seen }) {
-            return Err("the number of ACLs, sessions or members does not match the trailer");
-        }
-        if !reading.is_verified && !self.tree.restore_step(trailer.znodes, znodes)? {
+        let (count, digest) = reading.restored.check_complete(&reading.frames)?;
+        if !reading.is_verified && !self.tree.restore_step(count, znodes)? {
             self.verify_totals(digest)?;
             reading.is_verified = true;
         }
@@ -293,10 +371,10 @@ impl Machine {
 
     /// Verifies that every ephemeral znode belongs to a known session, and that the restored state has the expected
     /// digest.
-    fn verify_totals(&self, digest: u64) -> Result<(), &'static str> {
+    pub(super) fn verify_totals(&self, digest: u64) -> Result<(), &'static str> {
         let mut owners = self.tree.ephemerals.keys();
         if owners.any(|session| self.sessions.get(*session).is_none()) {
-            return Err("an ephemeral znode is owned by an unknown session");
+            return Err(UNKNOWN_OWNER);
         }
         if self.digest() != digest {
             return Err("state digest mismatch");
@@ -317,18 +395,13 @@ impl Machine {
         }
     }
 
-    fn restore_frame(
+    pub(super) fn restore_frame(
         &mut self,
-        reading: &mut SnapshotReader,
+        reading: &mut Restored,
         tag: u8,
         payload: &[u8],
     ) -> Result<(), &'static str> {
-        if reading.trailer.is_some() {
-            return Err("unexpected frame after the trailer");
-        }
-        if reading.has_header == (tag == HEADER) {
-            return Err("missing or duplicate header");
-        }
+        reading.check_order(tag)?;
         let mut record = Reader::new(payload);
         match tag {
             HEADER => {
@@ -349,7 +422,7 @@ impl Machine {
             }
             ZNODES => {
                 while !record.is_empty() {
-                    self.tree.store.restore(&mut record).map_err(|_| "malformed znode")?;
+                    self.tree.store.restore(&mut record).map_err(|_| MALFORMED_ZNODE)?;
                 }
             }
             MEMBER => {

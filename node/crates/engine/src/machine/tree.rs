@@ -24,6 +24,9 @@ use super::sequence::UsedCounter;
 use super::stat::Kind;
 use super::work::{Turn, WriteSize};
 
+pub(super) const INCOMPLETE_TREE: &str = "the znodes do not form a complete tree";
+pub(super) const UNKNOWN_ACL: &str = "a znode has an ACL that is not in the snapshot";
+
 /// The number of bytes that an undo record for a data change adds to the size of a write.
 ///
 /// The old data is charged in addition, up to `UNDO_DATA_BYTES_MAX` bytes. Larger data needs no further charge: the
@@ -458,12 +461,9 @@ impl Tree {
                 special.push((id, *meta, if is_limits { quota::LIMITS } else { "" }));
             }
         };
-        let more = self
-            .store
-            .restore_step(count, znodes, visit)
-            .map_err(|_| "the znodes do not form a complete tree")?;
+        let more = self.store.restore_step(count, znodes, visit).map_err(|_| INCOMPLETE_TREE)?;
         if has_unknown_acl {
-            return Err("a znode has an ACL that is not in the snapshot");
+            return Err(UNKNOWN_ACL);
         }
         for (id, meta, name) in special {
             self.register_kind(id, &meta, name);

@@ -64,6 +64,24 @@ pub(super) struct Record<'a> {
     /// The slot number of the previous sibling, or `NIL` for a first child.
     pub previous: u32,
     pub view: View<'a>,
+    flags: u8,
+    rest: &'a [u8],
+}
+
+impl Record<'_> {
+    /// Returns false if the znode certainly has no children.
+    pub(super) const fn can_have_children(&self) -> bool {
+        self.flags & DIR != 0
+    }
+
+    /// Appends the znode's block to `out`. The block has no children.
+    pub(super) fn put_block(&self, out: &mut Vec<u8>) {
+        out.push(self.flags);
+        if self.can_have_children() {
+            put_child_fields(out, &self.view.meta, Links::NONE);
+        }
+        out.extend_from_slice(self.rest);
+    }
 }
 
 /// Encodes a znode in its in-memory format (a block) and appends it to `out`.
@@ -199,12 +217,9 @@ pub(super) fn put_record(out: &mut Vec<u8>, slot: u32, parent: u32, previous: u3
     out.extend_from_slice(rest);
 }
 
-/// Decodes one snapshot record, including its length field, and appends the znode's block to `block`. The block has no
-/// children.
-pub(super) fn parse_record<'a>(
-    reader: &mut Reader<'a>,
-    block: &mut Vec<u8>,
-) -> Result<Record<'a>, Malformed> {
+/// Decodes one snapshot record, including its length field.
+#[inline]
+pub(super) fn parse_record<'a>(reader: &mut Reader<'a>) -> Result<Record<'a>, Malformed> {
     let length = reader.u32()? as usize;
     let mut body = Reader::new(reader.take(length)?);
     let (slot, parent, sibling, flags) = (body.u32()?, body.u32()?, body.u32()?, body.u8()?);
@@ -215,12 +230,7 @@ pub(super) fn parse_record<'a>(
     if flags & !KNOWN != 0 || !body.is_empty() {
         return Err(Malformed);
     }
-    block.push(flags);
-    if flags & DIR != 0 {
-        put_child_fields(block, &view.meta, Links::NONE);
-    }
-    block.extend_from_slice(rest);
-    Ok(Record { slot, parent, previous, view })
+    Ok(Record { slot, parent, previous, view, flags, rest })
 }
 
 fn read_child_changes(flags: u8, reader: &mut Reader) -> Result<Option<(i64, u32)>, Malformed> {
@@ -230,7 +240,8 @@ fn read_child_changes(flags: u8, reader: &mut Reader) -> Result<Option<(i64, u32
     Ok(Some((reader.i64()?, reader.u32()?)))
 }
 
-#[inline]
+#[expect(clippy::inline_always, reason = "most callers use few of the fields")]
+#[inline(always)]
 fn parse_rest<'a>(
     flags: u8,
     child_changes: Option<(i64, u32)>,

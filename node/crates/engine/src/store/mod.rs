@@ -11,6 +11,7 @@
 //! | `subtree` | measuring, detaching and freeing a subtree |
 //! | `history`, `versions` | point-in-time views for long reads |
 //! | `walk`, `restore` | writing a snapshot during updates, and loading one |
+//! | `outline` | checking a snapshot's znodes without loading them |
 //!
 //! The store does not interpret ACLs, sessions or zxids. No call takes time
 //! proportional to the number of znodes, and every access counts toward the engine's work limit. A stale
@@ -23,6 +24,7 @@ mod chunked;
 mod compaction;
 mod history;
 mod index;
+mod outline;
 mod restore;
 mod sip_hash;
 mod slots;
@@ -34,6 +36,7 @@ mod walk;
 
 pub use children::{Children, Step};
 pub use history::StoreView;
+pub use outline::Outline;
 pub use subtree::{Detached, Scan, SubtreeSize};
 pub use versions::{Version, Versions};
 

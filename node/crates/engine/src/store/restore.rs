@@ -13,6 +13,7 @@
 //! Both passes prefetch a batch of znodes at a time, so that the cache misses overlap. They are incremental, so that a
 //! member stays responsive while it installs a snapshot.
 
+use core::hint::black_box;
 use core::iter::successors;
 use core::ops::Range;
 
@@ -82,8 +83,9 @@ impl Store {
             self.walk_abort();
             self.restoring = Some(Restore::default());
         }
+        let record = block::parse_record(record).map_err(|_| Corrupt)?;
         self.scratch.clear();
-        let record = block::parse_record(record, &mut self.scratch).map_err(|_| Corrupt)?;
+        record.put_block(&mut self.scratch);
         let (id, parent, name) = (record.slot, record.parent, record.view.name);
         self.content_bytes += (name.len() + record.view.data.map_or(0, <[u8]>::len)) as u64;
         if id == ROOT.0 {
@@ -173,11 +175,31 @@ impl Store {
 
     /// Loads the buckets and slots that linking `batch` accesses into the CPU cache.
     fn prefetch_links(&self, batch: Range<u32>) {
-        let slots = || batch.clone().map(|id| self.slots.get(id));
-        slots().for_each(|slot| self.index.prefetch(slot.tag));
-        for slot in slots() {
+        // The loops that miss the cache are short and predictable, so that the CPU can run far ahead in them.
+        let mut tags = [0; BATCH as usize];
+        for (tag, id) in tags.iter_mut().zip(batch) {
+            let slot = self.slots.get(id);
             self.slots.prefetch(slot.prev);
-            self.slots.prefetch(self.index.first(slot.tag));
+            *tag = slot.tag;
+        }
+        for tag in tags {
+            self.index.prefetch(tag);
+        }
+        // Follow all hash chains together, one slot of each at a time.
+        let mut chains = tags.map(|tag| self.index.first(tag));
+        let mut count = chains.len();
+        while count > 0 {
+            let previous_count = core::mem::take(&mut count);
+            for at in 0..previous_count {
+                let id = chains[at];
+                chains[count] = id;
+                count += usize::from(id != NIL);
+            }
+            for id in &mut chains[..count] {
+                let slot = self.slots.get(*id);
+                black_box(slot.parent); // A slot can span two cache lines.
+                *id = slot.chain;
+            }
         }
     }
 
@@ -301,7 +323,7 @@ impl Store {
 }
 
 #[expect(clippy::needless_bitwise_bool, reason = "a loop without branches can be vectorized")]
-fn is_valid_name(name: &[u8]) -> bool {
+pub(super) fn is_valid_name(name: &[u8]) -> bool {
     // Fast path: almost all names are ASCII.
     let is_plain = name.iter().fold(true, |plain, &byte| plain & byte.is_ascii() & (byte != b'/'));
     !name.is_empty() && (is_plain || (!name.contains(&b'/') && str::from_utf8(name).is_ok()))

@@ -295,6 +295,7 @@ class MemoryStatus(TypedDict):
     used_bytes: int
     tree_bytes: int
     """The memory that another process needs to load the tree."""
+    znodes: int
 
 
 class WorkStatus(TypedDict):

@@ -1,6 +1,7 @@
 //! Tests of writing and restoring snapshots, including corrupt ones.
 
 use super::*;
+use crate::machine::{SnapshotVerifier, replace_snapshot_secret};
 
 pub fn snapshot(machine: &mut Machine, bytes_max: usize) -> Vec<Vec<u8>> {
     let mut chunks = Vec::new();
@@ -15,7 +16,24 @@ pub fn snapshot(machine: &mut Machine, bytes_max: usize) -> Vec<Vec<u8>> {
     }
 }
 
+/// Restores a snapshot, and checks that the verifier comes to the same conclusion.
 pub fn restore(bytes: &[u8], chunk_bytes: usize) -> Result<Machine, Corrupt> {
+    let restored = load(bytes, chunk_bytes);
+    let totals = restored
+        .as_ref()
+        .map(|machine| (machine.applied_index(), machine.last_zxid(), machine.node_count()));
+    assert_eq!(verify(bytes, chunk_bytes).ok(), totals.ok());
+    restored
+}
+
+fn verify(bytes: &[u8], chunk_bytes: usize) -> Result<(u64, i64, u64), Corrupt> {
+    let mut verifier = SnapshotVerifier::new(1);
+    bytes.chunks(chunk_bytes).try_for_each(|chunk| verifier.scan(chunk))?;
+    bytes.chunks(chunk_bytes).try_for_each(|chunk| verifier.check(chunk))?;
+    verifier.finish()
+}
+
+fn load(bytes: &[u8], chunk_bytes: usize) -> Result<Machine, Corrupt> {
     let mut machine = Machine::new(1);
     machine.restore_begin();
     for chunk in bytes.chunks(chunk_bytes) {
@@ -160,6 +178,42 @@ fn corrupt_snapshot_is_rejected_with_a_specific_reason() {
     let data_at = changed.windows(5).position(|window| window == b"/c=52" || window == b"bytes");
     changed[data_at.unwrap_or_default()] ^= 1;
     assert_eq!(reason(&changed), Some("state digest mismatch"));
+}
+
+#[test]
+fn verifier_and_restore_agree_on_every_flipped_bit() {
+    let mut bytes = snapshot(&mut populated().machine, 256).concat();
+    let mut rejected = 0;
+    for bit in 0..bytes.len() * 8 {
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        rejected += usize::from(restore(&bytes, 512).is_err());
+        bytes[bit / 8] ^= 1 << (bit % 8);
+    }
+    assert!(
+        rejected > bytes.len() * 7,
+        "only a few fields, such as the secret, may have any value"
+    );
+}
+
+/// The digest cannot detect this, because it was already wrong on the member.
+#[test]
+fn snapshot_with_an_orphaned_ephemeral_znode_is_rejected() {
+    let mut world = populated();
+    world.machine.sessions = crate::machine::sessions::Sessions::default();
+    let bytes = snapshot(&mut world.machine, 256).concat();
+    let reason = restore(&bytes, 512).err().map(|error| error.reason);
+    assert_eq!(reason, Some("an ephemeral znode is owned by an unknown session"));
+}
+
+#[test]
+fn replacing_the_secret_changes_only_the_passwords() {
+    let mut world = populated();
+    let bytes = snapshot(&mut world.machine, 256).concat();
+    let Ok(replaced) = replace_snapshot_secret(&bytes, [0xAB; 32]) else { unreachable!() };
+    let Ok(machine) = restore(&replaced, 512) else { unreachable!() };
+    assert_eq!(machine.digest(), world.machine.digest());
+    assert_ne!(machine.password(world.session), world.machine.password(world.session));
+    assert!(replace_snapshot_secret(&bytes[..60], [0xAB; 32]).is_err());
 }
 
 #[test]

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::{ModelPair, dump, records, restored, walk_all};
-use crate::jute::Writer;
+use crate::jute::{Reader, Writer};
 use crate::store::slots::{NIL, NODES_MAX, Slot, Slots};
-use crate::store::{Corrupt, NodeId};
+use crate::store::{Corrupt, NodeId, Outline};
 
 /// Restoring corrupt records must never panic. The restore usually fails, but a flipped bit that only changes a
 /// stored value may go undetected. In that case the result must still be a valid tree.
@@ -50,7 +50,8 @@ fn record_after(previous: u32, slot: u32, parent: u32, name: &str) -> Vec<u8> {
     body.put_u32(slot);
     body.put_u32(parent);
     body.put_u32(slot.wrapping_sub(previous));
-    body.put_u8(0);
+    body.put_u8(1); // The znode can have children, so its pzxid and its number of creates follow.
+    body.extend_from_slice(&[0; 12]);
     body.put_u8(name.len() as u8);
     body.extend_from_slice(name.as_bytes());
     body.put_u16(0);
@@ -92,6 +93,37 @@ fn well_formed_snapshot_records_that_do_not_form_a_tree_are_rejected() {
     assert!(restored(&[root(), record(u32::MAX, 0, "a")]).is_err());
     assert!(restored(&[root(), record(5, u32::MAX, "a")]).is_err());
     assert!(restored(&[]).is_err());
+}
+
+fn outline(records: &[Vec<u8>]) -> Result<(), Corrupt> {
+    let mut outline = Outline::default();
+    records.iter().try_for_each(|record| outline.add(&mut Reader::new(record)))?;
+    records.iter().try_for_each(|record| outline.visit(&mut Reader::new(record)).map(drop))
+}
+
+#[test]
+fn outline_accepts_the_same_links_as_a_restore() {
+    let targets = [0, 1, 2, 3, NIL];
+    let variants = |slot, name| -> Vec<_> {
+        let with_parent =
+            |parent| targets.map(|previous| record_after(previous, slot, parent, name));
+        targets.into_iter().flat_map(with_parent).collect()
+    };
+    let mut accepted = 0;
+    for a in variants(1, "a") {
+        for b in variants(2, "b") {
+            for c in variants(3, "c") {
+                let records = [a.clone(), record(0, NIL, ""), b.clone(), c];
+                let is_tree = restored(&records).is_ok();
+                assert_eq!(outline(&records).is_ok(), is_tree, "{records:?}");
+                accepted += u32::from(is_tree);
+            }
+        }
+    }
+    assert!(accepted >= 30, "three znodes form 30 ordered trees");
+    for invalid in [record(0, NIL, ""), record(1, 0, "a/b"), record(NODES_MAX, 0, "a")] {
+        assert!(outline(&[record(0, NIL, ""), invalid]).is_err());
+    }
 }
 
 #[test]
