@@ -491,8 +491,8 @@ spec:
                     pattern: ^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$
                     maxLength: 24
                     description: Take a snapshot after this many bytes of log. This limits the amount
-                      of log that a member replays at startup. The interval grows up to fourfold with
-                      the snapshot's size, and is at most a quarter of the log's volume.
+                      of log that a member replays at startup. The interval grows with the snapshot's
+                      size, and is at most a quarter of the log's volume.
                     default: 256Mi
                   everyEntries:
                     type: integer
