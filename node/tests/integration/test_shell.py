@@ -274,6 +274,27 @@ def test_recursive_delete_validates_its_arguments_before_deleting_anything(
     assert script(root, "ls /a") == ["[b]"]
 
 
+def test_subtree_that_is_too_wide_to_list_is_deleted_only_with_yes(tmp_path: Path) -> None:
+    # The list must take several slices. Otherwise the node closes the connection instead of rejecting the read.
+    children = [f"/a/wide/{number:040}" for number in range(30_000)]
+    nested = [f"{child}/{name}" for child in children[:600] for name in ("x", "x/y", "z")]
+    with Node(tmp_path, client_unsent_bytes_max=512 * 1024) as node:
+        script(node.address, "create /chroot")
+        root = f"{node.address}/chroot"
+        with closing(connect(root)) as client:
+            paths = ["/kept", "/a", "/a/narrow", "/a/wide", *children, *nested]
+            for first in range(0, len(paths), subtree.BATCH):
+                fill(client, paths[first : first + subtree.BATCH])
+            for flags in ((), ("--yes", "--dry-run"), ("--yes", "--plan", "0123")):
+                refused = run(root, "delete", "-r", "/a", *flags)
+                assert "/a/wide has too many children" in refused.stderr
+            assert "does not match" in run(root, "delete", "-r", "--yes", "-v", "7", "/a").stderr
+            assert client.count_descendants("/") == len(paths)
+
+            assert run(root, "delete", "-r", "--yes", "/a").exit_code == 0
+            assert client.children("/")[0] == ["kept"]
+
+
 def test_recursive_delete_is_bound_to_a_plan_that_names_the_ensemble(
     root: str, client: Client
 ) -> None:

@@ -34,7 +34,7 @@ from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.membership_changes import MembershipChanges, NewMember, check_address
 from raftkeeper.admin.node_access import NodeAccess, Views
 from raftkeeper.protocol.addresses import PORT_MAX, format_address, is_address
-from raftkeeper.protocol.wire import BAD_VERSION, OK, SYSTEM_ERROR, take_whole_buffer
+from raftkeeper.protocol.wire import BAD_ARGUMENTS, BAD_VERSION, OK, SYSTEM_ERROR, take_whole_buffer
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.ensemble.reconfig_requests import RECONFIG_IN_PROGRESS
 from raftkeeper.server.ensemble.views import MemberStatus
@@ -161,7 +161,6 @@ that, even with the default minimum session timeout.
 CATCH_UP_POLL_S = 0.05
 """Polling interval while a learner catches up. Polling is needed because replication progress raises no event."""
 
-BAD_ARGUMENTS = -8
 NEW_CONFIG_NO_QUORUM = -13
 
 _CODES = {

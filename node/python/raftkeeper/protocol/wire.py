@@ -18,13 +18,15 @@ CREATE_SESSION = -10
 """The operation of a transaction. No client sends it."""
 SET_ACL, RECONFIG, REMOVE_WATCHES, CREATE_CONTAINER, CREATE_TTL = 7, 16, 18, 19, 21
 SASL, GET_EPHEMERALS, GET_ALL_CHILDREN_NUMBER, SET_WATCHES2, WHO_AM_I = 102, 103, 104, 105, 107
+LIST_WITH_OPTIONS = 508
+"""An extension of ClickHouse Keeper, which ZooKeeper lacks."""
 IMPORT, IMPORT_STATUS, GET_ACL_AND_TYPE = 7000, 7001, 7002
 XID_EVENT, XID_PING, XID_AUTH, XID_SET_WATCHES = -1, -2, -4, -8
 PERSISTENT, EPHEMERAL, SEQUENTIAL = 0, 1, 2
 PERSISTENT_RECURSIVE = 1
 
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
-SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, NOT_READ_ONLY = -1, -4, -7, -119
+SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, BAD_ARGUMENTS, NOT_READ_ONLY = -1, -4, -7, -8, -119
 RUNTIME_INCONSISTENCY, UNIMPLEMENTED, AUTH_FAILED, AUTHENTICATION_REQUIRED = -2, -6, -115, -124
 ERRORS: Final = {
     SYSTEM_ERROR: "the server rejected the write: check its log for a memory alarm or a full disk",
@@ -32,7 +34,7 @@ ERRORS: Final = {
     -5: "the server could not parse the request",
     UNIMPLEMENTED: "the server does not support this operation",
     TIMED_OUT: "the operation timed out",
-    -8: "the server rejected the arguments",
+    BAD_ARGUMENTS: "the server rejected the arguments",
     NO_NODE: "the znode does not exist",
     NO_AUTH: "permission denied by the ACL",
     BAD_VERSION: "another client modified the znode on the target",
@@ -227,6 +229,13 @@ def path_request(operation: int, path: str) -> bytes:
 def read_request(operation: int, path: str) -> bytes:
     """Encode an exists, getData, getChildren or getChildren2 request without a watch."""
     return request(operation, read_body(path))
+
+
+def first_children_request(path: str, count: int) -> bytes:
+    """Encode a listWithOptions request for at most `count` children. `parse_names` decodes its response."""
+    version = _LENGTH.pack(1)
+    # The zero bytes turn off the watch, the filter, the Stats, the data, the recursion and the shuffling.
+    return request(LIST_WITH_OPTIONS, version + string(path) + struct.pack(">5xIx", count))
 
 
 def create_request(path: str, znode: Znode) -> bytes:

@@ -9,6 +9,7 @@ import typer
 
 from raftkeeper.cli.commands import JsonOption
 from raftkeeper.cli.durations import parse_duration_ms
+from raftkeeper.cli.output import progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, ask, format_plan
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.formats import parse_acl
@@ -24,6 +25,7 @@ from raftkeeper.wording import count
 
 TTL_MS_MAX: Final = (1 << 40) - 1
 UNDELETABLE: Final = frozenset({"/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"})
+PARTLY_DELETED: Final = "The deletion did not finish: {path} may be partly deleted"
 DATA_HELP: Final = (
     "Data to store in the znode. Outside the shell, pass - to read the data from standard input."
 )
@@ -224,7 +226,8 @@ def _delete_subtree(
 ) -> None:
     """Delete a subtree, asking for confirmation unless `yes` or `digest` is set.
 
-    Only the znodes of the plan are deleted, so znodes that are created or changed later survive.
+    Only the znodes of the plan are deleted, so znodes that are created or changed later survive. A subtree that
+    is too wide to list has no plan, and requires `yes`.
     """
     path, client = context.resolve(argument), context.client
     if client.server_path(path) in UNDELETABLE:
@@ -244,7 +247,20 @@ def _delete_subtree(
         znodes = ((znode.path, znode.stat) for znode in subtree.walk_all(client, path))
         return plan_deletion(path, EnsembleRef(cluster_id, context.options.addresses), znodes)
 
-    plan = make_plan()
+    try:
+        plan = make_plan()
+    except ZnodeError as error:
+        # This is the response to a list of children that exceeds `client.unsent_bytes_max`.
+        if error.error != wire.BAD_ARGUMENTS:
+            raise
+        if not yes or dry_run or digest:
+            children = client.stat(error.path).children
+            raise ClientError(
+                f"nothing was deleted, because {error.path} has too many children to list ({children:,}); "
+                f"to delete {path} without a plan, pass --yes, and neither --dry-run nor --plan"
+            ) from error
+        _delete_without_plan(context, path, version, batch)
+        return
     versions = dict(versions_to_delete(plan))
     if version not in {ANY_VERSION, versions[path]}:
         raise ZnodeError(wire.BAD_VERSION, path)
@@ -272,12 +288,27 @@ def _delete_subtree(
         # ZooKeeper's deleteall ignores versions, and scripts rely on it to delete subtrees that are in use.
         subtree.delete_all(client, versions, batch, None if is_zkcli else versions)
     except (ClientError, KeyboardInterrupt) as error:
-        context.notify(f"The deletion did not finish: {path} may be partly deleted")
+        context.notify(PARTLY_DELETED.format(path=path))
         if isinstance(error, ZnodeError) and error.error in {wire.NOT_EMPTY, wire.BAD_VERSION}:
             change = "gained children" if error.error == wire.NOT_EMPTY else "changed"
             raise ClientError(
                 f"{error.path} {change} during the deletion; repeat the command to delete the rest"
             ) from error
+        raise
+
+
+def _delete_without_plan(context: Context, path: str, version: int, batch: int) -> None:
+    """Delete a subtree of any width, including the znodes that are created or changed meanwhile."""
+    if version not in {ANY_VERSION, context.client.stat(path).version}:
+        raise ZnodeError(wire.BAD_VERSION, path)
+    context.notify(f"Deleting {path} without a plan, because it is too large to list")
+    try:
+        with progress_bar() as progress:
+            for deleted, _ in enumerate(subtree.delete_unlisted(context.client, path, batch), 1):
+                if deleted % batch == 0:
+                    progress("Deleting znodes", deleted, 0)
+    except (ClientError, KeyboardInterrupt):
+        context.notify(PARTLY_DELETED.format(path=path))
         raise
 
 

@@ -141,11 +141,47 @@ def delete_all(
     _write_all(client, wire.DELETE, paths, version_of, batch)
 
 
+def delete_unlisted(client: Client, root: str, batch: int = BATCH) -> Iterator[str]:
+    """Delete a subtree without listing it first, and yield each deleted path. ZooKeeper does not support this.
+
+    Only `batch` paths are held for each level, so a znode may have any number of children.
+
+    Raises:
+        ZnodeError: A znode cannot be listed or deleted.
+    """
+    levels = [[root]]
+    any_version = struct.pack(">i", ANY_VERSION)
+    while levels:
+        parents = []
+        for path, response in _send(client, wire.DELETE, levels.pop(), any_version, batch):
+            if response.error == wire.OK:
+                yield path
+            elif response.error == wire.NOT_EMPTY:
+                parents.append(path)
+            elif response.error != wire.NO_NODE:
+                raise ZnodeError(response.error, path)
+        if parents:
+            # The parents are tried again once these children are gone.
+            levels += [parents, _list_first_children(client, parents, batch // len(parents))]
+
+
 def set_all_acls(
     client: Client, paths: Sequence[str], acl: Sequence[AclEntry], version: int
 ) -> None:
     """Replace the ACL of each znode. After a failure, finish the current batch and raise ZnodeError."""
     _write_all(client, wire.SET_ACL, paths, encode_acl(acl) + struct.pack(">i", version), BATCH)
+
+
+def _list_first_children(client: Client, parents: Sequence[str], count: int) -> list[str]:
+    """Return the paths of at most `count` children of each parent that still exists."""
+    requests = [wire.first_children_request(client.server_path(path), count) for path in parents]
+    children = []
+    for parent, response in zip(parents, client.send_idempotent(requests), strict=True):
+        if response.error == wire.OK:
+            children += [child_path(parent, name) for name in wire.parse_names(response.body)]
+        elif response.error != wire.NO_NODE:
+            raise ZnodeError(response.error, parent)
+    return children
 
 
 def _write_all(
