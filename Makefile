@@ -325,7 +325,7 @@ e2e: engine ## Run the main end-to-end tests on Kubernetes
 BENCH_latency      := -m latency
 BENCH_failover     := -m failover
 BENCH_availability := -m failover.availability
-BENCH_trees        := trees.py
+BENCH_trees        := -m trees
 BENCH_clients      := many_clients.py
 BENCH_page         := -m page
 BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected latency, failover, availability, trees, clients or page))

@@ -58,15 +58,13 @@ def preload(
     znodes: int,
     value_bytes: int,
     root: str,
-    first: int = 0,
     creates_per_request: int = 1,
 ) -> float:
-    """Create the znodes numbered from `first` up to `znodes`, and return the elapsed seconds."""
+    """Create `znodes` znodes under `root`, and return the elapsed seconds."""
     started = time.monotonic()
     datasets.preload(
         _servers(peer),
         Dataset(root, znodes, value_bytes),
-        first=first,
         creates_per_request=creates_per_request,
     )
     return time.monotonic() - started

@@ -1,4 +1,4 @@
-"""Reads the CPU time and resident memory of processes."""
+"""Reads the CPU time, resident memory and open files of processes."""
 
 from __future__ import annotations
 
@@ -38,6 +38,16 @@ def _cpu_clock(pid: int) -> int:
 def resident_bytes(pid: int) -> int:
     """Return the resident set size of a process."""
     return _status_bytes(pid, "VmRSS:")
+
+
+def peak_resident_bytes(pid: int) -> int:
+    """Return the highest resident set size that a process has had."""
+    return _status_bytes(pid, "VmHWM:")
+
+
+def open_files(pid: int) -> set[Path]:
+    """Return the paths that a process has open. Raises OSError if it closes one meanwhile."""
+    return {descriptor.readlink() for descriptor in Path(f"/proc/{pid}/fd").iterdir()}
 
 
 def _status_bytes(pid: int, field: str) -> int:

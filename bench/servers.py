@@ -19,7 +19,7 @@ KINDS = ("raftkeeper", "zookeeper")
 
 HEAP = "2g"
 
-JCMD_DEADLINE_S = 60.0
+JCMD_DEADLINE_S = 600.0
 
 
 def make(kind: str, directory: Path, *, port: int | None = None, java_heap: str = HEAP) -> Server:
