@@ -17,6 +17,9 @@ from raftkeeper.bench.options import Workload
 Part = dict[str, dict[str, dict[str, Any]]]
 """The fields of a latency `Summary`, by case title and system."""
 
+Steps = list[dict[str, Any]]
+"""The fields of each `Step` of one part of the trees benchmark."""
+
 SYSTEMS = (RAFTKEEPER, ZOOKEEPER)
 LOADS = {Case(Workload.SET, rate).title: rate for rate in (200, 1_000, 5_000)}
 SATURATED = Case(Workload.SET).title
@@ -100,21 +103,73 @@ def has_kept_session(data: Data, system: str, event: str, application: str) -> b
     return not any(one.sessions_lost for one in find_effects(data, system, event, application))
 
 
-def trees(data: dict[str, Any]) -> str:
+def tree_sizes(member: Steps) -> str:
+    """Return the figures of one member, with a column for each size."""
+    sizes = sorted({step["znodes"] for step in member})
     rows = [
-        [
-            f"{tree['znodes']:,}",
-            tree["server"],
-            _memory(tree),
-            f"{tree['after_kill']['wall_s']:.1f} s",
-        ]
-        for tree in sorted(data["trees"], key=lambda tree: (tree["znodes"], tree["server"]))
+        [label, *(_figure(member, name, figure, znodes) for znodes in sizes)]
+        for label, name, figure in (
+            ("Resident memory", "fill", "resident_bytes"),
+            ("State size", "fill", "state_bytes"),
+            ("Snapshot file", "backup", "file_bytes"),
+            ("Snapshot", "backup", "snapshot_s"),
+            ("Slowest write during the snapshot", "backup", "snapshot_slowest_write_ms"),
+            ("`backup create`, including that snapshot", "backup", "wall_s"),
+            ("Slowest write during the backup", "backup", "slowest_write_ms"),
+            ("Peak memory of `backup create`", "backup", "peak_bytes"),
+            ("Restart after a crash", "restart", "wall_s"),
+        )
     ]
-    return _table(["Znodes", "Server", "Memory", "Restart after a crash"], rows)
+    return _table(["Znodes", *map(_millions, sizes)], rows)
 
 
-def readme(zones: Part, local: Part, gaps: dict[str, Any], sizes: dict[str, Any]) -> str:
-    million = {tree["server"]: tree for tree in sizes["trees"] if tree["znodes"] == 1_000_000}
+def largest_tree(member: Steps) -> str:
+    return _operations(
+        member,
+        ("Restore the backup into a new directory", "restore", "wall_s", "peak_bytes"),
+        ("Start the restored member", "restore", "start_s", "resident_bytes"),
+        ("`delete --recursive` of the wide parent", "delete", "wall_s", "peak_bytes"),
+    )
+
+
+def tree_ensemble(ensemble: Steps) -> str:
+    return _operations(
+        ensemble,
+        ("Rolling restart", "roll", "wall_s", "member_peak_bytes"),
+        ("Catch-up of a replaced member", "replace", "catch_up_s", "member_peak_bytes"),
+        ("`backup create`", "backup", "wall_s", "peak_bytes"),
+    )
+
+
+def tree_comparison(member: Steps, zookeeper: Steps) -> str:
+    znodes = _largest(zookeeper)
+    rows = [
+        [label, *(_figure(steps, name, figure, znodes) for steps in (member, zookeeper))]
+        for label, name, figure in (
+            ("Resident memory", "fill", "resident_bytes"),
+            ("Live heap", "fill", "live_heap_bytes"),
+            ("Restart after a crash", "restart", "wall_s"),
+        )
+    ]
+    return _table([f"{_millions(znodes)} znodes", *SYSTEMS], rows)
+
+
+def tree_migrations(zookeeper: Steps) -> str:
+    return _operations(
+        zookeeper,
+        ("`data convert`", "convert", "wall_s", "peak_bytes"),
+        ("Start the converted member", "convert", "start_s", "resident_bytes"),
+        ("Takeover, until it can cut over", "takeover", "wall_s", "peak_bytes"),
+    )
+
+
+def readme(zones: Part, local: Part, gaps: dict[str, Any], member: Steps, zookeeper: Steps) -> str:
+    znodes = _largest(zookeeper)
+    # A JVM's resident memory includes garbage, and depends on its heap limit.
+    memory = (
+        _figure(member, "fill", "resident_bytes", znodes),
+        f"{_figure(zookeeper, 'fill', 'live_heap_bytes', znodes)} of live heap",
+    )
     cpu = (f"{format_number(zones[_at(1_000)][system]['cpu_us'])} µs" for system in SYSTEMS)
     rows = [
         ["Latency at 200 writes per second, p50 / p99", *_latencies(zones, _at(200))],
@@ -124,7 +179,7 @@ def readme(zones: Part, local: Part, gaps: dict[str, Any], sizes: dict[str, Any]
         ["One zone and a local disk: 1,000 writes per second", *_latencies(local, _at(1_000))],
         ["Failover of a killed leader, median / worst", *_gaps(gaps, "kills")],
         ["Failover of a frozen leader, median / worst", *_gaps(gaps, "freezes")],
-        ["Memory for a million znodes", *(_memory(million[system]) for system in SYSTEMS)],
+        [f"Memory for {_millions(znodes)} znodes", *memory],
     ]
     return _table(["Three members in three zones", RAFTKEEPER, "ZooKeeper 3.9.7"], rows)
 
@@ -152,12 +207,37 @@ def _longest_stalls(data: Data, event: str, application: str) -> str:
     return f"{ours} ({theirs})"
 
 
-def _memory(tree: dict[str, Any]) -> str:
-    memory = tree["memory"]
-    # A JVM's resident memory includes garbage, and depends on its heap limit.
-    if memory["live_heap"] is not None:
-        return f"{memory['live_heap'] / MIB:,.0f} MiB of live heap"
-    return f"{memory['resident_full'] / MIB:,.0f} MiB"
+def _operations(steps: Steps, *operations: tuple[str, str, str, str]) -> str:
+    """Return a table for the largest size. An operation has a label, a step, and the names of its time and memory."""
+    znodes = _largest(steps)
+    rows = [
+        [label, *(_figure(steps, name, one, znodes) for one in (*figures, "slowest_write_ms"))]
+        for label, name, *figures in operations
+    ]
+    return _table([f"{_millions(znodes)} znodes", "Time", "Memory", "Slowest write"], rows)
+
+
+def _figure(steps: Steps, name: str, figure: str, znodes: int) -> str:
+    """Return a figure of the step `name` with its unit, or "" if that step has no such figure."""
+    step = next((one for one in steps if (one["name"], one["znodes"]) == (name, znodes)), None)
+    if step is None:
+        return "not measured"
+    if step["failures"]:
+        return "failed"
+    if (value := step["figures"].get(figure)) is None:
+        return ""
+    unit = figure.rpartition("_")[2]
+    if unit == "bytes":
+        return f"{value / MIB:,.0f} MiB"
+    return f"{value:.1f} {unit}" if value < 10 else f"{value:,.0f} {unit}"
+
+
+def _largest(steps: Steps) -> int:
+    return max(step["znodes"] for step in steps)
+
+
+def _millions(znodes: int) -> str:
+    return f"{znodes / 1_000_000:g} million"
 
 
 def _table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

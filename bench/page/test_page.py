@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import results
 
-from . import text
+from . import tables, text
 
 
 def test_page_and_readme_show_the_newest_runs() -> None:
@@ -29,6 +29,22 @@ def test_availability_run_of_another_commit_is_published_under_that_commit(tmp_p
     assert results.latest("zones")["commit"] in before
     assert "0123abcd" not in before
     assert "0123abcd" in section
+
+
+@pytest.mark.parametrize("name", text.TREES)
+def test_trees_run_of_another_commit_is_published_under_that_commit(
+    tmp_path: Path, name: str
+) -> None:
+    runs = _copy_with_newer_run(tmp_path, name, "0123abcd")
+    page = text.render(text.load_runs(runs))[text.PAGE]
+    assert "0123abcd" in page.partition("## Memory and scale")[2]
+
+
+def test_figures_of_a_failed_step_are_not_published() -> None:
+    step = {"name": "roll", "znodes": 1000, "figures": {"wall_s": 12.0}, "failures": []}
+    assert "| Rolling restart | 12 s |" in tables.tree_ensemble([step])
+    failed = {**step, "failures": ["a session expired"]}
+    assert "| Rolling restart | failed |" in tables.tree_ensemble([failed])
 
 
 def test_run_with_uncommitted_changes_is_not_published(tmp_path: Path) -> None:

@@ -20,7 +20,10 @@ PAGE = REPOSITORY / "docs/internals/performance.md"
 README = REPOSITORY / "README.md"
 README_TABLE = re.compile(r"(?<=^## Compared with ZooKeeper\n\n)(\|.*\n)+", re.MULTILINE)
 
-NAMES = (*(part.name for part in PUBLISHED_PARTS), "failover", "availability", "trees", "clients")
+TREES = ("trees-member", "trees-ensemble", "trees-zookeeper")
+INDEPENDENT = ("availability", *TREES)
+"""The benchmarks that may be of any commit, because their sections name it."""
+NAMES = (*(part.name for part in PUBLISHED_PARTS), "failover", "clients", *INDEPENDENT)
 """The benchmarks that the page shows."""
 
 Runs = dict[str, dict[str, Any]]
@@ -31,15 +34,14 @@ def load_runs(directory: Path = results.RUNS) -> Runs:
 
     Raises:
         FileNotFoundError: A benchmark has no run.
-        ValueError: A run had uncommitted changes, or the runs other than `availability` are not of one commit.
+        ValueError: A run had uncommitted changes, or the runs other than `INDEPENDENT` are not of one commit.
     """
     runs = {name: results.latest(name, directory) for name in NAMES}
     if dirty := [name for name, run in runs.items() if run["commit"].endswith("-dirty")]:
         raise ValueError(
             f"the newest runs of {', '.join(dirty)} had uncommitted changes. Commit, and repeat them"
         )
-    # The availability budget names its own commit, and none of its figures is combined with another benchmark's.
-    commits = {name: run["commit"] for name, run in runs.items() if name != "availability"}
+    commits = {name: run["commit"] for name, run in runs.items() if name not in INDEPENDENT}
     if len(set(commits.values())) > 1:
         found = ", ".join(f"{name} at {commit}" for name, commit in commits.items())
         raise ValueError(f"the newest runs are {found}; expected one commit. Repeat the others")
@@ -68,7 +70,7 @@ def render(runs: Runs) -> dict[Path, str]:
         regions=tables.regions(data["regions"]),
         failover=tables.failover(data["failover"]),
         **describe_availability(runs["availability"]),
-        trees=tables.trees(data["trees"]),
+        **describe_trees(runs),
         sessions=f"{clients['sessions']:,}",
         sessions_lost=f"{clients['sessions_lost']:,}",
         disconnects=f"{clients['disconnects']:,}",
@@ -76,8 +78,27 @@ def render(runs: Runs) -> dict[Path, str]:
         slowest_write_ms=f"{clients['write_ms']['p100']:,.0f}",
         member_mib=f"{max(clients['resident_bytes']) / tables.MIB:,.0f}",
     )
-    table = tables.readme(data["zones"], local, data["failover"], data["trees"])
+    member, zookeeper = data["trees-member"]["steps"], data["trees-zookeeper"]["steps"]
+    table = tables.readme(data["zones"], local, data["failover"], member, zookeeper)
     return {PAGE: page, README: README_TABLE.sub(f"{table}\n", README.read_text("utf-8"))}
+
+
+def describe_trees(runs: Runs) -> dict[str, str]:
+    """Return the values of the template's variables in the sections on large trees."""
+    member, ensemble, zookeeper = (runs[name]["data"]["steps"] for name in TREES)
+    values = {
+        "tree_sizes": tables.tree_sizes(member),
+        "largest_tree": tables.largest_tree(member),
+        "tree_ensemble": tables.tree_ensemble(ensemble),
+        "tree_comparison": tables.tree_comparison(member, zookeeper),
+        "tree_migrations": tables.tree_migrations(zookeeper),
+    }
+    for name in TREES:
+        run = runs[name]
+        date = run["date"].partition("T")[0]
+        origin = f"commit {run['commit']}, on {date} ({run['machine']['processor']})"
+        values[f"{name.removeprefix('trees-')}_run"] = origin
+    return values
 
 
 def describe_availability(run: dict[str, Any]) -> dict[str, str]:
