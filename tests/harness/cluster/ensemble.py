@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import tempfile
 from collections.abc import Callable
@@ -19,6 +20,7 @@ from .ports import free_ports
 from .server import MemberPorts, Membership, Server, applied_zxid
 
 CATCH_UP_TIMEOUT_S = 10.0
+START_INDEX_VARIABLE = "RAFTKEEPER_START_INDEX"
 
 S_co = TypeVar("S_co", bound=Server, covariant=True)
 
@@ -33,6 +35,7 @@ class Ensemble(Lifetime, Generic[S_co]):
         server: Callable[..., S_co] = Node,  # type: ignore[assignment]
         size: int = 3,
         peer_proxy: Callable[[int], int] = lambda port: port,
+        start_index: int | None = None,
         **options: Any,
     ) -> None:
         """Configure the members without starting them.
@@ -42,6 +45,8 @@ class Ensemble(Lifetime, Generic[S_co]):
             server: The class of the members.
             size: The number of members.
             peer_proxy: Maps a member's quorum port to the port to which the other members connect.
+            start_index: The log index and zxid from which `launch` starts new RaftKeeper members. Default:
+                RAFTKEEPER_START_INDEX, or 0 for an ordinary bootstrap.
             **options: Arguments for each member. With `tls=True`, all members share `authority`.
         """
         self._owns_directory = directory is None
@@ -49,6 +54,9 @@ class Ensemble(Lifetime, Generic[S_co]):
         if options.get("tls") is True:
             self.authority = options["tls"] = CertificateAuthority(self.directory / "ca")
         self.options = options
+        if start_index is None:
+            start_index = int(os.environ.get(START_INDEX_VARIABLE, "0"), 0)
+        self.start_index = start_index
         ports = tuple(
             MemberPorts(client, quorum, election, peer_proxy(quorum))
             for client, quorum, election in (free_ports(3) for _ in range(size))
@@ -88,6 +96,8 @@ class Ensemble(Lifetime, Generic[S_co]):
 
     def launch(self) -> None:
         """Start all members without waiting for them."""
+        if self.start_index:
+            self._seed_if_new()
         for member in self.members:
             member.launch()
 
@@ -158,6 +168,13 @@ class Ensemble(Lifetime, Generic[S_co]):
     def log_tail(self) -> str:
         """Return the last lines of each member's log."""
         return "\n".join(f"{member.port}:\n{member.log_tail()}" for member in self.members)
+
+    def _seed_if_new(self) -> None:
+        from .seeding import seed_members  # needs more than the standard library
+
+        nodes = {number: node for number, node in self.nodes.items() if isinstance(node, Node)}
+        if nodes and not any(node.log_path.exists() for node in nodes.values()):
+            seed_members(nodes, self.start_index)
 
     def _for_each(self, action: Callable[[Server], None]) -> None:
         """Apply `action` to all members in order, even if it fails for some."""

@@ -73,10 +73,14 @@ class Node(Server):
 
     def command(self) -> Sequence[str]:
         """Return the command line for the current `settings`."""
-        command = [self.python, "-m", "raftkeeper", "server"]
+        return [self.python, "-m", "raftkeeper", "server", *self.flags()]
+
+    def flags(self) -> list[str]:
+        """Return the current `settings` as command-line arguments."""
+        flags = []
         for name, value in self.settings.items():
-            command += [f"--{name.replace('_', '-')}", str(value)]
-        return command
+            flags += [f"--{name.replace('_', '-')}", str(value)]
+        return flags
 
     def inherited_environment(self) -> Mapping[str, str]:
         """Return the test's environment without the variables that would configure the node."""

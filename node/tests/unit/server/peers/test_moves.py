@@ -368,8 +368,8 @@ async def test_survey_does_not_displace_a_linked_process(site: Site) -> None:
 
 async def test_late_response_does_not_replace_a_newer_process(site: Site) -> None:
     restarted = hello_of("old3", run=7)
-    site.locator.on_reached("old3", restarted, site.now_us + 2)
-    site.locator.on_reached("old3", hello_of("old3"), site.now_us + 1)
+    site.reach("old3", restarted, site.now_us + 2)
+    site.reach("old3", hello_of("old3"), site.now_us + 1)
     assert site.accepts(restarted)
 
 
@@ -377,7 +377,7 @@ async def test_late_response_does_not_replace_a_newer_process(site: Site) -> Non
 async def test_process_with_another_data_directory_is_not_trusted(site: Site, field: str) -> None:
     site.run("old3")
     await site.verdict(hello_of("old3"))
-    site.locator.on_reached("old3", hello_of("old3", run=7, **{field: b"other"}), site.now_us)
+    site.reach("old3", hello_of("old3", run=7, **{field: b"other"}), site.now_us)
     assert site.accepts(hello_of("old3"))
 
 
