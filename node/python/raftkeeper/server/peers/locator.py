@@ -1,13 +1,14 @@
 """Decides which address to dial for each member, and which process may connect as that member (ADR 35).
 
-Invariants:
+Invariants, which `check_locator` asserts after each step of the tests:
 
 1.  For each member, at most one process is *trusted*, and only that process may open a connection.
 2.  A process becomes trusted only after this member has dialed it. Normally it has answered at the member's
     address. In any other case, a survey must accept its claim by the rules in moves.py.
 3.  From the time that a move is appended to the log until it is committed, no process of that member is linked or
     trusted, unless it already was at the new address. A quorum has therefore stopped counting the old process
-    before any member counts its successor.
+    before any member counts its successor. The exception is a process that a survey admits, because the commit may
+    need its link (`Admission.ADMIT`).
 4.  A process that knows that it is a copy has no links, and dials nobody.
 
 An untrusted process is rejected, and keeps dialing. Each attempt makes this member look for it again:

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from tests.unit.server.fakes import FakeTransport
+from tests.unit.server.peers.locator_checks import CheckedLocator, History, check_locator
 from tests.unit.server.peers.test_link import Handler
 
 from raftkeeper.raft import Member, Membership
@@ -20,7 +21,6 @@ from raftkeeper.server.peers.handshake import (
     RejectionCause,
 )
 from raftkeeper.server.peers.link import Link, LinkContext
-from raftkeeper.server.peers.locator import Locator
 from raftkeeper.server.peers.moves import Admission, Refusal, Sighting, Survey, checksum
 from raftkeeper.server.peers.peer_metrics import PeerError, PeerMetrics
 
@@ -205,7 +205,9 @@ class Site:
         self.dialed: list[str] = []
         self.links: dict[int, Link] = {}
         self.now_us = 100_000_000
-        self.locator = Locator(
+        self.history = History()
+        self.locator = CheckedLocator(
+            self.history,
             local=own,
             links=self.links,
             probe=self._probe,
@@ -222,7 +224,13 @@ class Site:
         response = self.network.get(via or address, PeerError("timed out"))
         if event := self.silent_until.get(address):
             await event.wait()
+        self._record(response)
         return response
+
+    def _record(self, response: Hello | PeerError) -> None:
+        self.history.reached_runs.add(response.run)
+        if isinstance(response, Hello):
+            self.history.hellos.append(response)
 
     async def _resolve(self, _address: str) -> tuple[str, ...]:
         return ()
@@ -230,12 +238,20 @@ class Site:
     def run(self, *addresses: str) -> None:
         self.network |= {address: hello_of(address) for address in addresses}
 
+    def reach(self, address: str, response: Hello, dialed_us: int) -> None:
+        """Report the response to a dial that the locator has not made itself."""
+        self._record(response)
+        self.locator.on_reached(address, response, dialed_us)
+        check_locator(self.locator, self.history)
+
     def link(self, hello: Hello) -> Link:
         handler: Any = Handler()
         context = LinkContext(1, handler, PeerMetrics(), lambda: self.now_us, lambda *_: None)
         link = self.links[hello.member_id] = Link(
             context, FakeTransport(), hello, dialed_by_us=True
         )
+        self.history.hellos.append(hello)
+        check_locator(self.locator, self.history)
         return link
 
     def accepts(self, hello: Hello) -> bool:
@@ -253,6 +269,7 @@ class Site:
         """Run the locator until it only waits. The network needs no time, so that takes a few iterations."""
         for _ in range(30):
             await asyncio.sleep(0)
+            check_locator(self.locator, self.history)
 
 
 @pytest.fixture
