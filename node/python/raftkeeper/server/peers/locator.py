@@ -4,7 +4,7 @@ Invariants, which `check_locator` asserts after each step of the tests:
 
 1.  For each member, at most one process is *trusted*, and only that process may open a connection.
 2.  A process becomes trusted only after this member has dialed it. Normally it has answered at the member's
-    address. In any other case, a survey must accept its claim by the rules in moves.py.
+    address. In any other case, a survey must accept it as an *applicant*, by the rules in moves.py.
 3.  From the time that a move is appended to the log until it is committed, no process of that member is linked or
     trusted, unless it already was at the new address. A quorum has therefore stopped counting the old process
     before any member counts its successor. The exception is a process that a survey admits, because the commit may
@@ -59,7 +59,7 @@ Resolve = Callable[[str], Awaitable[tuple[str, ...]]]
 
 
 @dataclass(slots=True)
-class _Whereabouts:
+class _Location:
     """What this member knows about another one, beyond the membership."""
 
     trusted: Sighting
@@ -99,10 +99,10 @@ class Locator:
         self._started_us = now_us()
         self._membership = Membership.of(())
         self._is_committed = True
-        self._whereabouts: dict[MemberId, _Whereabouts] = {}
+        self._locations: dict[MemberId, _Location] = {}
         """One entry for each member of `_membership`."""
 
-        self._claims: dict[int, Hello] = {}
+        self._applicants: dict[int, Hello] = {}
         """The processes that the next survey judges, by run."""
         self._to_record: dict[MemberId, Hello] = {}
         """The moves that the latest survey has accepted for the leader to record. They lapse before the next one."""
@@ -125,31 +125,31 @@ class Locator:
         previous = self._membership
         self._membership = membership
         self._is_committed = is_committed
-        for removed in self._whereabouts.keys() - membership.member_ids:
-            if dial_back := self._whereabouts.pop(removed).dial_back:
+        for removed in self._locations.keys() - membership.member_ids:
+            if dial_back := self._locations.pop(removed).dial_back:
                 dial_back.cancel()
         for member in membership.members:
             old = previous.member(member.id)
             if old is None:
-                self._whereabouts[member.id] = _Whereabouts(Sighting(NO_RUN, self._started_us))
+                self._locations[member.id] = _Location(Sighting(NO_RUN, self._started_us))
             elif (old.address, old.moves) != (member.address, member.moves):
                 self._on_new_address(old, member)
             if is_committed:
-                self._whereabouts[member.id].before_move = None
+                self._locations[member.id].before_move = None
         self._check_own_address()
         self._on_change()
 
     def stop(self) -> None:
         """Cancel all work in progress, and start no other."""
         self._membership = Membership.of(())
-        dial_backs = [known.dial_back for known in self._whereabouts.values()]
-        self._whereabouts.clear()
+        dial_backs = [known.dial_back for known in self._locations.values()]
+        self._locations.clear()
         for pending in (self._surveys, self._own_lookup, self._rename_retry, *dial_backs):
             if pending is not None:
                 pending.cancel()
 
     def _on_new_address(self, old: Member, member: Member) -> None:
-        known = self._whereabouts[member.id]
+        known = self._locations[member.id]
         link = self._links.get(member.id)
         in_use = known.admitted or (link.hello.address if link else "")
         # The new record settles or overrules whatever was pending for the old one.
@@ -179,7 +179,7 @@ class Locator:
         """Return the address at which to dial a member, or '' if it must not be dialed now."""
         if self.why_copy:
             return ""  # invariant 4
-        known = self._whereabouts.get(member.id)
+        known = self._locations.get(member.id)
         if known is None:
             # It has just been removed, and stays linked for a moment.
             return member.address
@@ -191,7 +191,7 @@ class Locator:
 
     def ips_of(self, member_id: MemberId) -> tuple[str, ...]:
         """Return the IP addresses at which to dial a member that DNS does not lead to, and otherwise nothing."""
-        known = self._whereabouts.get(member_id)
+        known = self._locations.get(member_id)
         return known.own_ips if known else ()
 
     def moves(self) -> dict[MemberId, str]:
@@ -199,13 +199,13 @@ class Locator:
         # An admitted process that has lost its link may be gone, and its original may return.
         moves = {
             member_id: known.admitted
-            for member_id, known in self._whereabouts.items()
+            for member_id, known in self._locations.items()
             if known.admitted and member_id in self._links
         }
-        for member_id, claim in self._to_record.items():
+        for member_id, applicant in self._to_record.items():
             # The original may have reconnected since the survey.
-            if not self._has_rival(claim):
-                moves[member_id] = claim.address
+            if not self._has_rival(applicant):
+                moves[member_id] = applicant.address
         return moves
 
     def with_evidence(self, hello: Hello) -> Hello:
@@ -241,7 +241,7 @@ class Locator:
     # Connections
 
     def check(self, hello: Hello) -> Rejection | None:
-        """Check that a connecting process is the member that it claims to be. Return a rejection, or None."""
+        """Check that a connecting process is the member that its hello names. Return a rejection, or None."""
         member = self._member_of(hello)
         if member is None or not member.address:
             # There is no recorded address to dial.
@@ -264,7 +264,7 @@ class Locator:
                 self._schedule_survey(hello)
         elif not self._is_trusted(hello) and hello.purpose is not Purpose.DISCOVERY:
             # A discovery request needs no trust, and is usually the peer's own dial-back.
-            known = self._whereabouts[member.id]
+            known = self._locations[member.id]
             if known.dial_back is None or known.dial_back.done():
                 known.dial_back = asyncio.get_running_loop().create_task(self._dial_back(hello))
 
@@ -285,7 +285,7 @@ class Locator:
         A copy that was isolated when it started has caused no dial, so only this shows that it ran beside its original.
         """
         if self._is_trusted(hello):
-            known = self._whereabouts[hello.member_id]
+            known = self._locations[hello.member_id]
             running_us = max(known.trusted.at_us, heard_us - link_limits.LINK_EVIDENCE_LAG_US)
             known.trusted = Sighting(hello.run, running_us)
 
@@ -305,20 +305,20 @@ class Locator:
         """Schedule a survey that finds out whether this process has moved or is a copy."""
         self._schedule_survey(self._own_hello)
 
-    async def _dial_back(self, claim: Hello) -> None:
+    async def _dial_back(self, applicant: Hello) -> None:
         """Dial the address that a process announces. This is all that an ordinary restart needs."""
         dialed_us = self._now_us()
-        response = await self._probe(claim.address)
+        response = await self._probe(applicant.address)
         if isinstance(response, Hello):
-            self.on_reached(claim.address, response, dialed_us)
-        elif response.run == claim.run:
-            # This member has no Kerberos ticket for it. The claim was authenticated, and the same process is there.
-            self.on_reached(claim.address, claim, dialed_us)
-        if not self._is_trusted(claim):
-            self._schedule_survey(claim)
+            self.on_reached(applicant.address, response, dialed_us)
+        elif response.run == applicant.run:
+            # This member has no Kerberos ticket for it. Its hello was authenticated, and the same process is there.
+            self.on_reached(applicant.address, applicant, dialed_us)
+        if not self._is_trusted(applicant):
+            self._schedule_survey(applicant)
 
     def _trust(self, process: Hello, seen_us: int, own_ips: tuple[str, ...] = ()) -> None:
-        known = self._whereabouts[process.member_id]
+        known = self._locations[process.member_id]
         # Responses can overtake each other, and a late one may be from a process that has since been restarted.
         if seen_us >= known.trusted.at_us:
             known.trusted = Sighting(process.run, seen_us)
@@ -350,7 +350,7 @@ class Locator:
         return member if member.incarnation in {b"", hello.incarnation} else None
 
     def _is_trusted(self, hello: Hello) -> bool:
-        known = self._whereabouts.get(hello.member_id)
+        known = self._locations.get(hello.member_id)
         return known is not None and hello.run != NO_RUN and known.trusted.run == hello.run
 
     def _has_rival(self, hello: Hello) -> bool:
@@ -359,40 +359,40 @@ class Locator:
         return link is not None and link.hello.run != hello.run
 
     def _admitted_addresses(self) -> list[str]:
-        return [known.admitted for known in self._whereabouts.values() if known.admitted]
+        return [known.admitted for known in self._locations.values() if known.admitted]
 
     # Surveys
 
-    def _schedule_survey(self, claim: Hello) -> None:
-        # A claim that finds no room is repeated by the peer's next attempt.
-        if len(self._claims) < link_limits.ACCEPTED_PEERS_MAX:
-            self._claims[claim.run] = claim
+    def _schedule_survey(self, applicant: Hello) -> None:
+        # An applicant that finds no room is added at its next attempt.
+        if len(self._applicants) < link_limits.ACCEPTED_PEERS_MAX:
+            self._applicants[applicant.run] = applicant
         if self._surveys is None or self._surveys.done():
             self._surveys = asyncio.get_running_loop().create_task(self._run_surveys())
 
     async def _run_surveys(self) -> None:
-        while self._claims and not self.why_copy:
-            claims = list(self._claims.values())
-            self._claims.clear()
+        while self._applicants and not self.why_copy:
+            applicants = list(self._applicants.values())
+            self._applicants.clear()
             membership = self._membership
             began_us = self._now_us()
-            survey = await self._survey(claims, began_us)
-            # The responses say nothing about a membership that has arrived since. The claims will be repeated.
+            survey = await self._survey(applicants, began_us)
+            # The responses say nothing about a membership that has arrived since. The applicants will retry.
             if membership is self._membership and not self.why_copy:
-                for claim in claims:
-                    self._settle(survey, claim, began_us)
+                for applicant in applicants:
+                    self._settle(survey, applicant, began_us)
             self._on_change()
             await asyncio.sleep(link_limits.SURVEY_PAUSE_S)
             self._to_record.clear()
             self._check_own_address()
 
-    async def _survey(self, claims: list[Hello], began_us: int) -> Survey:
-        """Query every address at which a member or a claimant may run."""
+    async def _survey(self, applicants: list[Hello], began_us: int) -> Survey:
+        """Query every address at which a member or an applicant may run."""
         # An uncommitted move may be truncated, so judge by the previous record.
-        members = tuple(self._whereabouts[m.id].before_move or m for m in self._membership.members)
+        members = tuple(self._locations[m.id].before_move or m for m in self._membership.members)
         membership = replace(self._membership, members=members)
         addresses = {member.address for member in members}
-        addresses.update(claim.address for claim in claims)
+        addresses.update(applicant.address for applicant in applicants)
         addresses.update(self._local.listed, self._admitted_addresses())
         found: dict[str, Hello] = {}
         vacant: set[str] = set()
@@ -418,61 +418,61 @@ class Locator:
                 note_start(response)
                 self.on_reached(address, response, began_us)
 
-        async def visit_own_ip(claim: Hello, ip: str) -> None:
-            response = await self._probe(claim.address, via=ip)
-            if isinstance(response, Hello) and response.run == claim.run:
-                found_at_own_ip[claim.run] = response
+        async def visit_own_ip(applicant: Hello, ip: str) -> None:
+            response = await self._probe(applicant.address, via=ip)
+            if isinstance(response, Hello) and response.run == applicant.run:
+                found_at_own_ip[applicant.run] = response
                 note_start(response)
 
         await asyncio.gather(
             *(visit(address) for address in sorted(addresses - {""})),
-            *(visit_own_ip(claim, ip) for claim in claims for ip in claim.own_ips),
+            *(visit_own_ip(applicant, ip) for applicant in applicants for ip in applicant.own_ips),
         )
         # Behind NAT, a node may be unable to reach its own address.
         found.setdefault(self._local.address, self.with_evidence(self._own_hello))
         return Survey(membership, found, vacant, unresolved, found_at_own_ip, started_us)
 
-    def _settle(self, survey: Survey, claim: Hello, began_us: int) -> None:
-        """Act on a survey's verdict about one claim."""
-        member = survey.membership.member(claim.member_id)
-        if member is None or self._member_of(claim) is None:
+    def _settle(self, survey: Survey, applicant: Hello, began_us: int) -> None:
+        """Act on a survey's verdict about one applicant."""
+        member = survey.membership.member(applicant.member_id)
+        if member is None or self._member_of(applicant) is None:
             return
-        known = self._whereabouts[member.id]
-        outcome = survey.judge(member, claim, known.trusted)
+        known = self._locations[member.id]
+        outcome = survey.judge(member, applicant, known.trusted)
         if isinstance(outcome, Refusal):
-            self._explain(member, claim, outcome)
+            self._explain(member, applicant, outcome)
             return
-        self._refusals.pop(claim.run, None)
-        if claim.run == self._local.run:
+        self._refusals.pop(applicant.run, None)
+        if applicant.run == self._local.run:
             self._settle_own_address(survey, member, outcome)
         elif outcome is Admission.RECORD:
-            self._to_record[member.id] = claim
-        elif self._has_rival(claim):
+            self._to_record[member.id] = applicant
+        elif self._has_rival(applicant):
             # Only a dial of the address in use may displace a process that is being counted.
             return
         elif outcome is Admission.ADMIT:
             # This also applies while the move is uncommitted, because the commit may need this link.
-            known.admitted = claim.address
-            self._trust(claim, began_us)
+            known.admitted = applicant.address
+            self._trust(applicant, began_us)
         elif known.before_move is None:
             # It is in its place, so an admitted address is outdated. The condition is invariant 3.
             known.admitted = ""
-            is_at_name = survey.responds_at(member.address, claim)
-            self._trust(claim, began_us, () if is_at_name else claim.own_ips)
+            is_at_name = survey.responds_at(member.address, applicant)
+            self._trust(applicant, began_us, () if is_at_name else applicant.own_ips)
 
-    def _explain(self, member: Member, claim: Hello, refusal: Refusal) -> None:
+    def _explain(self, member: Member, applicant: Hello, refusal: Refusal) -> None:
         """Log a refusal once, and keep its text for the rejections that follow."""
         explanation = (
-            f"member {member.id} is recorded at {member.address} and was refused at {claim.address}: "
+            f"member {member.id} is recorded at {member.address} and was refused at {applicant.address}: "
             f"{refusal.reason}; {refusal.remedy}"
         )
         cause = RejectionCause.COPY if refusal.is_copy else RejectionCause.ADDRESS
         rejection = Rejection(cause, explanation)
-        if self._refusals.get(claim.run) == rejection:
+        if self._refusals.get(applicant.run) == rejection:
             return
         if len(self._refusals) >= link_limits.CAUSES_KEPT:
             self._refusals.clear()
-        self._refusals[claim.run] = rejection
+        self._refusals[applicant.run] = rejection
         log.warning(
             "peer.address_mismatch", member=member.id, reason=explanation, hint=f"see {GUIDE}"
         )

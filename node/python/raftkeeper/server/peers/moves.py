@@ -7,14 +7,14 @@ its handshake gives it away. Suppose that member 2 counts the original of member
     member 1, copy of 3     1 … 8           a quorum too, which elects member 1
 
 Entry 9 is then lost. The process that a member reaches at a recorded address is that member. Any other process
-*claims* to be one, and is judged on a survey of the ensemble. A claim is accepted in only two situations:
+is an *applicant*, and is judged on a survey of the ensemble. It is accepted in only two situations:
 
 1.  A restart (`_judge_restart`). The process has the recorded name, but DNS does not lead to it: a cache still has its
     old IP address, or the local resolver is failing.
 2.  A move (`_judge_move`). The process has a new address.
 
-In both, the process *succeeds* the previous one. A claim is therefore refused if another process of the member is
-still running, or was running after the claimant started.
+In both, the process *succeeds* the previous one. An applicant is therefore refused if another process of the member is
+still running, or was running after the applicant started.
 
 No rule depends on an earlier refusal. A member that restarts forgets which processes it has reached, and then
 overrules DNS only for a process that is younger than itself, or that another member counts.
@@ -89,23 +89,23 @@ class Survey:
     unresolved: Collection[str]
     """The addresses that were not dialed, because they have never resolved on this member."""
     found_at_own_ip: Mapping[int, Hello]
-    """The claimants that responded at an IP address to which their name resolves on their own host, by run."""
+    """The applicants that responded at an IP address to which their name resolves on their own host, by run."""
     started_us: Mapping[int, int]
     """When each run that responded was started, on the local clock."""
 
-    def judge(self, member: Member, claim: Hello, last: Sighting) -> Admission | Refusal:
-        """Decide whether the process that sent `claim` is `member`, of which `last` was seen most recently."""
-        if self.responds_at(member.address, claim):
-            return self._judge_in_place(member, claim)
-        if self._runs(member.id) - {claim.run}:
+    def judge(self, member: Member, applicant: Hello, last: Sighting) -> Admission | Refusal:
+        """Decide whether `applicant` is `member`, of which `last` was seen most recently."""
+        if self.responds_at(member.address, applicant):
+            return self._judge_in_place(member, applicant)
+        if self._runs(member.id) - {applicant.run}:
             return replace(_duplicate(member.id), is_copy=member.id in self._in_place())
-        if last.run not in {NO_RUN, claim.run} and self._started_before(claim, last):
-            # Both were running at once, so the claimant lacks what the other one has acknowledged since. The other
+        if last.run not in {NO_RUN, applicant.run} and self._started_before(applicant, last):
+            # Both were running at once, so the applicant lacks what the other one has acknowledged since. The other
             # one is silent now, but it may only be restarting or partitioned.
             return _duplicate(member.id)
-        if claim.address == member.address:
-            return self._judge_restart(member, claim, last)
-        return self._judge_move(member, claim)
+        if applicant.address == member.address:
+            return self._judge_restart(member, applicant, last)
+        return self._judge_move(member, applicant)
 
     def responds_at(self, address: str, process: Hello) -> bool:
         """Return whether an address has led to the process that sent a hello."""
@@ -119,18 +119,22 @@ class Survey:
             for hello in self.found.values()
         )
 
-    def _judge_in_place(self, member: Member, claim: Hello) -> Admission:
+    def _judge_in_place(self, member: Member, applicant: Hello) -> Admission:
         """Decide which address to keep for a member that responds at the recorded one."""
-        has_second_name = claim.address != member.address and self._responds_as_announced(claim)
-        if has_second_name and self._is_listed(claim.address):
+        has_second_name = applicant.address != member.address and self._responds_as_announced(
+            applicant
+        )
+        if has_second_name and self._is_listed(applicant.address):
             # It is being renamed, and the old name may disappear. A name that the voters do not list is only an
             # alias, which some of them may be unable to resolve.
             return Admission.RECORD
         return Admission.IN_PLACE
 
-    def _judge_restart(self, member: Member, claim: Hello, last: Sighting) -> Admission | Refusal:
+    def _judge_restart(
+        self, member: Member, applicant: Hello, last: Sighting
+    ) -> Admission | Refusal:
         """Judge a process that announces the recorded address, although that does not lead to it from here."""
-        is_at_own_ip = claim.run in self.found_at_own_ip
+        is_at_own_ip = applicant.run in self.found_at_own_ip
         if not is_at_own_ip and member.address in self.unresolved:
             # Nothing was dialed at the recorded address, so nothing suggests a copy. Do not advise stopping it.
             return Refusal(
@@ -146,11 +150,11 @@ class Survey:
                 "check its CPU load, DNS and the firewall; stop it only if it runs on a copy of the volume",
             )
         if member.address in self.unresolved:
-            # The claimant's host has the only answer that there is, and a failing name server must not cost the quorum.
+            # The applicant's host has the only answer that there is, and a failing name server must not cost the quorum.
             # The name of a deleted pod looks the same, so this rests on assumption A even for an old process.
             return Admission.IN_PLACE
-        is_counted = claim.run in self._linked_runs(member.id)
-        if last.run == NO_RUN and self._started_before(claim, last) and not is_counted:
+        is_counted = applicant.run in self._linked_runs(member.id)
+        if last.run == NO_RUN and self._started_before(applicant, last) and not is_counted:
             # It may have been running beside its original before this member started. If it is the member, the
             # DNS cache expires soon.
             return Refusal(
@@ -160,19 +164,19 @@ class Survey:
         # It is younger than the last known process, or a peer has accepted it. This rests on assumption A.
         return Admission.IN_PLACE
 
-    def _judge_move(self, member: Member, claim: Hello) -> Admission | Refusal:
+    def _judge_move(self, member: Member, applicant: Hello) -> Admission | Refusal:
         """Judge a process that announces a new address, and does not respond at the recorded one."""
-        if not self._responds_as_announced(claim):
+        if not self._responds_as_announced(applicant):
             return Refusal(
                 "it responds at neither address", "check its peer.address, DNS and the firewall"
             )
-        own_record = _record(self.found[claim.address], member.id)
+        own_record = _record(self.found[applicant.address], member.id)
         if own_record.moves < member.moves:
             # The member has moved on since this volume was last written.
-            return _outdated(member, claim)
-        if own_record.address == checksum(claim.address):
-            return self._judge_missed_move(member, claim, own_record)
-        if occupant := self._find_occupant(member, claim):
+            return _outdated(member, applicant)
+        if own_record.address == checksum(applicant.address):
+            return self._judge_missed_move(member, applicant, own_record)
+        if occupant := self._find_occupant(member, applicant):
             # This is how a copy of a peer's directory looks. Accepting it would lock that peer out, and record two
             # members at one address.
             return Refusal(
@@ -187,7 +191,7 @@ class Survey:
         return self._find_duplicate() or self._judge_without_quorum(member)
 
     def _judge_missed_move(
-        self, member: Member, claim: Hello, own_record: MemberRecord
+        self, member: Member, applicant: Hello, own_record: MemberRecord
     ) -> Admission | Refusal:
         """Judge a process whose own membership already has the new address, unlike the local one."""
         agreeing = {
@@ -197,10 +201,10 @@ class Survey:
         }
         if has_quorum(self.membership, self._in_place() - agreeing):
             # A quorum in its old place knows of no such move, so an ensemble of copies has recorded it.
-            return _outdated(member, claim)
+            return _outdated(member, applicant)
         if own_record.moves == member.moves and not has_quorum(self.membership, agreeing):
             # `member update` does not count as a move, so only a quorum can tell which record is the newer one.
-            return _outdated(member, claim)
+            return _outdated(member, applicant)
         # The local member was down during the move, and may need this link to catch up.
         return self._find_duplicate() or Admission.ADMIT
 
@@ -229,14 +233,14 @@ class Survey:
             remedy,
         )
 
-    def _find_occupant(self, member: Member, claim: Hello) -> Member | None:
+    def _find_occupant(self, member: Member, applicant: Hello) -> Member | None:
         """Return the member that a move would displace, or None.
 
         The member that is recorded at the new address must respond elsewhere, and so must the one whose address
         that member has taken. The chain ends at a free address or, as in a swap, at the old address of `member`.
         """
         moved = {member.id}
-        mover = claim
+        mover = applicant
         while True:
             # Compare processes and not names, because a host can have several.
             recorded = (m for m in self.membership.members if self.responds_at(m.address, mover))
@@ -327,11 +331,11 @@ def _duplicate(member_id: MemberId) -> Refusal:
     )
 
 
-def _outdated(member: Member, claim: Hello) -> Refusal:
+def _outdated(member: Member, applicant: Hello) -> Refusal:
     return Refusal(
         "its data is from before a move, or from a copy of the ensemble",
         f"stop it or, if it has the member's only volume, run `raftkeeper member update {member.id} "
-        f"--address {claim.address}`",
+        f"--address {applicant.address}`",
     )
 
 

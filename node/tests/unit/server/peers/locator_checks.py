@@ -23,9 +23,9 @@ class History:
 def check_locator(locator: Locator, history: History) -> None:
     """Raise AssertionError if the locator violates one of its invariants."""
     members = locator._membership.members
-    assert locator._whereabouts.keys() == {member.id for member in members}
+    assert locator._locations.keys() == {member.id for member in members}
     for member in members:
-        known = locator._whereabouts[member.id]
+        known = locator._locations[member.id]
         trusted = {known.trusted.run} - {NO_RUN}
         accepted = {
             hello.run
@@ -82,7 +82,7 @@ class CheckedLocator(Locator):
 
 def _counted_runs(locator: Locator, member: Member) -> set[int]:
     """Return the member's processes that are trusted or linked."""
-    runs = {locator._whereabouts[member.id].trusted.run}
+    runs = {locator._locations[member.id].trusted.run}
     link = locator._links.get(member.id)
     if link is not None and not link.ended:
         runs.add(link.hello.run)

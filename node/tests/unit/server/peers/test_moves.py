@@ -44,11 +44,11 @@ def hello_of(address: str, member_id: int = 0, /, **changes: Any) -> Hello:
     return replace(Hello.of(local(address, member_id), Purpose.MESSAGES), **changes)
 
 
-def outcome_of(survey: Survey, claim: Hello, last: Sighting = NEVER_SEEN) -> str:
+def outcome_of(survey: Survey, applicant: Hello, last: Sighting = NEVER_SEEN) -> str:
     """Return the outcome for a process of member 3, or the reason for its refusal."""
     member = survey.membership.member(3)
     assert member is not None
-    outcome = survey.judge(member, claim, last)
+    outcome = survey.judge(member, applicant, last)
     return outcome.reason if isinstance(outcome, Refusal) else outcome.name
 
 
@@ -178,8 +178,8 @@ def test_address_of_another_member_is_taken_only_if_that_one_has_moved(
 ) -> None:
     listed = tuple(map(checksum, places))
     found = {address: hello_of(address, one, listed=listed) for address, one in places.items()}
-    claim = next(hello for hello in found.values() if hello.member_id == 3)
-    assert expected in outcome_of(Survey(MEMBERSHIP, found, ["old3"], (), {}, {}), claim)
+    applicant = next(hello for hello in found.values() if hello.member_id == 3)
+    assert expected in outcome_of(Survey(MEMBERSHIP, found, ["old3"], (), {}, {}), applicant)
 
 
 def test_address_of_another_member_is_recognized_under_a_second_name() -> None:
@@ -361,7 +361,7 @@ async def test_member_without_a_name_server_does_not_call_its_peer_a_copy(site: 
     assert "copy" not in verdict
 
 
-async def test_member_without_a_name_server_heeds_the_other_claimants(site: Site) -> None:
+async def test_member_without_a_name_server_heeds_the_other_applicants(site: Site) -> None:
     site.unresolved = {"old2", "old3"}
     witness = hello_of("old2", own_ips=("ip2",), records=(MemberRecord(3, 0, 0, run=8),))
     site.network["ip2"] = witness
@@ -412,7 +412,7 @@ async def test_losing_the_link_to_a_displaced_process_does_not_restore_its_trust
     assert not site.accepts(displaced)
 
 
-async def test_claim_lapses_if_its_member_gets_another_data_directory(site: Site) -> None:
+async def test_applicant_lapses_if_its_member_gets_another_data_directory(site: Site) -> None:
     site.locator.notice(pod(site, uptime_ms=0))
     replaced = replace(THIRD, incarnation=b"other")
     site.locator.follow(Membership.of((1, 2, 3), details=[*RECORDS, replaced]), is_committed=True)
@@ -580,9 +580,9 @@ async def test_only_a_process_at_a_new_address_believes_that_it_is_a_copy(
 
 @pytest.mark.parametrize("is_same_process", [True, False])
 async def test_dial_back_needs_no_kerberos_ticket(site: Site, is_same_process: bool) -> None:
-    claim = hello_of("old3")
-    site.network["old3"] = PeerError("the KDC is down", run=claim.run if is_same_process else 7)
-    assert (await site.verdict(claim) == "accepted") is is_same_process
+    applicant = hello_of("old3")
+    site.network["old3"] = PeerError("the KDC is down", run=applicant.run if is_same_process else 7)
+    assert (await site.verdict(applicant) == "accepted") is is_same_process
 
 
 async def test_move_is_not_recorded_if_the_original_has_reconnected() -> None:
