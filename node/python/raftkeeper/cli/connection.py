@@ -65,6 +65,12 @@ TimeoutOption = Annotated[
     float,
     duration_option("--timeout", min_s=0.1, help="Time to wait for a response from the server."),
 ]
+ProgressTimeoutOption = Annotated[
+    float,
+    duration_option(
+        "--timeout", min_s=0.1, help="Time to wait without progress. The total time is not limited."
+    ),
+]
 
 EndpointsOption = Annotated[
     str,

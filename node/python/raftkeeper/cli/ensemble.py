@@ -12,7 +12,13 @@ from typing import Annotated, Any
 import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
-from raftkeeper.cli.connection import AdminFiles, AdminFilesGroup, EndpointsOption, TimeoutOption
+from raftkeeper.cli.connection import (
+    AdminFiles,
+    AdminFilesGroup,
+    EndpointsOption,
+    ProgressTimeoutOption,
+    TimeoutOption,
+)
 from raftkeeper.cli.ensemble_tables import format_members, format_statuses
 from raftkeeper.cli.output import format_fields, paragraph, print_result, progress_bar
 from raftkeeper.client.admin import Access, AdminError, OperationT, split_endpoint
@@ -49,8 +55,17 @@ def admin_options(default_timeout_s: float) -> OptionGroup:
     return OptionGroup(build_client)
 
 
+def _build_snapshot_client(
+    *,
+    endpoints: EndpointsOption = DEFAULT_ENDPOINT,
+    admin_files: AdminFilesGroup,
+    timeout_s: ProgressTimeoutOption = 60.0,
+) -> LeaderClient:
+    return open_admin_client(endpoints, admin_files, timeout_s)
+
+
 Admin = Annotated[LeaderClient, admin_options(10.0)]
-SnapshotAdmin = Annotated[LeaderClient, admin_options(60.0)]
+SnapshotAdmin = Annotated[LeaderClient, OptionGroup(_build_snapshot_client)]
 """The client of a command that waits for a snapshot, in which one sync of a busy disk can take long."""
 MemberArgument = Annotated[int, typer.Argument(help="ID of the member.", min=1)]
 TARGET_HELP = "ID of the member. Required unless --endpoints has only that member's address."
