@@ -161,7 +161,7 @@ def _receive_frame(connection: LoadConnection) -> bytes:
     """Return the payload of the next frame, without reading beyond it."""
     received, size = b"", 4
     while len(received) < size:
-        if size > HANDSHAKE_BYTES_MAX or not (chunk := connection.recv(size - len(received))):
+        if size > HANDSHAKE_BYTES_MAX or not (chunk := _receive(connection, size - len(received))):
             raise ConnectionError(
                 "the server closed the connection; it may have no quorum, or require TLS"
             )
@@ -194,3 +194,11 @@ def _raise_open_files_limit(connections: int) -> None:
                 f"{connections:,} connections need {needed:,} open files, but the limit is {hard:,}",
                 "use fewer connections, or raise the limit with `ulimit -n`",
             ) from error
+
+
+def _receive(connection: LoadConnection, bytes_max: int) -> bytes:
+    # Linux interrupts a read with a timeout when a stopped process continues. Retry here and not in Rust, so that
+    # Python's signal handlers run in between, and Ctrl-C still ends the wait.
+    while True:
+        with suppress(InterruptedError):
+            return connection.recv(bytes_max)
