@@ -18,7 +18,7 @@ jobs:
       matrix:
         stages: [sim, faults-full, soak, fuzz, compat, e2e-full, oldest-rust, coverage, audit]
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: ./.github/actions/stages
         with:
           stages: ${{ matrix.stages }}
