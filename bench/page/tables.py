@@ -181,7 +181,9 @@ def readme(zones: Part, local: Part, gaps: dict[str, Any], member: Steps, zookee
         ["Failover of a frozen leader, median / worst", *_gaps(gaps, "freezes")],
         [f"Memory for {_millions(znodes)} znodes", *memory],
     ]
-    return _table(["Three members in three zones", RAFTKEEPER, "ZooKeeper 3.9.7"], rows)
+    return _table(
+        ["Three members, in three zones unless noted", RAFTKEEPER, "ZooKeeper 3.9.7"], rows
+    )
 
 
 def _at(rate: int) -> str:
