@@ -10,6 +10,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 PAGE = HERE.parents[2] / "docs" / "reference" / "compatibility.md"
+TRIED_ONCE = HERE / "tried_once.md"
 
 HEAD = """# Compatibility
 
@@ -60,7 +61,7 @@ def make_page(results: Mapping[str, str]) -> str:
         page += f"\n## {TITLES[group]}\n\n{COLUMNS}" if group != current_group else ""
         page += f"{row} | {results.get(row, 'not yet')} |\n"
         current_group = group
-    return page
+    return f"{page}\n{TRIED_ONCE.read_text()}"
 
 
 def read_results() -> dict[str, str]:
