@@ -3,6 +3,8 @@
 import asyncio
 from typing import Any, cast
 
+import pytest
+
 from raftkeeper_operator.api.names import Names
 from raftkeeper_operator.clients.keeper import UNREACHABLE, KeeperAccess, KeeperClient, KeeperError
 from raftkeeper_operator.observe.members import LEADERS_MAX, MemberResponses, query_members
@@ -63,16 +65,21 @@ async def test_empty_site_finds_the_leader_through_the_domains() -> None:
     )
 
 
-async def test_site_is_empty_only_if_every_one_of_its_pods_says_so() -> None:
-    others: list[dict[str, Any]] = [
-        {"10.0.0.2": EMPTY},
-        {},
-        {"10.0.0.2": {"identity": {"state": "starting"}}},
-        {"10.0.0.2": member(2, 0)},
-    ]
-    reports = [(await query({"10.0.0.1": EMPTY} | other)).other_sites[0] for other in others]
-    assert [bool(report.problem) for report in reports] == [False, True, True, True]
-    assert [report.has_ensemble for report in reports] == [False, False, False, True]
+@pytest.mark.parametrize(
+    ("second_pod", "has_problem", "has_ensemble"),
+    [
+        pytest.param({"10.0.0.2": EMPTY}, False, False, id="empty"),
+        pytest.param({}, True, False, id="silent"),
+        pytest.param({"10.0.0.2": {"identity": {"state": "starting"}}}, True, False, id="starting"),
+        pytest.param({"10.0.0.2": member(2, 0)}, True, True, id="member"),
+    ],
+)
+async def test_site_is_empty_only_if_every_one_of_its_pods_says_so(
+    second_pod: dict[str, Any], has_problem: bool, has_ensemble: bool
+) -> None:
+    found = await query({"10.0.0.1": EMPTY} | second_pod)
+    assert bool(found.other_sites[0].problem) is has_problem
+    assert found.other_sites[0].has_ensemble is has_ensemble
 
 
 async def test_pods_that_claim_to_lead_are_asked_at_once_and_only_a_few() -> None:

@@ -4,8 +4,8 @@
         ▲                       │                                  │                              │
         └── discovers a leader or a newer term, or loses the election or its quorum ──────────────┘
 
-There are three voting rules. The first two ensure that a term has at most one leader, and that this
-leader has every committed entry. The third prevents disruption of a healthy leader.
+There are three voting rules. The first two ensure that a term has at most one leader, and that this leader has every
+committed entry. The third prevents disruption of a healthy leader.
 
 1.  A member votes once per term, and sends its vote only once it is durable.
 2.  It votes only for a candidate whose log is at least as up to date as its own.
@@ -13,53 +13,48 @@ leader has every committed entry. The third prevents disruption of a healthy lea
 
 candidate.py explains the pre-vote.
 
-With a slow disk or link, casting a vote can take longer than the election timeout, and a new term would only start
-the vote over. Two rules prevent this. A member that is persisting its vote neither times out nor responds to
-pre-votes. A candidate that has timed out still counts late votes until its next pre-vote succeeds.
+With a slow disk or link, casting a vote can take longer than the election timeout, and a new term would only start the
+vote over. Two rules prevent this. A member that is persisting its vote neither times out nor responds to pre-votes. A
+candidate that has timed out still counts late votes until its next pre-vote succeeds.
 
 Voting with a truncated log
 ---------------------------
-Raft assumes that durable data stays durable. Bit rot, or restoring an old copy of a directory,
-breaks that assumption. Suppose that entry 9 is committed on members 1 and 2, and member 2 then
-loses it:
+Raft assumes that durable data stays durable. Bit rot, or restoring an old copy of a directory, breaks that assumption.
+Suppose that entry 9 is committed on members 1 and 2, and member 2 then loses it:
 
     member 1 (leader)   1 … 8 9         committed: 9
     member 2            1 … 8           had acknowledged 9
     member 3            1 … 8           never received 9
 
-If member 2 voted based on its remaining log, it could elect member 3, and entry 9 would be lost. Refusing to vote
-is no solution either. No leader could then be elected while member 3 is down, although member 1 has every entry.
-And if two members each lost a few entries, no leader could ever be elected, even if the third had every committed
-entry.
+If member 2 voted based on its remaining log, it could elect member 3, and entry 9 would be lost. Refusing to vote is no
+solution either. No leader could then be elected while member 3 is down, although member 1 has every entry. And if two
+members each lost a few entries, no leader could ever be elected, even if the third had every committed entry.
 
-So member 2 votes as if it had lost nothing. Storage records where its log used to end
-(`lost_tail`), and the member:
+So member 2 votes as if it had lost nothing. Storage records where its log used to end (`lost_tail`), and the member:
 
-1.  Votes only for a log that reaches that position (`_is_up_to_date`): for member 1, but not for
-    member 3.
+1.  Votes only for a log that reaches that position (`_is_up_to_date`): for member 1, but not for member 3.
 2.  Does not campaign until its own log reaches that position again (`may_campaign`).
-3.  Leaves the term in which it acknowledged the lost entries (`RaftState`). That term's leader
-    would never resend them, whereas a new leader probes every follower.
+3.  Leaves the term in which it acknowledged the lost entries (`RaftState`). That term's leader would never resend them,
+    whereas a new leader probes every follower.
 
 See "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et al., FAST 2018) and
-`tests/scenarios/scenarios/truncated_log.txt`. `storage/hard_state.py` explains how truncation is
-detected.
+`tests/scenarios/scenarios/truncated_log.txt`. `storage/hard_state.py` explains how truncation is detected.
 
 Elections after a restore
 -------------------------
-If a majority is restored from old copies, it forgets the terms that followed, while another member may
-still hold their entries. Counting on from the old term would do harm in two ways:
+If a majority is restored from old copies, it forgets the terms that followed, while another member may still hold their
+entries. Counting on from the old term would do harm in two ways:
 
     members 1 and 2, restored   terms 2 2 │ 3 3        new writes
     member 3                    terms 2 2 │ 3 3 4      writes from before the restore
 
-Entries with the same index and term would differ, so comparing the logs would prove nothing. And member 3
-would look more up to date, win an election, and overwrite what the majority has acknowledged since.
+Entries with the same index and term would differ, so comparing the logs would prove nothing. And member 3 would look
+more up to date, win an election, and overwrite what the majority has acknowledged since.
 
-A member cannot tell a restore from a restart. So if nobody in a pre-vote's quorum has known a leader since it
-started, the election skips to `RaftConfig.restart_term`. The node derives that term from the time at which it
-started, and it grows faster than elections use up terms. Member 3 then loses every election, and a probe
-finds where its log differs (follower.py). Skipping terms is always safe, so a wrong clock costs only this protection.
+A member cannot tell a restore from a restart. So if nobody in a pre-vote's quorum has known a leader since it started,
+the election skips to `RaftConfig.restart_term`. The node derives that term from the time at which it started, and it
+grows faster than elections use up terms. Member 3 then loses every election, and a probe finds where its log differs
+(follower.py). Skipping terms is always safe, so a wrong clock costs only this protection.
 """
 
 from typing import NoReturn

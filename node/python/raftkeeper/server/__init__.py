@@ -9,10 +9,11 @@
     state        snapshots and recovery
     memory       the memory budget and alarm
     tls          certificates for all ports
+    wiring       construction of the driver
+    app          construction and lifecycle of a node
 
-`app` builds and runs a node. This package must not import the admin package, which the caller passes in.
-
-`wiring` builds the driver. This package neither knows file formats nor interprets requests.
+File formats belong to `storage`, and the interpretation of requests to the engine. This package must not import
+`admin`, whose servers the caller passes to `app`.
 
 Configurable limits are in `settings`. Fixed ones are in `limits`, `peers/link_limits.py`, `storage/storage_options.py`,
 the engine's `front/limits.rs` and `crates/client-io/src/limits.rs`.

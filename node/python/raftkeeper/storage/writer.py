@@ -256,9 +256,8 @@ class Writer(LogWriter):
         if self._failure is None:
             self.sync_mark(closed=True)
         self._disk.close()
-        self._fill.log_room_bytes = (
-            0  # No log write is left to disturb, and the shutdown waits for the fill.
-        )
+        # No log write is left to disturb, and the shutdown waits for the fill.
+        self._fill.log_room_bytes = 0
         self._executor.shutdown(wait=True)
         if self._making is not None and self._making.exception() is None:
             self._making.result().close(self._files)

@@ -79,8 +79,10 @@ def _obtain_grant(
         elif not removal and facts.healthy(member):
             # The eviction needs an open budget, which would let a drain evict any other voter too.
             why = why_voter_cannot_rejoin(facts, ensemble)
-    elif not (why or removal) and member.votes and (pod := facts.pod_of(member)) and pod.ready:
-        why = "it is out of contact with the leader, but its pod is still ready"
+    elif not why and not removal and member.votes:
+        pod = facts.pod_of(member)
+        if pod is not None and pod.ready:
+            why = "it is out of contact with the leader, but its pod is still ready"
     verb = "remove" if removal else "stop"
     if why:
         if len(ensemble.voters) == 2 and not removal and member.votes:

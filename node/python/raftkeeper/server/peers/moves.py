@@ -146,11 +146,11 @@ class Survey:
             # neither leads to the clone from here. But the member itself also fails this test if it is too busy to
             # finish a handshake in time, and stopping it would then repair nothing.
             return Refusal(
-                "it does not respond there in time",
+                "it does not respond at that address in time",
                 "check its CPU load, DNS and the firewall; stop it only if it runs on a copy of the volume",
             )
         if member.address in self.unresolved:
-            # The applicant's host has the only answer that there is, and a failing name server must not cost the quorum.
+            # The applicant's host has the only answer, and a failing name server must not cost the quorum.
             # The name of a deleted pod looks the same, so this rests on assumption A even for an old process.
             return Admission.IN_PLACE
         is_counted = applicant.run in self._linked_runs(member.id)
