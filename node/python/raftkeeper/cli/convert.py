@@ -114,7 +114,10 @@ def convert(
             identity, snapshot = write_first_member(loaded.state, to, address, progress)
             result |= {"converted": True, "cluster_id": identity.cluster_id.hex()}
             result["snapshot"] = str(snapshot)
-            next_step = f"Start the first member with: raftkeeper server --storage-data-dir {to}"
+            next_step = (
+                "Start the first member with its configuration file: "
+                f"raftkeeper server --config FILE --storage-data-dir {to}"
+            )
     print_result(result, f"{report.as_text()}\n{next_step}", as_json=as_json)
 
 

@@ -70,7 +70,8 @@ def status(
     server = with_node_defaults(Server(addresses, tls=tls))
     reports = probe_ensemble(server.addresses.split(","), timeout_s, server.tls)
     if not any(report.responded for report in reports):
-        fail("; ".join(report.error for report in reports), hint=UNREACHABLE_HINT)
+        hint = UNREACHABLE_HINT if any(report.role == "unreachable" for report in reports) else ""
+        fail("; ".join(report.error for report in reports), hint=hint)
     health, reason, problems = assess_reports(reports)
     if as_json:
         fields = ("id", "address", "role", "state", "error", "metrics")

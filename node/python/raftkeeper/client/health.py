@@ -61,6 +61,10 @@ class NotServing(ProbeError):
     """A server responded, but accepts no sessions."""
 
 
+class CommandNotAllowed(ProbeError):
+    """A server responded, but its whitelist lacks the command."""
+
+
 class Health(StrEnum):
     """The overall state of an ensemble."""
 
@@ -197,7 +201,7 @@ def fetch_metrics(
     """Return the `mntr` metrics, keyed by name without the `zk_` prefix. Raise ProbeError on failure."""
     text = send_command(address, "mntr", timeout_s, tls)
     if "not executed" in text:
-        raise ProbeError(
+        raise CommandNotAllowed(
             f"{address} does not allow the mntr command; add mntr to four_letter.whitelist"
         )
     if NOT_SERVING in text:
@@ -238,6 +242,9 @@ def _probe(
         )
     except NotServing as error:
         report.role, report.error = "not serving", str(error)
+    except CommandNotAllowed as error:
+        report.error = str(error)
+        return report
     except ProbeError as error:
         report.role, report.error = "unreachable", str(error)
         return report

@@ -119,7 +119,19 @@ def test_status_exits_with_code_1_when_the_server_is_unreachable(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     assert main(["status", "--server", "127.0.0.1:1"]) == 1
-    assert "cannot reach 127.0.0.1:1" in capsys.readouterr().err
+    error = capsys.readouterr().err
+    assert "cannot reach 127.0.0.1:1" in error
+    assert "hint:" in error
+
+
+def test_server_that_does_not_allow_mntr_gets_no_hint_about_its_port(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(health, "send_command", lambda *_: "mntr is not executed")
+    assert main(["status"]) == 1
+    error = capsys.readouterr().err
+    assert "add mntr to four_letter.whitelist" in error
+    assert "hint:" not in error
 
 
 def test_metrics_are_formatted_with_units() -> None:
