@@ -1093,6 +1093,10 @@ class ZookeeperSnapshot:
         """Size of the largest znode record written so far: path, data and Stat."""
 
     @property
+    def has_ttl_znodes(self) -> bool:
+        """Whether a znode written so far has a TTL."""
+
+    @property
     def overflowed_counters(self) -> list[str]:
         """Paths of up to 100 znodes written so far whose sequence counter does not fit into ZooKeeper's 31 bits."""
 

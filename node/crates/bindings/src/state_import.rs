@@ -245,6 +245,11 @@ impl ZookeeperSnapshot {
     }
 
     #[getter]
+    const fn has_ttl_znodes(&self) -> bool {
+        self.export.has_ttl_znodes()
+    }
+
+    #[getter]
     fn overflowed_counters(&self) -> Vec<String> {
         self.export.overflowed_counters().to_vec()
     }

@@ -164,27 +164,28 @@ def export(
             )
         znodes, zxid = int(engine.metrics()["znode_count"]), f"0x{engine.last_zxid:x}"
         check_disk(to, int(engine.metrics()["approximate_data_size"]))
-        path, maxbuffer, overflowed = write_zookeeper(engine, to, progress)
+        exported = write_zookeeper(engine, to, progress)
     warnings = [f"WARNING: {risk}"] if risk else []
     lines = [
         *describe_positions(positions, str(selected)),
-        f"{path}: {znodes:,} znodes, up to zxid {zxid}",
+        f"{exported.path}: {znodes:,} znodes, up to zxid {zxid}",
         *warnings,
-        "TTL znodes require extendedTypesEnabled=true in zoo.cfg.",
     ]
-    if maxbuffer:
+    if exported.has_ttl_znodes:
+        lines.append("The tree has TTL znodes, which require extendedTypesEnabled=true in zoo.cfg.")
+    if maxbuffer := exported.maxbuffer_bytes:
         lines.append(
             "The largest znode exceeds ZooKeeper's default limit. Start every ZooKeeper server and Java"
             f" client with -Djute.maxbuffer={maxbuffer} or more. The setting has no effect in zoo.cfg."
         )
-    if overflowed:
+    if overflowed := exported.overflowed_counters:
         lines.append(
             "ZooKeeper's sequence numbers end at 2,147,483,647. Under these znodes, it will give new sequential"
             f" children negative or earlier numbers: {', '.join(overflowed)}"
         )
     properties = {"jute.maxbuffer": maxbuffer} if maxbuffer else {}
     result = {
-        "file": str(path),
+        "file": str(exported.path),
         "znodes": znodes,
         "zxid": zxid,
         "members": positions,

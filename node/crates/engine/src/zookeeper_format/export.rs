@@ -5,7 +5,7 @@
 use super::checksums::Adler32;
 use super::snapshot::{MAGIC, OPEN, VERSION};
 use crate::jute::{Writer, patch_i32};
-use crate::machine::{Machine, Numbering, OPEN_ACL};
+use crate::machine::{Kind, Machine, Numbering, OPEN_ACL};
 use crate::store::{NodeId, ROOT, Store};
 
 /// Maximum number of paths in `overflowed_counters`, to keep the warning readable.
@@ -26,6 +26,7 @@ pub struct ZookeeperExport {
     stage: Stage,
     checksum: Adler32,
     largest_znode_bytes: usize,
+    has_ttl_znodes: bool,
     overflowed: Vec<String>,
 }
 
@@ -33,6 +34,11 @@ impl ZookeeperExport {
     /// Returns the size of the largest znode record written so far, counting its path, data and `Stat`.
     pub const fn largest_znode_bytes(&self) -> usize {
         self.largest_znode_bytes
+    }
+
+    /// Returns whether a znode written so far has a TTL.
+    pub const fn has_ttl_znodes(&self) -> bool {
+        self.has_ttl_znodes
     }
 
     /// Returns the paths of the first znodes written so far whose sequence counter is too high for ZooKeeper. Only the
@@ -64,6 +70,8 @@ impl ZookeeperExport {
                 Stage::Znodes(id) => {
                     put_znode(machine.store(), id, out);
                     self.note_counter(machine.store(), id);
+                    let kind = Kind::of(machine.store().meta(id).owner);
+                    self.has_ttl_znodes |= matches!(kind, Kind::Ttl(_));
                     self.largest_znode_bytes = self.largest_znode_bytes.max(out.len() - record);
                     machine.store().next_below(ROOT, id).map_or(Stage::Done, Stage::Znodes)
                 }

@@ -2,6 +2,7 @@
 
 import os
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import Engine, EngineError, StateImport, ZookeeperSnapshot
@@ -27,6 +28,18 @@ JUTE_HEADROOM_BYTES = 1024
 """Allowance for request and response headers, added to a znode's size to compute the required jute.maxbuffer."""
 
 
+@dataclass(frozen=True, slots=True)
+class Exported:
+    """A ZooKeeper snapshot, and what ZooKeeper needs to serve it."""
+
+    path: Path
+    maxbuffer_bytes: int
+    """The jute.maxbuffer that the largest znode needs, or 0 if the default is enough."""
+    has_ttl_znodes: bool
+    overflowed_counters: list[str]
+    """The znodes whose sequence counter is too high for ZooKeeper."""
+
+
 def write_first_member(
     state: StateImport, directory: Path, address: str, progress: Progress = no_progress
 ) -> tuple[Identity, Path]:
@@ -46,15 +59,8 @@ def write_first_member(
     return identity, next((directory / SNAPSHOTS).glob("*.snap"))
 
 
-def write_zookeeper(
-    engine: Engine, directory: Path, progress: Progress = no_progress
-) -> tuple[Path, int, list[str]]:
-    """Write a ZooKeeper snapshot atomically, at the start of a new ZooKeeper epoch.
-
-    Returns:
-        Its path, the jute.maxbuffer in bytes that its largest znode needs (0 if the default is
-        enough), and the znodes whose sequence counter is too high for ZooKeeper.
-    """
+def write_zookeeper(engine: Engine, directory: Path, progress: Progress = no_progress) -> Exported:
+    """Write a ZooKeeper snapshot atomically, at the start of a new ZooKeeper epoch."""
     fork_state(engine, os.urandom(16))
     # ZooKeeper elects its leader in the epoch after this one. A snapshot in the middle of an epoch would look as if
     # its transaction log were missing, should the files be converted again.
@@ -81,4 +87,5 @@ def write_zookeeper(
         with suppress(OSError):
             unfinished.unlink()
     needed = snapshot.largest_znode_bytes + JUTE_HEADROOM_BYTES
-    return path, needed if needed > JUTE_MAXBUFFER_DEFAULT else 0, snapshot.overflowed_counters
+    maxbuffer_bytes = needed if needed > JUTE_MAXBUFFER_DEFAULT else 0
+    return Exported(path, maxbuffer_bytes, snapshot.has_ttl_znodes, snapshot.overflowed_counters)

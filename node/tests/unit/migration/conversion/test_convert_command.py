@@ -9,6 +9,7 @@ import shlex
 import shutil
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,14 @@ from tests.unit.migration.conversion.test_zookeeper_source import (
     run_workload,
     write_sample_data,
 )
-from tests.unit.migration.conversion.zookeeper_files import Server, log, read_snapshot
+from tests.unit.migration.conversion.zookeeper_files import (
+    READABLE,
+    Server,
+    fresh_tree,
+    log,
+    read_snapshot,
+    snapshot,
+)
 
 from raftkeeper._engine import IMPORT_EPOCH_BITS, next_import_epoch
 from raftkeeper.backup.inspection import Inspector
@@ -258,3 +266,22 @@ def test_startup_beside_zookeepers_data_is_refused_unless_the_directory_has_its_
         lock_data(Config.model_validate({"storage": {"data_dir": tmp_path / "data"}}))
     assert [path.name for path in tmp_path.iterdir()] == ["version-2"]
     lock_data(Config.model_validate({"storage": {"data_dir": tmp_path / "raftkeeper"}})).close()
+
+
+def write_one_znode(directory: Path, data: bytes = b"", owner: int = 0) -> list[str]:
+    """Write a ZooKeeper snapshot with one znode of its own, and return the command that converts it."""
+    tree = fresh_tree() | {"/a": replace(fresh_tree()[""], data=data, owner=owner)}
+    (directory / "old").mkdir()
+    (directory / "old" / "snapshot.1").write_bytes(snapshot(tree.items(), {7: 1000}, {READABLE: 1}))
+    old, new = str(directory / "old"), str(directory / "new")
+    return ["data", "convert", old, "--log-dir", old, "--to", new]
+
+
+@pytest.mark.parametrize("has_ttl", [False, True])
+def test_export_names_the_ttl_setting_only_if_it_is_needed(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], has_ttl: bool
+) -> None:
+    ttl_owner = -1 << 56 | 60_000
+    assert main(write_one_znode(tmp_path, owner=ttl_owner if has_ttl else 0)) == 0
+    assert main(["data", "export", str(tmp_path / "new"), "--to", str(tmp_path / "back")]) == 0
+    assert ("extendedTypesEnabled" in capsys.readouterr().out) is has_ttl
