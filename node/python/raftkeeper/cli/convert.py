@@ -24,11 +24,12 @@ from raftkeeper.migration.conversion.detection import (
 from raftkeeper.migration.conversion.report import Outage, Report, describe_positions
 from raftkeeper.migration.conversion.source import Loaded, Position, Source
 from raftkeeper.migration.conversion.targets import write_first_member, write_zookeeper
+from raftkeeper.migration.conversion.zookeeper_source import ZookeeperSource
 from raftkeeper.progress import Progress
 from raftkeeper.server.memory.guard import MemoryGuard
-from raftkeeper.server.resource_checks import check_disk
+from raftkeeper.server.resource_checks import check_disk, check_memory, fits_in_memory
 from raftkeeper.server.settings.sources import ConfigError
-from raftkeeper.storage import StorageError
+from raftkeeper.storage import StorageError, StorageOptions
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
 
 commands = Commands(
@@ -96,12 +97,17 @@ def convert(
         if to.resolve() in {path.resolve() for path in (*sources, *(log_dir or []))}:
             raise ConversionError(f"--to {to} is a source directory; choose an empty directory")
         check_empty(to, *LEFTOVERS)
+        # Only the log's first segment is certain. The snapshot may compress to almost nothing.
+        check_disk(to, StorageOptions().segment_bytes)
     members = [(data, detect_source(data, logs)) for data, logs in directories]
     if not dry_run:
         for _, source in members:
             check_stopped(source)
     with progress_bar() as progress:
         started_s = time.monotonic()
+        _check_memory_for(
+            max((source for _, source in members), key=lambda one: one.size), progress
+        )
         report, loaded = _read_members(
             members, progress, verify_digest=not ignore_digest, dry_run=dry_run
         )
@@ -224,6 +230,22 @@ def _pair_directories(sources: list[Path], logs: list[Path]) -> list[tuple[Path,
             ]
         )
     return [(source, logs[i] if logs else None) for i, source in enumerate(sources)]
+
+
+def _check_memory_for(source: Source, progress: Progress) -> None:
+    """Raise InsufficientResources if a ZooKeeper snapshot shows that its tree cannot fit in memory."""
+    total = source.size
+    # Measuring prolongs the outage, and its result is below the size of an uncompressed file.
+    if not isinstance(source, ZookeeperSource) or fits_in_memory(total):
+        return
+    done = 0
+
+    def advance(count: int) -> None:
+        nonlocal done
+        done += count
+        progress("Measuring the tree", done, total)
+
+    check_memory(source.measure_tree(advance))
 
 
 def _read_members(

@@ -15,13 +15,21 @@ from raftkeeper.wording import format_size
 SKIP_VARIABLE: Final = "RAFTKEEPER_SKIP_RESOURCE_CHECKS"
 """Disables the checks where the kernel understates what is available, as it does for the cache of ZFS."""
 
+ZNODE_BYTES_MIN: Final = 32
+"""The least memory of a znode, without its name and data: a slot of 24 bytes, a hash bucket and its metadata."""
+
 _OVERRIDE: Final = f"if the figures are wrong, set {SKIP_VARIABLE}=1"
+
+
+def fits_in_memory(tree_bytes: int) -> bool:
+    """Return whether `check_memory` accepts a tree of `tree_bytes`."""
+    return tree_bytes <= read_attainable().limit_bytes or bool(os.environ.get(SKIP_VARIABLE))
 
 
 def check_memory(tree_bytes: int) -> None:
     """Raise InsufficientResources if this process cannot hold a tree of `tree_bytes`."""
-    attainable = read_attainable()
-    if tree_bytes > attainable.limit_bytes and not os.environ.get(SKIP_VARIABLE):
+    if not fits_in_memory(tree_bytes):
+        attainable = read_attainable()
         raise InsufficientResources(
             f"not enough memory: the tree needs at least {format_size(tree_bytes)}, but "
             f"{format_size(attainable.limit_bytes)} is available ({attainable.source})",

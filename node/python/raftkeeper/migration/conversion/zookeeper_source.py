@@ -19,6 +19,7 @@ from pathlib import Path
 from raftkeeper._engine import EngineError, uncompress_snappy
 from raftkeeper.migration.conversion.content import (
     CHUNK_BYTES,
+    Content,
     ConversionError,
     CorruptData,
     Progress,
@@ -32,6 +33,7 @@ from raftkeeper.migration.conversion.source import (
     new_state,
     reject_reserved,
 )
+from raftkeeper.migration.conversion.zookeeper_size import measure_tree
 from raftkeeper.protocol.system_paths import VIRTUAL
 
 VERSION_DIRECTORY = "version-2"
@@ -171,6 +173,16 @@ class ZookeeperSource:
             return bool(self._logs)
         (first, path), newest = self._logs[-1], self._snapshots[-1][0]
         return first >= newest or _find_end(path)[0] >= newest
+
+    def measure_tree(self, progress: Progress) -> int:
+        """Read the newest snapshot, and return the least memory in bytes that it needs, or 0 if that is unknown."""
+        if not self._snapshots:
+            return 0
+        _, path = self._snapshots[-1]
+        try:
+            return measure_tree(Content(path, _content(path, progress)))
+        except CorruptData:
+            return 0  # The load falls back to an older snapshot, or reports the error.
 
     def load(self, progress: Progress, *, verify_digest: bool, dry_run: bool = False) -> Loaded:
         """Load the snapshot and replay the logs. Raise CorruptData if the files are incomplete or corrupt."""

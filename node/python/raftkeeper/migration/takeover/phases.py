@@ -26,6 +26,8 @@ from raftkeeper.migration.takeover.source_ensemble import (
     ZooKeeperEnsemble,
     within,
 )
+from raftkeeper.server.node_error import InsufficientResources
+from raftkeeper.server.resource_checks import ZNODE_BYTES_MIN, check_memory
 from raftkeeper.transfer.importer import connected_as_superuser
 from raftkeeper.wording import count
 
@@ -93,6 +95,7 @@ class Takeover:
         """Run the preflight without changing either side or running the user's commands, and return a summary."""
         await check_target(self.preflight.target, resume=resume)
         await self.source.check_serving()
+        await self._check_memory()
         with closing(await self._observe(CONNECT_S)) as link:
             self.preflight.require(await self._inspect(link, tries_commands=False))
             link.check()
@@ -108,6 +111,8 @@ class Takeover:
         """
         if not await check_target(self.preflight.target, resume=resume):
             await self.source.check_serving()
+            # A resumed run is not refused, because it may have to restart the source.
+            await self._check_memory()
         # In this order, a process that can still start the source has made every earlier release fail.
         async with within(CONTROL_S, "taking control of the source"):
             await self.source.control.claim()
@@ -152,6 +157,13 @@ class Takeover:
             link.role.shadow = None
             self.notify(f"lost the link to server.{link.leader.number}: {link.error}; reconnecting")
             timeout_s = NO_LEADER_S_MAX
+
+    async def _check_memory(self) -> None:
+        # ZooKeeper's data size is no lower bound, because it counts the full path of every znode.
+        try:
+            check_memory(await self.source.count_znodes() * ZNODE_BYTES_MIN)
+        except InsufficientResources as error:
+            raise ClientError(f"{error}; {error.hint}") from error
 
     async def _check_control(self) -> list[str]:
         async with within(CONTROL_S, "checking that the source can be stopped"):

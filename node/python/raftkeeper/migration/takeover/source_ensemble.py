@@ -113,6 +113,14 @@ class ZooKeeperEnsemble:
         """Return the `zookeeper_modes` of the voters."""
         return await zookeeper_modes(self.clients)
 
+    async def count_znodes(self) -> int:
+        """Return the lowest number of znodes that a server reports, or 0 if none does."""
+        responses = await asyncio.gather(
+            *(ask_server(self.clients, one, "srvr") for one in self.clients.endpoints())
+        )
+        counts = re.findall(r"^Node count: ([0-9]{1,19})$", "\n".join(responses), re.MULTILINE)
+        return min(map(int, counts), default=0)
+
     async def running(self) -> set[str]:
         """Return the client addresses at which a server runs, even if it is not serving."""
         endpoints = self.clients.endpoints()

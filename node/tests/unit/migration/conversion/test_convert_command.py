@@ -27,14 +27,17 @@ from tests.unit.migration.conversion.zookeeper_files import (
     read_snapshot,
     snapshot,
 )
+from tests.unit.server.test_resource_checks import exhaust
 
 from raftkeeper._engine import IMPORT_EPOCH_BITS, next_import_epoch
 from raftkeeper.backup.inspection import Inspector
 from raftkeeper.cli.main import main
-from raftkeeper.migration.conversion.content import CHUNK_BYTES, ConversionError
+from raftkeeper.migration.conversion.content import CHUNK_BYTES, ConversionError, ignore_progress
 from raftkeeper.migration.conversion.detection import detect_source
 from raftkeeper.migration.conversion.report import Outage, unsupported_scheme_warnings
+from raftkeeper.migration.conversion.zookeeper_source import ZookeeperSource
 from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.resource_checks import ZNODE_BYTES_MIN
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.startup import lock_data
 
@@ -285,3 +288,28 @@ def test_export_names_the_ttl_setting_only_if_it_is_needed(
     assert main(write_one_znode(tmp_path, owner=ttl_owner if has_ttl else 0)) == 0
     assert main(["data", "export", str(tmp_path / "new"), "--to", str(tmp_path / "back")]) == 0
     assert ("extendedTypesEnabled" in capsys.readouterr().out) is has_ttl
+
+
+@pytest.mark.parametrize("resource", ["memory", "disk space"])
+def test_conversion_refuses_a_tree_that_does_not_fit(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    resource: str,
+) -> None:
+    exhaust(resource, monkeypatch)
+    assert main(write_one_znode(tmp_path)) == 1
+    assert f"not enough {resource}" in capsys.readouterr().err
+    assert not (tmp_path / "new").exists()
+
+
+def test_measured_tree_has_names_and_data_but_no_paths(tmp_path: Path) -> None:
+    data = bytes(2 * CHUNK_BYTES)
+    write_one_znode(tmp_path, data)
+    source = ZookeeperSource(tmp_path / "old", tmp_path / "old")
+    names = ("", "zookeeper", "config", "quota", "a")
+    expected = sum(ZNODE_BYTES_MIN + len(name) for name in names) + len(data)
+    assert source.measure_tree(ignore_progress) == expected
+
+    os.truncate(tmp_path / "old" / "snapshot.1", CHUNK_BYTES)
+    assert source.measure_tree(ignore_progress) == 0

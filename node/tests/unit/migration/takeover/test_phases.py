@@ -201,3 +201,15 @@ async def test_later_run_reports_missing_clients_until_they_are_accepted(
         await mirror.conclude("complete", "")
         assert await is_complete(target.server, "/")
         assert await takeover.recall() == ALREADY_COMPLETE
+
+
+@pytest.mark.parametrize("phase_name", ["check", "run"])
+async def test_tree_that_does_not_fit_is_refused_before_it_is_received(
+    source: FakeServer, target: FakeServer, phase_name: str
+) -> None:
+    source.commands[b"srvr"] = f"Mode: leader\nNode count: {10**15}\n"
+    ensemble = serving_ensemble(source, QuietLink(with_a_lock().shadow, ""))
+    takeover = Takeover(ensemble, Preflight(target.server, print), print)
+    with pytest.raises(ClientError, match="not enough memory"):
+        await asyncio.wait_for(getattr(takeover, phase_name)(resume=False), DEADLINE_S)
+    assert takeover.shadow is None
