@@ -14,6 +14,11 @@ repos:
         entry: .venv/bin/ruff format
         language: system
         types_or: [python, pyi]
+      - id: rumdl
+        name: rumdl
+        entry: .venv/bin/rumdl fmt --silent
+        language: system
+        files: \.md(\.in)?$
       - id: rustfmt
         name: rustfmt
         entry: make --silent rustfmt # make also finds the Rust in .toolchain

@@ -234,7 +234,7 @@ test: engine need-rust ## Run the quick tests of every component
 #: MARK=all selects the slow tests
 	@tools/test.sh $(abspath $(BIN))/python $(T) -- $(ARGS)
 
-# The hooks run ruff and rustfmt.
+# The hooks run ruff, rumdl and rustfmt.
 .PHONY: verify
 verify: $(TOOLS_READY) need-pinned-rust ## Run the formatters, linters, type checks and import rules
 	$(BIN)/pre-commit run --files $$(git ls-files --cached --others --exclude-standard)
@@ -245,9 +245,10 @@ verify: $(TOOLS_READY) need-pinned-rust ## Run the formatters, linters, type che
 	MYPYPATH=node/python $(BIN)/stubtest raftkeeper._engine --allowlist tools/stubtest-allowlist.txt
 
 .PHONY: fix rustfmt
-fix: $(TOOLS_READY) rustfmt ## Format the code and apply safe lint fixes
+fix: $(TOOLS_READY) rustfmt ## Format the code and the pages, and apply safe lint fixes
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
+	$(BIN)/rumdl fmt --silent . bench/page/performance.md.in
 rustfmt: need-pinned-rust
 	cargo fmt --manifest-path node/Cargo.toml --all
 
