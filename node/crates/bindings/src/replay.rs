@@ -10,7 +10,8 @@ use raftkeeper_engine::replay::{self, Change, Until};
 use crate::errors::to_py;
 use crate::exclusive::Exclusive;
 
-/// A change as passed to Python: (zxid, operation, path, cause, `is_ephemeral`, session, identities, previous zxid, ACL).
+/// A change as passed to Python: (zxid, operation, path, cause, `is_ephemeral`, session, identities, previous zxid,
+/// ACL).
 type ChangeRow = (i64, &'static str, String, &'static str, bool, i64, Vec<String>, i64, Vec<u8>);
 
 /// A znode as passed to Python: (data, ACL, `Stat`, owner, sequence counter).

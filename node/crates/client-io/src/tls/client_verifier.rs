@@ -37,7 +37,8 @@ struct Trusted {
 #[derive(Debug)]
 pub struct ClientVerifier {
     trusted: Vec<Trusted>,
-    /// The name, key and name constraints of each certificate in `trusted`. `check_path` rejects those that are not CAs.
+    /// The name, key and name constraints of each certificate in `trusted`. `check_path` rejects those that are not
+    /// CAs.
     anchors: Vec<TrustAnchor<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
     is_required: bool,

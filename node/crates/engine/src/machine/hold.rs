@@ -8,9 +8,9 @@
 //! 3 release  zxid i64, znodes u64, sessions u64, the body of a setData for the import record
 //! ```
 //!
-//! A held ensemble expires nothing, and accepts sessions, ephemeral znodes and quotas in an import. The release succeeds
-//! only together with its compare-and-swap on the import record, and only if the ensemble has the stated numbers of
-//! znodes and sessions. Zero znodes skip that comparison. An ensemble is never held again after its release.
+//! A held ensemble expires nothing, and accepts sessions, ephemeral znodes and quotas in an import. The release
+//! succeeds only together with its compare-and-swap on the import record, and only if the ensemble has the stated
+//! numbers of znodes and sessions. Zero znodes skip that comparison. An ensemble is never held again after its release.
 
 use crate::error::ErrorCode;
 use crate::jute::{Malformed, Reader};

@@ -13,8 +13,8 @@
 //! - `salt` is the segment's random number. It prevents client data inside a payload, or stale data from another file,
 //!   from being mistaken for a block.
 //! - `previous` is the `crc` of the preceding block, even in another segment, so that a missing block is detected.
-//! - `overlap` counts the 512-byte units directly before the block that were not known to be durable when it was issued.
-//!   Recovery uses it to tell a torn tail from corruption. It is zero in all records but the first.
+//! - `overlap` counts the 512-byte units directly before the block that were not known to be durable when it was
+//!   issued. Recovery uses it to tell a torn tail from corruption. It is zero in all records but the first.
 
 use crate::jute::Malformed;
 

@@ -1,11 +1,11 @@
 //! A fleet of idle clients that open their own sessions and resume them after a failure, as the Java client does.
 //!
 //! Real clients each have their own CPU, but a fleet shares one thread. If it started thousands of connections at once
-//! on a busy machine, they would all time out before it sent their handshakes, and then repeat this until their sessions
-//! expired. The thread therefore finishes the work in progress before it starts more or checks any timeout.
+//! on a busy machine, they would all time out before it sent their handshakes, and then repeat this until their
+//! sessions expired. The thread therefore finishes the work in progress before it starts more or checks any timeout.
 //!
-//! The arguments are the fields of [`FleetPlan`]. For each line of input, the program prints its [`FleetStatus`] as JSON.
-//! It exits at the end of the input, without closing its sessions. `tests/harness/fleet.py` builds and runs it.
+//! The arguments are the fields of [`FleetPlan`]. For each line of input, the program prints its [`FleetStatus`] as
+//! JSON. It exits at the end of the input, without closing its sessions. `tests/harness/fleet.py` builds and runs it.
 
 mod client;
 mod messages;

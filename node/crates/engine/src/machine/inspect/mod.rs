@@ -81,7 +81,8 @@ impl Machine {
     /// Returns a znode's Stat and ACL. As in `getACL`, digests are masked unless `auth` has the ADMIN permission.
     ///
     /// # Errors
-    /// Fails if the znode does not exist, `auth` has neither READ nor ADMIN, or a write or snapshot is partially applied.
+    /// Fails if the znode does not exist, `auth` has neither READ nor ADMIN, or a write or snapshot is partially
+    /// applied.
     pub fn inspect_znode(&self, path: &str, auth: &[AuthId]) -> Result<ZnodeInfo, InspectError> {
         let (_, mut znode) = self.find_permitted(path, acl::READ | acl::ADMIN, auth)?;
         znode.data = self.own_config(path).or(znode.data);
