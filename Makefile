@@ -248,7 +248,7 @@ verify: $(TOOLS_READY) need-pinned-rust ## Run the formatters, linters, type che
 fix: $(TOOLS_READY) rustfmt ## Format the code and the pages, and apply safe lint fixes
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
-	$(BIN)/rumdl fmt --silent . bench/page/performance.md.in
+	$(BIN)/rumdl fmt --silent $$(git ls-files --cached --others --exclude-standard '*.md' '*.md.in')
 rustfmt: need-pinned-rust
 	cargo fmt --manifest-path node/Cargo.toml --all
 

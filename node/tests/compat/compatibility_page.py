@@ -10,7 +10,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 PAGE = HERE.parents[2] / "docs" / "reference" / "compatibility.md"
-TRIED_ONCE = HERE / "tried_once.md"
+TRIED_ONCE = HERE / "tried_once.md.in"
 
 HEAD = """# Compatibility
 
