@@ -38,6 +38,20 @@ def test_each_document_has_exactly_one_title() -> None:
     assert found == []
 
 
+def test_no_wrapped_number_looks_like_a_list_item() -> None:
+    """The site starts a list where the end of a sentence, such as "8081.", starts a line. Reword that sentence."""
+    found = []
+    for path in files(".md"):
+        last_by_indent: dict[str, int] = {}
+        for number, line in prose_lines(path):
+            if marker := re.match(r"( *)(\d+)\. ", line):
+                indent, item = marker[1], int(marker[2])
+                if item not in {1, last_by_indent.get(indent, 0) + 1}:
+                    found.append(f"{name_of(path)}:{number}")
+                last_by_indent[indent] = item
+    assert found == []
+
+
 def test_relative_links_and_anchors_resolve() -> None:
     link = re.compile(r"\]\((?!\w+:)([^)#\s]*)(?:#([^)\s]+))?[^)]*\)")
     found = [
