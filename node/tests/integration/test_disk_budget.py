@@ -137,7 +137,7 @@ SCALE = 16
 
 def documented_mib(state_mib: int, catch_up_log_mib: int) -> int:
     """Return the size of a single volume that the sizing guide calls enough."""
-    page = (DOCUMENTS / "operating/sizing.md").read_text()
+    page = (DOCUMENTS / "operating/sizing.md").read_text().replace("\n", " ")
     state_factor, fixed_mib, log_factor = re.findall(
         r"(?s)\*\*(\w+) times the state size.*?(\d+) MiB, plus (\w+) times the log", page
     )[0]
