@@ -144,7 +144,7 @@ def test_conversion_report_shows_the_server_start_command(
 ) -> None:
     assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
     last = capsys.readouterr().out.splitlines()[-1]
-    assert last.endswith(f"raftkeeper server --storage-data-dir {tmp_path / 'new'}")
+    assert last.endswith(f"raftkeeper server --config FILE --storage-data-dir {tmp_path / 'new'}")
 
 
 def test_converted_snapshot_can_be_restored_as_backup(
