@@ -29,6 +29,7 @@ def empty_engine() -> Engine:
         max_session_timeout_ms=1_000_000,
         frame_bytes_max=_SIZE_LIMIT_BYTES,
         batch_bytes_max=_SIZE_LIMIT_BYTES,
+        unsent_bytes_max=_SIZE_LIMIT_BYTES,
         connection_outstanding_max=2,
         outstanding_max=2,
         skip_acl=True,

@@ -150,3 +150,13 @@ def test_in_process_client_does_not_truncate_long_child_lists() -> None:
     assert client.call(wire.request(wire.MULTI, body + wire.MULTI_END)).error == wire.OK
     assert names(client, "/wide") == expected
     assert names(client, "/wide") == expected
+
+
+def test_subtree_is_extracted_beside_a_list_that_a_member_would_not_send(tmp_path: Path) -> None:
+    engine = bootstrapped_engine()
+    # The names exceed the default of `client.unsent_bytes_max`, which is 64 MiB.
+    wide = [f"/wide/{number:065536}" for number in range(1_100)]
+    create(EngineClient(engine), "/app", "/wide", *wide)
+    meta = SnapshotMeta(engine.applied_index, 1, engine.last_zxid, b"{}", bytes(16))
+    part = read_snapshot(extract_subtree(engine, meta, "/app", tmp_path / "part"))
+    assert names(EngineClient(part.engine), "/") == ["app", "zookeeper"]
