@@ -50,6 +50,21 @@ def test_quorum_is_not_lost_while_a_member_loads_its_data(was_asleep: bool, phas
     assert WORK in decide(loading).message
 
 
+@pytest.mark.parametrize(("progressed_ms", "is_lost"), [(NOW - 1_000, False), (LONG_AGO, True)])
+def test_members_have_time_for_an_election_after_a_long_load(
+    progressed_ms: int, is_lost: bool
+) -> None:
+    state = leaderless(healthy_cluster())
+    state = replace(state, previous=replace(state.previous, leaderless_since_ms=LONG_AGO))
+    for pod in state.pods:
+        state = change_pod(
+            state, pod.name, ready=False, revision="outdated", progressed_ms=progressed_ms
+        )
+    plan = decide(state)
+    assert (plan.reason == "ReplacingBrokenPod") == is_lost
+    assert (evaluate_cluster(state, plan)[0] == "QuorumLost") == is_lost
+
+
 @pytest.mark.parametrize(
     ("progressed_ms", "reason"), [(NOW, "ScalingUp"), (LONG_AGO, "LearnerStalled")]
 )

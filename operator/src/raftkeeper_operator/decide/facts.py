@@ -321,20 +321,22 @@ class Facts:
 
     @property
     def leaderless_too_long(self) -> bool:
-        if self.loading_pods:
-            return False
-        since_ms = self.state.previous.leaderless_since_ms
-        return bool(since_ms) and self.state.now_ms - since_ms >= LEADERLESS_TIMEOUT_MS
+        return self._leaderless_idle_ms >= LEADERLESS_TIMEOUT_MS
 
     @property
     def is_waking(self) -> bool:
         """Whether the members are starting after a hibernation, and still have time to elect their first leader."""
-        previous = self.state.previous
-        since_ms = previous.leaderless_since_ms or self.state.now_ms
-        waited_ms = self.state.now_ms - max(
-            [since_ms, *(pod.progressed_ms for pod in self.state.pods)]
-        )
-        return previous.was_asleep and waited_ms < self.desired.progress_deadline_ms
+        has_time = self._leaderless_idle_ms < self.desired.progress_deadline_ms
+        return self.state.previous.was_asleep and has_time
+
+    @property
+    def _leaderless_idle_ms(self) -> int:
+        """For how long there has been neither a leader nor progress.
+
+        A pod counts even if it reports no work now. It may have just finished its load, or missed a status request.
+        """
+        since_ms = self.state.previous.leaderless_since_ms or self.state.now_ms
+        return self.state.now_ms - max([since_ms, *(pod.progressed_ms for pod in self.state.pods)])
 
     def is_ours(self, member: Member) -> bool:
         """Return whether the member's address belongs to a pod of this cluster."""
