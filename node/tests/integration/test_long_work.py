@@ -90,3 +90,10 @@ def test_stalled_backup_asks_no_other_member_and_the_next_one_does(tmp_path: Pat
         client = ensemble.client(3, leader, timeout_s=TIMEOUT_S)
         assert create_backup(client, repository).member_id == leader
         delay.set(0)
+
+
+def test_timeout_may_exceed_what_a_member_accepts(tmp_path: Path) -> None:
+    with Node(tmp_path, admin=True) as node:
+        endpoint = f"127.0.0.1:{node.admin_port}"
+        client = AdminClient(Access((endpoint,), TOKEN, timeout_s=3_600))
+        assert client.take_snapshot(endpoint)["bytes"]

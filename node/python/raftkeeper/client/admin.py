@@ -21,6 +21,7 @@ from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import ADMIN_PORT, split_address
 from raftkeeper.protocol.admin_models import ensemble as models
+from raftkeeper.protocol.admin_models.fields import TIMEOUT_MS_MAX
 from raftkeeper.protocol.admin_models.route import Route
 from raftkeeper.writeback import write_paced
 
@@ -314,8 +315,9 @@ class AdminClient:
                 raise AdminError(f"the download from {endpoint} failed: {error}") from error
 
     def with_timeout(self, request: OperationT) -> OperationT:
-        """Return `request` with this client's timeout as the time that the member may take."""
-        return replace(request, timeout_ms=max(1, int(self.access.timeout_s * 1000)))
+        """Return `request` with this client's timeout as the time that the member may take, up to the API's limit."""
+        timeout_ms = max(1, int(self.access.timeout_s * 1000))
+        return replace(request, timeout_ms=min(timeout_ms, TIMEOUT_MS_MAX))
 
 
 def _response_after_reports(progress: Progress) -> type[http.client.HTTPResponse]:
