@@ -13,7 +13,7 @@ from harness.raw_client import RawClient
 from harness.snapshot_delay import SnapshotDelay
 from raftkeeper.backup.operations import STALLED_MS, create_backup
 from raftkeeper.backup.repository import BackupError, open_repository
-from raftkeeper.client.admin import Access, AdminClient
+from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.protocol import wire
 
 ZNODES = 2_000
@@ -97,3 +97,22 @@ def test_timeout_may_exceed_what_a_member_accepts(tmp_path: Path) -> None:
         endpoint = f"127.0.0.1:{node.admin_port}"
         client = AdminClient(Access((endpoint,), TOKEN, timeout_s=3_600))
         assert client.take_snapshot(endpoint)["bytes"]
+
+
+def test_stopping_node_does_not_compress_the_chunks_of_its_aborted_snapshot(tmp_path: Path) -> None:
+    delay = SnapshotDelay(tmp_path / "delay")
+    node = Node(tmp_path / "node", admin=True)
+    node.environment |= delay.install()
+    endpoint = f"127.0.0.1:{node.admin_port}"
+    client = AdminClient(Access((endpoint,), TOKEN, timeout_s=TIMEOUT_S))
+
+    def stop_node(_stage: str, done: int, _total: int) -> None:
+        if done and not node.events("node.stopping"):
+            node.stop()
+
+    with node:
+        fill(node, "/a")
+        delay.set(500)  # All chunks together would take minutes.
+        with pytest.raises(AdminError):
+            client.take_snapshot(endpoint, stop_node)
+        assert node.events("node.stopped")

@@ -171,7 +171,7 @@ class Snapshotter:
         if self._task is not None and not self._task.done():
             await asyncio.wait({self._task})
         self._thread.shutdown(wait=True)
-        self._compressor.shutdown(wait=True)
+        self._compressor.shutdown(wait=True, cancel_futures=True)
 
     async def _take(self) -> bool:
         started_us = self._clock.now_us()
