@@ -383,6 +383,19 @@ def test_backup_does_not_retry_if_its_own_disk_fills(
         create_backup(client, repository, progress=fail_during_the_download)
 
 
+def test_backup_does_not_retry_if_the_download_stalls(
+    single: tuple[Node, str], tmp_path: Path
+) -> None:
+    def time_out_during_the_download(stage: str, _done: int, _total: int) -> None:
+        if stage == "Downloading the snapshot":
+            raise TimeoutError
+
+    client = AdminClient(Access((single[1],), TOKEN, timeout_s=60))
+    repository, _ = open_repository(str(tmp_path / "backups"))
+    with pytest.raises(BackupError, match="No other member was asked"):
+        create_backup(client, repository, progress=time_out_during_the_download)
+
+
 def test_backup_that_would_not_fit_starts_no_snapshot(
     single: tuple[Node, str], tmp_path: Path
 ) -> None:

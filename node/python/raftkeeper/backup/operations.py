@@ -38,7 +38,7 @@ from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED, probe
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
-from raftkeeper.protocol.admin_models.ensemble import Status, TakenSnapshot
+from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.serving_state import Service, ServingState
 from raftkeeper.raft import Member, Membership, MembershipTooNew
@@ -272,9 +272,7 @@ def _fetch_from_any(
             check_memory(memory["znodes"] * BYTES_PER_ZNODE if path == "/" else tree_bytes)
             if earlier := client.call(endpoint, routes.SNAPSHOTS, NoParameters())["snapshots"]:
                 check_room(min(earlier[0]["bytes"], tree_bytes))  # The tree may have shrunk.
-            taken = _take_snapshot(client, endpoint, progress)
-            check_room(taken["bytes"])
-            client.download(endpoint, taken["id"], file, progress)
+            _fetch_new_snapshot(client, endpoint, file, check_room, progress)
             return ready[endpoint]
         except AdminError as error:
             if error.code in ACCESS_DENIED:
@@ -290,17 +288,25 @@ def _fetch_from_any(
     raise AdminError("no member provided a snapshot: " + "; ".join(reasons))
 
 
-def _take_snapshot(client: AdminClient, endpoint: str, progress: Progress) -> TakenSnapshot:
-    """Take a snapshot. Raise AdminError if another member may be asked instead, and otherwise BackupError."""
+def _fetch_new_snapshot(
+    client: AdminClient,
+    endpoint: str,
+    file: Path,
+    check_room: Callable[[int], None],
+    progress: Progress,
+) -> None:
+    """Take and download a snapshot. Raise AdminError if another member may be asked, and otherwise BackupError."""
     try:
-        return client.take_snapshot(endpoint, progress)
+        taken = client.take_snapshot(endpoint, progress)
+        check_room(taken["bytes"])
+        client.download(endpoint, taken["id"], file, progress)
     except AdminError as error:
         if not error.is_stall:
             raise
-        # The snapshot continues. If overload has stalled it, snapshots on the other members could stall a majority.
+        # The work continues. If overload has stalled it, snapshots on the other members could stall a majority.
         raise BackupError(
             f"stopped waiting for {endpoint}: {error}; check that member's disk and CPU. No other member was "
-            "asked for a snapshot; the next backup prefers them while this one is stalled"
+            "asked for a snapshot; the next backup prefers them while this one's snapshot is stalled"
         ) from error
 
 
