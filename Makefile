@@ -57,6 +57,7 @@ PYTHON_SOURCES := $(shell find node/python operator/src docs/runbook -name __pyc
 	node/pyproject.toml operator/pyproject.toml
 PIP     := $(BIN)/python -m pip --quiet --disable-pip-version-check
 INSTALL := $(BIN)/uv pip install --quiet --python $(BIN)/python
+STEP    := '$(CURDIR)/tools/step.sh'
 CARGO_IN_NODE := --manifest-path node/Cargo.toml --locked
 IN_VENV := VIRTUAL_ENV='$(abspath $(VENV))' PATH='$(abspath $(BIN))':"$$PATH"
 # Trust the system's certificate authorities, as pip and Cargo do.
@@ -99,28 +100,30 @@ engine: $(TOOLS_READY) $(ENGINE_READY) ## Install the node, the operator and the
 # An environment of another Python version is replaced.
 $(VENV_READY): requirements/installer.txt | need-python
 	@test -x $(BIN)/pip -a "$$($(BIN)/python $(PRINT_VERSION))" = $(PYTHON_VERSION) \
-	  || "$$($(PYTHON) -c 'import os, sys; print(os.path.realpath(sys.executable))')" -m venv --clear $(VENV)
-	$(PIP) install --require-hashes -r $<
+	  || $(STEP) 'creating $(VENV) with Python $(PYTHON_VERSION)' \
+	    "$$($(PYTHON) -c 'import os, sys; print(os.path.realpath(sys.executable))')" -m venv --clear $(VENV)
+	@$(STEP) 'installing uv' $(PIP) install --require-hashes -r $<
 	@touch $@
 
 $(RUNTIME_READY): $(VENV_READY) requirements/runtime.txt requirements/build.txt
-	$(INSTALL) --require-hashes -r requirements/runtime.txt -r requirements/build.txt
+	@$(STEP) 'installing the Python dependencies' \
+	  $(INSTALL) --require-hashes -r requirements/runtime.txt -r requirements/build.txt
 	@touch $@
 
 $(TOOLS_READY): $(RUNTIME_READY) requirements/dev.txt operator/pyproject.toml tests/pyproject.toml
-	$(INSTALL) --require-hashes -r requirements/dev.txt
-	$(INSTALL) --no-deps --no-build-isolation -e operator -e tests
+	@$(STEP) 'installing the development tools' $(INSTALL) --require-hashes -r requirements/dev.txt
+	@$(STEP) 'installing the operator and the test harness' $(INSTALL) --no-deps --no-build-isolation -e operator -e tests
 	@touch $@
 
 $(VENV)/.ready-engine-dev $(VENV)/.ready-engine-release: $(RUNTIME_READY) node/pyproject.toml $(RUST_SOURCES) | $(ASSETS) need-rust
 	@rm -f node/python/raftkeeper/_engine.*.so $(VENV)/.ready-engine-*
-	@echo "make: compiling the engine with the $(PROFILE) profile"
-	@cd node && $(IN_VENV) maturin develop --uv --profile $(PROFILE) --locked --quiet
+	@cd node && $(IN_VENV) $(STEP) 'compiling the engine with the $(PROFILE) profile' \
+	  maturin develop --uv --profile $(PROFILE) --locked --quiet
 	@touch $@
 
 $(VENV)/.ready-engine-wheel: $(RUNTIME_READY) $(WHEELS_READY)
 	@rm -f $(VENV)/.ready-engine-*
-	$(INSTALL) --no-deps --reinstall dist/wheels/node/raftkeeper-*.whl
+	@$(STEP) 'installing the wheel' $(INSTALL) --no-deps --reinstall dist/wheels/node/raftkeeper-*.whl
 	@touch $@
 
 $(VENV)/.ready-engine-%:
@@ -139,7 +142,8 @@ $(WHEELS_READY): $(ASSETS) requirements/runtime.txt requirements/operator.txt $(
 	rm -rf dist/wheels && mkdir -p dist/wheels
 	$(DOWNLOAD) -r requirements/runtime.txt -d dist/wheels/node
 	$(DOWNLOAD) -r requirements/operator.txt -d dist/wheels/operator
-	cd node && $(IN_VENV) maturin build --release --locked --quiet --out ../dist/wheels/node
+	@cd node && $(IN_VENV) $(STEP) 'compiling the wheel of the node' \
+	  maturin build --release --locked --quiet --out ../dist/wheels/node
 	cd operator && $(IN_VENV) hatchling build --target wheel --directory ../dist/wheels/operator
 	@touch $@
 
@@ -184,7 +188,8 @@ need-python:
 	    "Set PYTHON, or install it with: $(APT) python3-venv" >&2; exit 1; }
 need-rust: $(if $(HAS_RUST),,$(TOOLCHAIN)/cargo/bin/cargo) $(if $(HAS_CC),,$(TOOLCHAIN)/bin/cc)
 	@RUSTUP_AUTO_INSTALL=0 cargo --version >/dev/null 2>&1 \
-	  || rustup toolchain install $(RUST_PINNED) --no-self-update --profile minimal --component clippy,rustfmt || { \
+	  || $(STEP) 'installing Rust $(RUST_PINNED)' \
+	    rustup toolchain install $(RUST_PINNED) --no-self-update --profile minimal --component clippy,rustfmt || { \
 	  echo "make: failed to install Rust $(RUST_PINNED). To build with an installed version, $(RUST_OLDEST) or later," \
 	    "set RUSTUP_TOOLCHAIN=stable" >&2; exit 1; }
 need-pinned-rust: need-rust
@@ -196,17 +201,19 @@ need-pinned-rust: need-rust
 # Install Rust with rustup, and use zig from PyPI as the C linker. Both stay inside .toolchain.
 $(TOOLCHAIN)/cargo/bin/cargo: | $(VENV_READY)
 	@echo "make: Rust $(RUST_OLDEST) or later not found; installing $(RUST_PINNED) into .toolchain (about 700 MB)" >&2
-	$(INSTALL) --require-hashes -r requirements/rust.txt --target $(TOOLCHAIN)/installer
+	@$(STEP) 'downloading the Rust installer' \
+	  $(INSTALL) --require-hashes -r requirements/rust.txt --target $(TOOLCHAIN)/installer
 	@# Without a default toolchain, the installer would download the latest stable one too.
 	@mkdir -p $(RUSTUP_HOME) && printf 'version = "12"\ndefault_toolchain = "$(RUST_PINNED)"\n[overrides]\n' >$(RUSTUP_HOME)/settings.toml
-	@RUSTUP_AUTO_INSTALL=1 PYTHONPATH=$(TOOLCHAIN)/installer $(BIN)/python -m puccinialin --location $(TOOLCHAIN) >/dev/null || { \
+	@RUSTUP_AUTO_INSTALL=1 PYTHONPATH=$(TOOLCHAIN)/installer $(STEP) 'installing Rust' \
+	  $(BIN)/python -m puccinialin --location $(TOOLCHAIN) || { \
 	  echo "make: failed to install Rust. Behind a proxy with its own CA, set SSL_CERT_FILE." \
 	    "Or install Rust from https://rustup.rs and add it to PATH" >&2; exit 1; }
 # Crates with C code pass a Rust target triple, which zig rejects. These builds are native, so drop it.
 WITHOUT_TARGET := for word do shift; case $$word in --target=*) ;; *) set -- "$$@" "$$word" ;; esac; done
 $(TOOLCHAIN)/bin/cc: | $(VENV_READY)
 	@echo "make: C linker (cc) not found; installing one into .toolchain (about 400 MB)" >&2
-	$(INSTALL) --require-hashes -r requirements/linker.txt --target $(TOOLCHAIN)/linker
+	@$(STEP) 'installing the linker' $(INSTALL) --require-hashes -r requirements/linker.txt --target $(TOOLCHAIN)/linker
 	@mkdir -p $(@D)
 	@printf '#!/bin/sh\n%s\nexec "%s/linker/ziglang/zig" cc -fno-sanitize=undefined "$$@"\n' '$(WITHOUT_TARGET)' '$(TOOLCHAIN)' >$@
 	@printf '#!/bin/sh\nexec "%s/linker/ziglang/zig" ar "$$@"\n' '$(TOOLCHAIN)' >$(@D)/ar
