@@ -1,6 +1,7 @@
-"""Find new simulator seeds for the injected bugs in mutations.toml whose seeds no longer expose them.
+"""Find simulator seeds that expose the injected bugs, and update those in mutations.toml.
 
-Any change to timing alters the run that each seed produces, so run this after such a change:
+Any change to timing alters the run that each seed produces. test_mutations.py then searches for another seed each time
+it runs. If that makes it slow, or its search is too short, record new seeds:
 
     cd node && ../.venv/bin/python -m tests.sim.reseed [SEEDS_TRIED]
 
@@ -12,7 +13,7 @@ import os
 import re
 import sys
 import tomllib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from pathlib import Path
 from typing import NamedTuple
@@ -61,19 +62,30 @@ class Catch(NamedTuple):
 def catch(name: str, seed: int, checker: str) -> Catch | None:
     """Return a `Catch` if `seed` exposes the injected bug, otherwise None.
 
-    `checker` must fail when the bug is injected, and the same seed must pass without the bug.
+    `checker` must fail when the bug is injected.
+
+    Raises:
+        AssertionError: The seed also fails without the injected bug, so it has found a real one.
     """
-    if name in CAN_EXPOSE and not CAN_EXPOSE[name](draw_options(seed)):
-        return None
     level = MUTATIONS[name].level
     failure = run_seed(seed, level=level, mutation=name).failure
-    if failure is None or failure.checker != checker or run_seed(seed, level=level).failure:
+    if failure is None or failure.checker != checker:
         return None
+    without_bug = run_seed(seed, level=level)
+    assert without_bug.failure is None, f"without an injected bug: {without_bug.summary}"
     return Catch(seed, failure.message)
 
 
-def search(name: str, seeds: Iterable[int], checker: str) -> tuple[str, Catch | None]:
-    return name, next((found for seed in seeds if (found := catch(name, seed, checker))), None)
+def candidates(name: str, seeds: Iterable[int]) -> Iterator[int]:
+    """Yield the seeds that have the faults that the injected bug needs."""
+    for seed in seeds:
+        if name not in CAN_EXPOSE or CAN_EXPOSE[name](draw_options(seed)):
+            yield seed
+
+
+def search(name: str, seeds: Iterable[int], checker: str) -> Catch | None:
+    """Return the first of `seeds` that exposes the injected bug, or None."""
+    return next((found for seed in seeds if (found := catch(name, seed, checker))), None)
 
 
 def rewrite(text: str, name: str, found: Catch) -> str:
@@ -94,15 +106,19 @@ def main() -> int:
     listed = tomllib.loads(MUTATIONS_FILE.read_text(encoding="utf-8"))
     checkers = {name: str(entry["checker"]) for name, entry in listed.items()}
     with ProcessPoolExecutor(os.cpu_count()) as pool:
-        now = [pool.submit(search, name, [listed[name]["seed"]], checkers[name]) for name in listed]
-        uncaught = {name for name, found in (future.result() for future in now) if found is None}
+        now = {
+            name: pool.submit(catch, name, listed[name]["seed"], checkers[name]) for name in listed
+        }
+        uncaught = {name for name, future in now.items() if future.result() is None}
         for first in range(1, tried, SEEDS_PER_TASK):
             seeds = range(first, first + SEEDS_PER_TASK)
-            futures = [
-                pool.submit(search, name, seeds, checkers[name]) for name in sorted(uncaught)
-            ]
-            for future in as_completed(futures):
-                name, found = future.result()
+            names = {
+                pool.submit(search, name, list(candidates(name, seeds)), checkers[name]): name
+                for name in sorted(uncaught)
+            }
+            for future in as_completed(names):
+                name = names[future]
+                found = future.result()
                 if found is not None:
                     uncaught.discard(name)
                     MUTATIONS_FILE.write_text(

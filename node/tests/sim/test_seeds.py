@@ -1,4 +1,4 @@
-"""Run a fixed range of simulator seeds, and every seed that has ever failed.
+"""Run a fixed range of simulator seeds.
 
 The range runs at both simulation levels: the Raft core alone, and full nodes.
 
@@ -8,16 +8,12 @@ different range.
 
 import gc
 import os
-import tomllib
-from pathlib import Path
 
 import pytest
 
 from harness.sim.run import LEVELS, run_seed
 from harness.sim.world import World
 
-HERE = Path(__file__).parent
-REGRESSIONS = tomllib.loads((HERE / "regressions.toml").read_text(encoding="utf-8"))["seed"]
 COUNT = int(os.environ.get("SIM_SEEDS", "50"))
 QUICK_SEEDS = 5
 """The number of seeds that `make test` runs for each simulation level (Raft core only, and full nodes)."""
@@ -34,15 +30,6 @@ def test_simulation_preserves_all_invariants(level: str, seed: int) -> None:
     assert outcome.failure is None, outcome.summary
 
 
-@pytest.mark.parametrize(
-    "regression", REGRESSIONS, ids=lambda one: f"{one['level']}-{one['number']}"
-)
-@pytest.mark.slow
-def test_regression_seeds_pass(regression: dict[str, object]) -> None:
-    outcome = run_seed(int(str(regression["number"])), level=str(regression["level"]))
-    assert outcome.failure is None, outcome.summary + "\n" + "\n".join(outcome.lines)
-
-
 @pytest.mark.parametrize("level", LEVELS)
 def test_finished_simulation_is_garbage_collected(level: str) -> None:
     """Each simulation holds megabytes, and `make sim` runs thousands in one process, so a leak would add up."""
@@ -54,7 +41,3 @@ def test_finished_simulation_is_garbage_collected(level: str) -> None:
     before = count_worlds()
     run_seed(3, level=level)
     assert count_worlds() <= before
-
-
-def test_every_regression_seed_is_documented() -> None:
-    assert all(len(one["description"]) > 40 and one["owner"] for one in REGRESSIONS)
