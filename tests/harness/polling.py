@@ -2,14 +2,18 @@
 
 import asyncio
 import inspect
+import textwrap
 import time
 from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
 from typing import Any, TypeVar
 
 T = TypeVar("T")
 
 # The timeout is generous, so that an overloaded CI machine does not fail a correct test.
 TIMEOUT_S = 90.0
+SOURCE_LENGTH_MAX = 200
 
 
 class WaitTimeoutError(AssertionError):
@@ -18,7 +22,7 @@ class WaitTimeoutError(AssertionError):
 
 def wait_until(
     condition: Callable[[], T | None],
-    description: str = "the condition holds",
+    description: str = "",
     *,
     timeout_s: float = TIMEOUT_S,
     interval_s: float = 0.02,
@@ -28,7 +32,8 @@ def wait_until(
 
     Args:
         condition: The function to poll.
-        description: The expected state, for the error message. Example: "a leader is elected".
+        description: The expected state, for the error message. Example: "a leader is elected". By default, the
+            message quotes the source of `condition`.
         timeout_s: How long to keep polling.
         interval_s: The pause between two calls.
         retry_on: Exception types that count as a falsy result. Other exceptions propagate.
@@ -45,13 +50,15 @@ def wait_until(
         except retry_on as error:
             last_error = error
         if time.monotonic() >= deadline:
-            raise _timeout(description, timeout_s, last_error) from last_error
+            raise _timeout(
+                description or describe(condition), timeout_s, last_error
+            ) from last_error
         time.sleep(interval_s)
 
 
 async def async_wait_until(
     condition: Callable[[], Any],
-    description: str = "the condition holds",
+    description: str = "",
     *,
     timeout_s: float = TIMEOUT_S,
     interval_s: float = 0.002,
@@ -68,8 +75,21 @@ async def async_wait_until(
         except retry_on as error:
             last_error = error
         if time.monotonic() >= deadline:
-            raise _timeout(description, timeout_s, last_error) from last_error
+            raise _timeout(
+                description or describe(condition), timeout_s, last_error
+            ) from last_error
         await asyncio.sleep(interval_s)
+
+
+def describe(condition: Callable[..., object]) -> str:
+    """Return the source of a condition and its location, for the message of a timeout."""
+    if inspect.isfunction(condition):
+        with suppress(OSError):  # Code that `python -c` runs has no source.
+            source = textwrap.shorten(inspect.getsource(condition), SOURCE_LENGTH_MAX)
+            code = condition.__code__
+            return f"`{source}` at {Path(code.co_filename).name}:{code.co_firstlineno}"
+    # For a method or a partial function, this includes the object or the arguments.
+    return repr(condition)
 
 
 def _timeout(description: str, timeout_s: float, last_error: Exception | None) -> WaitTimeoutError:

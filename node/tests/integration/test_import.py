@@ -19,7 +19,7 @@ from typer.testing import CliRunner
 
 from harness.cluster import Node
 from harness.cluster.certificates import CertificateAuthority
-from harness.polling import wait_until
+from harness.polling import describe, wait_until
 from raftkeeper.cli.app import app
 from raftkeeper.client.admin import Access, AdminClient, AdminError, read_token
 from raftkeeper.client.session import RequestSender, Server
@@ -64,7 +64,7 @@ class Target:
         return admin.ask(f"127.0.0.1:{self.node.admin_port}", "GET", "/v1/status")["import"] or {}
 
     def wait(self, predicate: Callable[[dict[str, Any]], object]) -> None:
-        wait_until(lambda: predicate(self.record()), timeout_s=DEADLINE_S)
+        wait_until(lambda: predicate(self.record()), describe(predicate), timeout_s=DEADLINE_S)
 
 
 @pytest.fixture

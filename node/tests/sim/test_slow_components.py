@@ -6,6 +6,7 @@ import pytest
 from tests.sim.scripted import ScriptedWorld
 
 from harness.faulty_files import Survival
+from harness.polling import describe
 from harness.sim.machine import Machine
 from harness.sim.network import NetworkOptions
 from raftkeeper.raft import RaftCore, Update
@@ -33,7 +34,9 @@ class Cluster(ScriptedWorld):
     def until(self, condition: Callable[[], object], seconds: float) -> None:
         deadline_us = self.loop.now_us + seconds * 1e6
         while not condition():
-            assert self.loop.now_us < deadline_us, f"not within {seconds} s; term {self.term}"
+            assert self.loop.now_us < deadline_us, (
+                f"not within {seconds} s: {describe(condition)}; term {self.term}"
+            )
             self.loop.run_until(self.loop.now_us + STEP_US)
 
     def commits_within(self, seconds: float) -> None:

@@ -14,7 +14,7 @@ import yaml
 from tests.fake_api.objects import Object
 from tests.fake_api.server import FakeApi
 
-from harness.polling import WaitTimeoutError, wait_until
+from harness.polling import WaitTimeoutError, describe, wait_until
 from raftkeeper_operator.act.failpoints import EXIT_FAILPOINT
 from raftkeeper_operator.app.lease import EXIT_LOST
 
@@ -80,7 +80,7 @@ class Operator:
             return False
 
         try:
-            wait_until(check, timeout_s=DEADLINE_S)
+            wait_until(check, describe(condition), timeout_s=DEADLINE_S)
         except WaitTimeoutError as error:
             error.add_note(self.log.read_text())
             raise

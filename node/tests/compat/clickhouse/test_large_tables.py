@@ -14,7 +14,7 @@ import pytest
 from tests.compat.clickhouse.engine import Engine
 
 from harness.cluster import Node
-from harness.polling import wait_until
+from harness.polling import describe, wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
 
@@ -200,4 +200,4 @@ def wait_without_errors(engine: Engine, condition: Callable[[], bool]) -> None:
         assert engine.keeper_errors() == []
         return False
 
-    wait_until(check, timeout_s=DEADLINE_S, interval_s=0.5)
+    wait_until(check, describe(condition), timeout_s=DEADLINE_S, interval_s=0.5)

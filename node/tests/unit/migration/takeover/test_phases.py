@@ -11,6 +11,7 @@ import pytest
 from tests.unit.migration.fake_server import FakeServer, publish_settings
 from tests.unit.migration.takeover.test_mirror import mirror_to, phase, with_a_lock
 
+from harness.polling import async_wait_until, describe
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply, Server
 from raftkeeper.migration.config.members import Member
@@ -79,10 +80,14 @@ class StoppingFence(Fence):
 
 async def until(condition: Callable[[], object], task: asyncio.Task[None]) -> None:
     """Wait for `condition`, and fail if `task` ends first."""
-    async with asyncio.timeout(DEADLINE_S):
-        while not condition():
-            done, _ = await asyncio.wait([task], timeout=0.01)
-            assert not done, task.exception()
+
+    def check() -> bool:
+        if condition():
+            return True
+        assert not task.done(), task.exception()
+        return False
+
+    await async_wait_until(check, describe(condition), timeout_s=DEADLINE_S, interval_s=0.01)
 
 
 async def test_request_that_a_broken_start_command_has_refused_must_be_repeated(
