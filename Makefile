@@ -23,6 +23,8 @@ NODES  ?= 1
 SEEDS  ?= 10000
 # Only the command line sets this, because some systems export the host's name as NAME.
 NAME   :=
+# Only the command line sets this too, so that the environment cannot narrow the tests.
+PART   :=
 HELM   ?= helm
 DOCKER ?= docker
 # No image can be pulled from this name, so a node never runs someone else's image by mistake.
@@ -235,11 +237,18 @@ need-%:
 
 ##@ Checking a change
 
+RUN_TESTS = tools/test.sh $(abspath $(BIN))/python $(T) -- $(ARGS)
+
 .PHONY: test
 test: engine need-rust ## Run the quick tests of every component
-#: T=PATH selects directories or files, and MARK=slow or
-#: MARK=all selects the slow tests
-	@tools/test.sh $(abspath $(BIN))/python $(T) -- $(ARGS)
+#: T=PATH runs directories or files, with their longer tests;
+#: MARK=slow or MARK=all selects the slow tests
+	@PART=$(or $(PART),$(if $(T)$(MARK),,quick)) $(RUN_TESTS)
+
+.PHONY: test-all
+test-all: engine need-rust ## Run the quick tests and the longer ones
+#: PART=rest omits the quick tests; MARK=all adds the slow ones
+	@PART=$(PART) $(RUN_TESTS)
 
 # The hooks run ruff, rumdl and rustfmt.
 .PHONY: verify

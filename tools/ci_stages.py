@@ -80,8 +80,6 @@ FOR_KUBERNETES = (
 )
 INSTALL_WHEEL = tuple(f"tests/wheel/run {python}" for python in PYTHONS)
 UNIT_TESTS = "node/tests/unit node/tests/scenarios operator/tests"
-WITHOUT_LIFECYCLE_TESTS = "--ignore=tests/flow --ignore=tests/model"
-"""Leaves out the operator's longest quick tests. `test` has run them, and `slow` runs their code with the wheel."""
 SEEDS = 10_000
 
 EVERY_CHANGE = (
@@ -94,10 +92,16 @@ EVERY_CHANGE = (
     ),
     Stage("test", f"The quick tests, on Python {NEWEST}", (f"{SOURCES} test",), FOR_TESTS),
     Stage(
+        "test-rest",
+        f"The other tests of `make test-all`, on Python {NEWEST}",
+        (f"{SOURCES} test-all PART=rest",),
+        FOR_TESTS,
+    ),
+    Stage(
         "wheel",
-        f"The wheel: installation, and the unit tests on Python {OLDEST}",
+        f"The wheel: installation, and the quick unit tests on Python {OLDEST}",
         (
-            f"{WHEEL} test T='{UNIT_TESTS}' ARGS='{WITHOUT_LIFECYCLE_TESTS}'",
+            f"{WHEEL} test T='{UNIT_TESTS}' PART=quick",
             *(f"{command} dist/wheels/node" for command in INSTALL_WHEEL),
         ),
         FOR_TESTS,

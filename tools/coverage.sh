@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the quick tests under coverage and writes HTML reports to build/coverage (`make coverage`).
+# Runs the tests of `make test-all` under coverage and writes HTML reports to build/coverage (`make coverage`).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 root=$PWD

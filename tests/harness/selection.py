@@ -1,0 +1,72 @@
+"""A pytest plugin that divides the tests of the node and the operator into two parts.
+
+`make test` runs the `quick` part, and `make test-all` also runs the `rest`. tools/test.sh loads the plugin.
+"""
+
+import gc
+from collections.abc import Generator
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+QUICK = "quick"
+REST = "rest"
+
+PARTS = {
+    "node/tests/compat": REST,
+    "node/tests/faults": REST,
+    "node/tests/integration": REST,
+    "node/tests/integration/test_three_nodes.py::test_writes_continue_after_the_leader_is_killed": QUICK,
+    "node/tests/model": REST,
+    "node/tests/sim": REST,
+    "operator/tests/flow": REST,
+    "operator/tests/model": REST,
+}
+"""The part of a directory, a file or a test function. The most specific entry applies, and the default is QUICK."""
+
+
+def part_of(name: str) -> str:
+    """Return the part of a path or a test ID, which is relative to the repository."""
+    entries = [entry for entry in PARTS if _contains(entry, name)]
+    return PARTS[max(entries, key=len)] if entries else QUICK
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", choices=(QUICK, REST), help="run only this part of the tests")
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Skip the paths that have no test in the selected part, because every worker would import them."""
+    part = config.getoption("--part")
+    if part is None:
+        return None
+    name = _name_of(collection_path)
+    parts_inside = {PARTS[entry] for entry in PARTS if _contains(name, entry)}
+    # False would override pytest's own reasons to ignore a path.
+    return None if part in {part_of(name), *parts_inside} else True
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if part := config.getoption("--part"):
+        root = _name_of(config.rootpath)
+        items[:] = [item for item in items if part_of(f"{root}/{item.nodeid}") == part]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Exempt the imported modules from garbage collection, which otherwise takes a fifth of the time to load them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+def _name_of(path: Path) -> str:
+    return path.resolve().relative_to(ROOT).as_posix()
+
+
+def _contains(outer: str, inner: str) -> bool:
+    return inner == outer or inner.startswith((f"{outer}/", f"{outer}::", f"{outer}["))
