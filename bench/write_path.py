@@ -59,7 +59,7 @@ def main() -> None:
     if not options.calls:
         machine.require_release_build()
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
-    with running_nodes(options.nodes) as nodes:
+    with running_nodes(options.nodes, segment_bytes=64 << 20) as nodes:
         clients = Clients(nodes, options.clients)
         for _ in range(WARM_UP_WRITES):
             clients.write()

@@ -39,6 +39,8 @@ from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 PACKAGE = f"{Path(raftkeeper.__file__).parent}/"
 CLUSTER_ID = b"in one thread...".ljust(16, b".")
 FRAME_BYTES_MAX = 1 << 20
+SEGMENT_BYTES = 4 * FRAME_BYTES_MAX
+"""The smallest valid size, because each node fills two real segments with zeros when it starts."""
 TICK_US = 100_000
 TICKS_MAX = 100
 """An upper bound on the ticks needed for an election and a read barrier."""
@@ -178,7 +180,7 @@ class Node:
     awake: ClassVar[int] = 1
     """The ID of the member whose code is currently executing."""
 
-    def __init__(self, member: int, members: int, directory: Path) -> None:
+    def __init__(self, member: int, members: int, directory: Path, segment_bytes: int) -> None:
         self.member = member
         self.loop = Loop()
         self.clock = FakeClock()
@@ -188,7 +190,7 @@ class Node:
         self.responses: list[bytes] = []
         self.connected = 0
         self._data = DataDirectory.open(
-            directory, StorageOptions(segment_bytes=64 << 20, record_bytes_max=FRAME_BYTES_MAX)
+            directory, StorageOptions(segment_bytes=segment_bytes, record_bytes_max=FRAME_BYTES_MAX)
         )
         self._data.create(Identity(CLUSTER_ID, member, bytes([member]) * 16))
         self.engine = Engine(
@@ -284,9 +286,10 @@ class Node:
 class Nodes:
     """An ensemble of in-memory nodes that is ready to serve clients, with its first member as the leader."""
 
-    def __init__(self, members: int, directory: Path) -> None:
+    def __init__(self, members: int, directory: Path, segment_bytes: int) -> None:
         self.all = [
-            Node(member, members, directory / str(member)) for member in range(1, members + 1)
+            Node(member, members, directory / str(member), segment_bytes)
+            for member in range(1, members + 1)
         ]
         self.leader = self.all[0]
         for node in self.all:
@@ -333,11 +336,11 @@ class Nodes:
 
 
 @contextmanager
-def running_nodes(members: int) -> Iterator[Nodes]:
+def running_nodes(members: int, segment_bytes: int = SEGMENT_BYTES) -> Iterator[Nodes]:
     """Run an ensemble of `members` nodes in a temporary directory, on tmpfs if available."""
     memory = Path("/dev/shm")
     with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as directory:
-        nodes = Nodes(members, Path(directory))
+        nodes = Nodes(members, Path(directory), segment_bytes)
         try:
             yield nodes
         finally:
