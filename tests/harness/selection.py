@@ -14,14 +14,32 @@ QUICK = "quick"
 REST = "rest"
 
 PARTS = {
+    # The suites that run real processes, simulations or models, and their samples.
     "node/tests/compat": REST,
     "node/tests/faults": REST,
+    "node/tests/faults/test_storage_crashes.py::test_durable_data_survives_an_error_in_any_io_operation": QUICK,
     "node/tests/integration": REST,
     "node/tests/integration/test_three_nodes.py::test_writes_continue_after_the_leader_is_killed": QUICK,
     "node/tests/model": REST,
+    "node/tests/model/test_fence.py::test_superseded_tool_reports_neither_a_release_nor_a_restored_source": QUICK,
     "node/tests/sim": REST,
+    "node/tests/sim/test_seeds.py::test_simulation_preserves_all_invariants": QUICK,
     "operator/tests/flow": REST,
+    "operator/tests/flow/test_flow.py::test_new_version_is_rolled_out_despite_operator_crashes": QUICK,
     "operator/tests/model": REST,
+    "operator/tests/model/test_observers.py::test_spec_change_completes_despite_operator_crashes": QUICK,
+    # The longest of the other tests.
+    "node/tests/unit/backup/test_object_store.py": REST,
+    "node/tests/unit/backup/test_workload_identity.py": REST,
+    "node/tests/unit/cli/test_conventions.py::test_bash_completion_script_offers_completions": REST,
+    "node/tests/unit/cli/test_shell_syntax.py::test_any_name_can_be_quoted_as_printable_text": REST,
+    "node/tests/unit/migration/takeover/test_mirror.py": REST,
+    "node/tests/unit/server/test_background_writer.py": REST,
+    "node/tests/unit/storage/test_overlap.py::test_crash_at_any_step_of_recovery_revives_no_discarded_block": REST,
+    "operator/tests/act/test_effects.py": REST,
+    "operator/tests/app/test_process.py": REST,
+    "operator/tests/clients/test_keeper.py": REST,
+    "operator/tests/packages": REST,
 }
 """The part of a directory, a file or a test function. The most specific entry applies, and the default is QUICK."""
 

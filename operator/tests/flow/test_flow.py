@@ -282,7 +282,6 @@ async def test_cluster_scales_up_and_down_despite_operator_crashes(world: World)
     assert max(row.id for row in world.keepers.rows) == 7
 
 
-@pytest.mark.slow
 async def test_new_version_is_rolled_out_despite_operator_crashes(world: World) -> None:
     await world.settle("")
     before = {name: pod["metadata"]["uid"] for name, pod in world.controllers.of("pods").items()}
