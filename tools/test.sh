@@ -7,7 +7,7 @@ set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
 
 # The Rust tests whose names contain one of these are in the part `rest`.
-rust_rest=(tests::model::)
+rust_rest=(::bounded_work:: ::stress_test_detects_)
 
 part=${PART:-}
 case $part in

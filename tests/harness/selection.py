@@ -4,6 +4,7 @@
 """
 
 import gc
+import os
 from collections.abc import Generator
 from pathlib import Path
 
@@ -83,7 +84,8 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 def _name_of(path: Path) -> str:
-    return path.resolve().relative_to(ROOT).as_posix()
+    # `relative_to` would fail for a link that leaves the repository, as node/target may be.
+    return os.path.relpath(path.resolve(), ROOT)
 
 
 def _contains(outer: str, inner: str) -> bool:
