@@ -69,7 +69,9 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if part := config.getoption("--part"):
         root = _name_of(config.rootpath)
-        items[:] = [item for item in items if part_of(f"{root}/{item.nodeid}") == part]
+        parts = {item: part_of(f"{root}/{item.nodeid}") for item in items}
+        config.hook.pytest_deselected(items=[item for item in items if parts[item] != part])
+        items[:] = [item for item in items if parts[item] == part]
 
 
 @pytest.hookimpl(wrapper=True)
