@@ -66,7 +66,7 @@ def create(
     ] = False,
     path: Annotated[str, typer.Option(help="Back up only the subtree at this path.")] = "/",
     work_dir: Annotated[
-        Path | None, typer.Option(help="Directory for the temporary copy of the snapshot.")
+        Path | None, typer.Option(help="Directory for temporary copies of the snapshot.")
     ] = None,
     stall_timeout_s: Annotated[
         float,
@@ -84,7 +84,8 @@ def create(
     """Take a snapshot of the ensemble, verify it and store it.
 
     The command waits as long as the snapshot advances: --timeout limits only the time without progress.
-    It needs memory for the whole tree, and room for the compressed snapshot in --work-dir.
+    It needs room for two compressed snapshots in --work-dir. A full backup needs about a fifth of
+    the tree's memory. With --path, it needs memory for the whole tree, however small the subtree is.
 
     Object store credentials come from the provider's environment variables (AWS_*, GOOGLE_*,
     AZURE_*), web identity or instance metadata. For an S3-compatible server, set AWS_ENDPOINT_URL
