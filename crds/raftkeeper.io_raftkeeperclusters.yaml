@@ -499,7 +499,7 @@ spec:
                     minimum: 100
                     maximum: 1000000000
                     description: Take a snapshot after this many log entries. Each entry is a batch of
-                      requests.
+                      requests. With large snapshots, this grows by the same factor as everyLogBytes.
                     default: 1000000
                   retain:
                     type: integer

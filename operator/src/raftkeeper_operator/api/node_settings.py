@@ -87,7 +87,10 @@ class SnapshotsSpec(ApiModel):
     The interval grows with the snapshot's size, and is at most a quarter of the log's volume.
     """
     every_entries: Annotated[int, Field(ge=100, le=1_000_000_000)] = 1_000_000
-    """Take a snapshot after this many log entries. Each entry is a batch of requests."""
+    """Take a snapshot after this many log entries. Each entry is a batch of requests.
+
+    With large snapshots, this grows by the same factor as everyLogBytes.
+    """
     retain: Annotated[int, Field(ge=1, le=100)] = 3
     """Number of snapshots to keep, if disk space allows. The log is retained back to the oldest snapshot."""
 
