@@ -21,17 +21,17 @@ ZNODE_BYTES_MIN: Final = 32
 _OVERRIDE: Final = f"if the figures are wrong, set {SKIP_VARIABLE}=1"
 
 
-def fits_in_memory(tree_bytes: int) -> bool:
-    """Return whether `check_memory` accepts a tree of `tree_bytes`."""
-    return tree_bytes <= read_attainable().limit_bytes or bool(os.environ.get(SKIP_VARIABLE))
+def fits_in_memory(needed_bytes: int) -> bool:
+    """Return whether `check_memory` accepts `needed_bytes`."""
+    return needed_bytes <= read_attainable().limit_bytes or bool(os.environ.get(SKIP_VARIABLE))
 
 
-def check_memory(tree_bytes: int) -> None:
-    """Raise InsufficientResources if this process cannot hold a tree of `tree_bytes`."""
-    if not fits_in_memory(tree_bytes):
+def check_memory(needed_bytes: int) -> None:
+    """Raise InsufficientResources if this process cannot allocate `needed_bytes`."""
+    if not fits_in_memory(needed_bytes):
         attainable = read_attainable()
         raise InsufficientResources(
-            f"not enough memory: the tree needs at least {format_size(tree_bytes)}, but "
+            f"not enough memory: at least {format_size(needed_bytes)} is needed, but "
             f"{format_size(attainable.limit_bytes)} is available ({attainable.source})",
             hint=f"run the command on a machine or in a container with more free memory; {_OVERRIDE}",
         )
