@@ -66,7 +66,10 @@ def create(
     ] = False,
     path: Annotated[str, typer.Option(help="Back up only the subtree at this path.")] = "/",
     work_dir: Annotated[
-        Path | None, typer.Option(help="Directory for temporary copies of the snapshot.")
+        Path | None,
+        typer.Option(
+            help="Existing directory for temporary copies of the snapshot. By default, TMPDIR or /tmp."
+        ),
     ] = None,
     stall_timeout_s: Annotated[
         float,
