@@ -68,7 +68,8 @@ def create(
     work_dir: Annotated[
         Path | None,
         typer.Option(
-            help="Existing directory for temporary copies of the snapshot. By default, TMPDIR or /tmp."
+            envvar="RAFTKEEPER_WORK_DIR",
+            help="Existing directory for temporary copies of the snapshot. By default, TMPDIR or /tmp.",
         ),
     ] = None,
     stall_timeout_s: Annotated[

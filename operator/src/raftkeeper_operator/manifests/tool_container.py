@@ -10,7 +10,7 @@ from raftkeeper_operator.manifests.overlay import apply_overlay, node_container
 INHERITED_FIELDS: Final = ("image", "imagePullPolicy", "resources", "securityContext")
 """Fields that a CLI container copies from the members' main container.
 
-Resources are included because the commands load the whole znode tree into memory.
+Resources are included because the commands' memory grows with the znode tree.
 """
 CLAIM_SOURCES: Final = frozenset({"persistentVolumeClaim", "ephemeral"})
 """Volume types that CLI containers do not inherit, because such volumes may attach to only one Kubernetes node."""
