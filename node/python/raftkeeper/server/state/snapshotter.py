@@ -281,7 +281,8 @@ class Snapshotter:
                     written_bytes += writes.popleft().result()
                     self.progress("Writing a snapshot", written_bytes, total_bytes)
                 elif writes and (is_full or is_serialized):
-                    await self._end_slice(asyncio.wrap_future(writes[0]))
+                    oldest = asyncio.wrap_future(writes[0])
+                    await self._end_slice(oldest)
                 elif chunk := await self._next_chunk():
                     serialized_bytes += len(chunk)
                     compressed = self._compressor.submit(job.compress, chunk)
