@@ -350,6 +350,20 @@ async def test_log_is_kept_for_a_follower_unless_it_is_too_far_behind(
     assert (member.core.log.first_index <= 21) is is_kept
 
 
+async def test_log_for_followers_grows_with_a_snapshot_that_exceeds_the_interval(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The follower lacks about 50 kB, and a snapshot has a few hundred bytes.
+    monkeypatch.setattr(limits, "FOLLOWER_LOG_FACTOR", 1_000)
+    member.acknowledge(2, 20)
+    retention = await member.start_retention()
+    tiny = Snapshot.model_construct(every_log_bytes=1, retain=1)
+    retention._config = retention._config.model_copy(update={"snapshot": tiny})
+    await retention.check()
+    assert 80 not in member.snapshot_indexes
+    assert member.has_log_after(20)
+
+
 async def test_only_a_running_follower_that_loses_its_log_is_reported(member: Member) -> None:
     lagging, unlinked, silent, current, probed = range(2, 7)
     member.links.up = {lagging, silent, current, probed}
