@@ -3,9 +3,7 @@
 `make test` runs the `quick` part, and `make test-all` also runs the `rest`. tools/test.sh loads the plugin.
 """
 
-import gc
 import os
-from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -72,17 +70,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         parts = {item: part_of(f"{root}/{item.nodeid}") for item in items}
         config.hook.pytest_deselected(items=[item for item in items if parts[item] != part])
         items[:] = [item for item in items if parts[item] == part]
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_collection() -> Generator[None, object, object]:
-    """Exempt the imported modules from garbage collection, which otherwise takes a fifth of the time to load them."""
-    gc.disable()
-    try:
-        return (yield)
-    finally:
-        gc.freeze()
-        gc.enable()
 
 
 def _name_of(path: Path) -> str:
