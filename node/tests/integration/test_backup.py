@@ -1,6 +1,7 @@
 """Tests for creating and restoring backups with real nodes."""
 
 import errno
+import itertools
 import json
 import os
 import shutil
@@ -434,6 +435,27 @@ def test_backup_does_not_retry_with_a_rejected_token(tmp_path: Path) -> None:
             with pytest.raises(AdminError) as raised:
                 create_backup(client, repository)
             assert raised.value.code == code
+
+
+def test_backup_says_once_why_it_retries(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    class StopRetrying(Exception):
+        pass
+
+    def stop_at_the_third_attempt(*_: object) -> None:
+        if next(attempts) == 3:
+            raise StopRetrying
+
+    monkeypatch.setattr("raftkeeper.backup.operations.RETRY_S", 0)
+    attempts = itertools.count(1)
+    warnings: list[str] = []
+    endpoint = f"127.0.0.1:{free_port()}"
+    client = AdminClient(Access((endpoint,), TOKEN, timeout_s=600))
+    repository, _ = open_repository(str(tmp_path))
+    with pytest.raises(StopRetrying):
+        create_backup(client, repository, progress=stop_at_the_third_attempt, warn=warnings.append)
+    (warning,) = warnings
+    assert endpoint in warning
+    assert "retrying for up to 600 s" in warning
 
 
 @pytest.mark.timeout(200)

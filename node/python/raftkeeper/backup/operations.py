@@ -10,6 +10,7 @@ rerun.
 """
 
 import errno
+import itertools
 import os
 import shutil
 import time
@@ -96,6 +97,7 @@ def create_backup(
     work_dir: Path | None = None,
     path: str = "/",
     progress: Progress = no_progress,
+    warn: Callable[[str], None] = lambda _: None,
 ) -> BackupRecord:
     """Take a snapshot of the ensemble, verify it and store it.
 
@@ -106,6 +108,7 @@ def create_backup(
         work_dir: Where to keep the snapshot during verification. Defaults to the system's temporary directory.
         path: Root of the subtree to back up.
         progress: Receives progress reports.
+        warn: Receives the reason for the first retry.
 
     Raises:
         AdminError: No member provided a snapshot.
@@ -122,13 +125,16 @@ def create_backup(
                 repository.check_room(size_bytes)
 
         deadline = time.monotonic() + client.access.timeout_s
-        while True:
+        for attempt in itertools.count():
             try:
                 status = _fetch_from_any(client, file, path, check_room, progress)
                 break
             except AdminError as error:
                 if error.code in ACCESS_DENIED or time.monotonic() > deadline:
                     raise
+                if attempt == 0:
+                    # A wrong address or certificate authority would otherwise look like a slow snapshot.
+                    warn(f"{error}; retrying for up to {client.access.timeout_s:g} s")
             time.sleep(RETRY_S)
         backup, record = prepare_backup(file, path, name, progress=progress)
         member_id = status["identity"]["member_id"]

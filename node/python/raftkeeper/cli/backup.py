@@ -19,7 +19,7 @@ from raftkeeper.backup.selection import SHORT_ID, delete_unchanged, plan_prune
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
 from raftkeeper.cli.durations import duration_option
 from raftkeeper.cli.ensemble import Admin, SnapshotAdmin
-from raftkeeper.cli.output import format_table, print_result, progress_bar
+from raftkeeper.cli.output import format_table, paragraph, print_result, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
 from raftkeeper.cli.watchdog import exit_on_stall
 from raftkeeper.client.admin import AdminError
@@ -115,6 +115,7 @@ def create(
             work_dir=work_dir,
             path=path,
             progress=progress,
+            warn=lambda reason: print(paragraph(reason, "warning: "), file=sys.stderr),
         )
     url = f"{repository.url}/{record.name}.snap"
     text = f"{'Found' if old else 'Created'} {url} ({record.znodes:,} znodes, {format_size(record.file_bytes)})"
