@@ -13,7 +13,8 @@ while sleep 5 >/dev/null && kill -0 $$; do printf .; done 2>/dev/null &
 ticker=$!
 
 # With a trap, Bash waits for the interrupted command and then continues below.
-trap : INT
+interrupted=
+trap interrupted=yes INT
 "$@" >"$log" 2>&1
 status=$?
 kill "$ticker" 2>/dev/null
@@ -25,4 +26,9 @@ else
   { echo "$*"; cat "$log"; } >&2
 fi
 rm -f "$log"
+if [ -n "$interrupted" ]; then
+  # End by the signal, so that the caller stops too instead of giving advice about a failure.
+  trap - INT
+  kill -INT $$
+fi
 exit "$status"
