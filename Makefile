@@ -243,7 +243,7 @@ RUN_TESTS = tools/test.sh $(abspath $(BIN))/python $(T) -- $(ARGS)
 test: engine need-rust ## Run the quick tests of every component
 #: T=PATH runs directories or files, with their longer tests;
 #: MARK=slow or MARK=all selects the slow tests
-	@PART=$(or $(PART),$(if $(T)$(MARK),,quick)) $(RUN_TESTS)
+	@PART=$(or $(PART),$(if $(T)$(MARK)$(filter -k%,$(ARGS)),,quick)) $(RUN_TESTS)
 
 .PHONY: test-all
 test-all: engine need-rust ## Run the quick tests and the longer ones

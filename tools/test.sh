@@ -75,12 +75,13 @@ for path in "${paths[@]}"; do
   echo "== $path"
   run_tests "${path#./}" "$@"
   case $? in
-    0) selected=yes ;;
+    # Cargo does not get the flags, so its success does not show that they match a test.
+    0) [[ $path = node/crates && " $*" = *' -k'* ]] || selected=yes ;;
     5) [ $# -gt 0 ] || failed+=("$path") ;;
     *) failed+=("$path") ;;
   esac
 done
-echo "== Total: $("$python" tools/count_tests.py "$REPORTS") in $SECONDS s"
+echo "== Total: $(PYTHONPATH=tools "$python" tools/count_tests.py "$REPORTS") in $SECONDS s"
 [ "$part" != quick ] || echo "These were the quick tests. \`make test-all\` also runs the longer ones."
 [ "${#failed[@]}" -eq 0 ] || { echo "make: tests failed in ${failed[*]}" >&2; exit 1; }
 [ -n "$selected" ] || { echo "make: no test matches $*" >&2; exit 1; }
