@@ -177,7 +177,10 @@ class ResumableSession:
 
     async def wait_closed(self, timeout_s: float = RESPONSE_TIMEOUT_S) -> None:
         """Wait until the connection has closed and all responses have been handled."""
-        await self._wait(lambda: not self.connected, timeout_s)
+        try:
+            await self._wait(lambda: not self.connected, timeout_s)
+        except TimeoutError:
+            raise TimeoutError(f"the connection did not close within {timeout_s:g} s") from None
 
     async def close(self) -> None:
         """Close the session. If this raises ConnectionLostError, the session may or may not have been closed."""

@@ -1,6 +1,5 @@
 """Tests for the admin API client. Most use a real node, and the TLS and error tests use fake servers."""
 
-import asyncio
 import socket
 import ssl
 import time
@@ -15,6 +14,7 @@ from tests.flow.keepers import Disk, Keepers, KeeperServers, Node
 from harness import cluster
 from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
+from harness.polling import async_wait_until
 from raftkeeper_operator.act.member_actions import operation_of
 from raftkeeper_operator.clients import keeper as keeper_module
 from raftkeeper_operator.clients.keeper import (
@@ -70,12 +70,13 @@ async def change(client: KeeperClient, node: str, action: plans.MembershipAction
 
 
 async def test_client_parses_responses_from_a_real_node(client: KeeperClient, node: str) -> None:
-    async with asyncio.timeout(START_S):
-        while True:
-            responses = await query_members(client, ACCESS, {"zoo-0": node})
-            if responses.ensemble is not None:
-                break
-            await asyncio.sleep(0.05)
+    async def responses_with_an_ensemble() -> object:
+        found = await query_members(client, ACCESS, {"zoo-0": node})
+        return found.ensemble is not None and found
+
+    responses = await async_wait_until(
+        responses_with_an_ensemble, timeout_s=START_S, interval_s=0.05
+    )
     status, ensemble = responses.nodes["zoo-0"], responses.ensemble
     assert (status.state, status.member_id, status.role) == ("member", 1, "leader")
     assert len(status.incarnation) == 32
@@ -91,11 +92,10 @@ async def test_client_parses_responses_from_a_real_node(client: KeeperClient, no
 
 
 async def test_admin_requests_against_a_real_node(client: KeeperClient, node: str) -> None:
-    async with asyncio.timeout(START_S):
-        while True:
-            if (await client.status(ACCESS, node)).get("leader_id"):
-                break
-            await asyncio.sleep(0.05)
+    async def has_leader() -> bool:
+        return bool((await client.status(ACCESS, node)).get("leader_id"))
+
+    await async_wait_until(has_leader, timeout_s=START_S, interval_s=0.05)
     index = (await client.members(ACCESS, node))["config_index"]
     send = partial(change, client, node)
     add = plans.AddLearner("zoo-1", "127.0.0.1:9", "0" * 32, "z", index)

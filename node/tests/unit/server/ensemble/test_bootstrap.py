@@ -10,7 +10,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from harness.faulty_files import FaultyFiles
-from harness.polling import TIMEOUT_S, async_wait_until
+from harness.polling import async_wait_until
 from raftkeeper.raft import Member
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.bootstrap import (
@@ -37,12 +37,6 @@ class Network:
         self.probed: list[str] = []
         self.probed_twice = asyncio.Event()
         self.adopt: Callable[[bytes, int], None] | None = None
-        self._round = asyncio.Event()
-
-    async def round(self) -> None:
-        """Wait until a member sends its next peer discovery request."""
-        self._round.clear()
-        await self._round.wait()
 
     def wait(self, incarnation: bytes, on_adopted: Callable[[bytes, int], None]) -> None:
         self.adopt = on_adopted
@@ -52,7 +46,6 @@ class Network:
 
     async def discover(self, address: str, timeout_s: float) -> Hello | None:
         self.probed.append(address)
-        self._round.set()
         if len(self.probed) >= 4:
             self.probed_twice.set()  # Each of the two peers has been probed twice.
         who = self.identities.get(address)
@@ -132,9 +125,7 @@ async def test_missing_members_are_logged_periodically(
             return [line for line in lines if line["event"] == "ensemble.waiting_for_members"]
 
         bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
-        async with asyncio.timeout(TIMEOUT_S):
-            while len(events()) < 3:
-                await network.round()
+        await async_wait_until(lambda: len(events()) >= 3)
         bootstrap.cancel()
     assert [line["missing"] for line in events()[:3]] == ["c:1"] * 3
     assert [line["log_level"] for line in events()[:3]] == ["info", "warning", "warning"]
@@ -145,9 +136,7 @@ async def test_missing_members_are_not_logged_on_every_probe(directory: DataDire
     network = Network()
     with capture_logs() as lines:
         bootstrap = asyncio.ensure_future(find_identity(config_of(1), directory, network))
-        async with asyncio.timeout(TIMEOUT_S):
-            while len(network.probed) < 20:
-                await network.round()
+        await async_wait_until(lambda: len(network.probed) >= 20)
         bootstrap.cancel()
     assert [line["event"] for line in lines].count("ensemble.waiting_for_members") == 1
 
