@@ -291,7 +291,8 @@ def _fetch_from_any(
             problems[endpoint] = error
     reasons = [f"{endpoint}: {problem}" for endpoint, problem in problems.items()]
     reasons += [f"{e} is not ready" for e in statuses if e not in {*problems, *ready}]
-    raise AdminError("no member provided a snapshot: " + "; ".join(reasons))
+    hint = next((problem.hint for problem in problems.values() if problem.hint), "")
+    raise AdminError("no member provided a snapshot: " + "; ".join(reasons), hint=hint)
 
 
 def _fetch_new_snapshot(
