@@ -88,10 +88,11 @@ help: ## Show this help
 
 .PHONY: run
 run: $(ENGINE_READY) ## Build and start a node on 127.0.0.1, with its console
-#: PORT=2181 DATA=./data NODES=1
+#: PORT=2181 (the other ports follow it) DATA=./data NODES=1
 ifeq ($(NODES),1)
 	@exec $(BIN)/raftkeeper server --client-listen 127.0.0.1 --client-port $(PORT) --storage-data-dir '$(DATA)' \
-	  --console --console-port $$(($(PORT) + 8090 - 2181)) --admin-port $$(($(PORT) + 8081 - 2181)) $(ARGS)
+	  --http-port $$(($(PORT) + 8080 - 2181)) --admin-port $$(($(PORT) + 8081 - 2181)) \
+	  --console --console-port $$(($(PORT) + 8090 - 2181)) $(ARGS)
 else
 	@exec $(BIN)/python -P tools/run_ensemble.py --nodes $(NODES) --port $(PORT) --data '$(DATA)' $(ARGS)
 endif
@@ -202,7 +203,7 @@ need-pinned-rust: need-rust
 
 # Install Rust with rustup, and use zig from PyPI as the C linker. Both stay inside .toolchain.
 $(TOOLCHAIN)/cargo/bin/cargo: | $(VENV_READY)
-	@echo "make: Rust $(RUST_OLDEST) or later not found; installing $(RUST_PINNED) into .toolchain (about 700 MB)" >&2
+	@echo "make: Rust $(RUST_OLDEST) or later not found; installing $(RUST_PINNED) into .toolchain (700 MB)" >&2
 	@$(STEP) 'downloading the Rust installer' \
 	  $(INSTALL) --require-hashes -r requirements/rust.txt --target $(TOOLCHAIN)/installer
 	@# Without a default toolchain, the installer would download the latest stable one too.
@@ -349,7 +350,7 @@ BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected 
 .PHONY: bench need-benchmark
 need-benchmark:
 	@: $(BENCH)
-bench: need-benchmark need-java engine ## Measure a release build, or write the performance page (bench/README.md)
+bench: need-benchmark need-java engine ## Run a benchmark on a release build (bench/README.md)
 #: NAME=latency, failover, availability, trees, clients or page
 	cd bench && $(abspath $(BIN))/python $(BENCH) $(ARGS)
 

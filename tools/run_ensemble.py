@@ -21,9 +21,10 @@ from typing import IO
 # All ports are computed as offsets from the first node's client port. To run several ensembles at once, give each
 # one a different client port.
 PEER_PORT_OFFSET = 2888 - 2181
-HTTP_PORT_OFFSET = 8080 - 2181
+# The first node has the default admin port, where the command line looks for it.
+ADMIN_PORT_OFFSET = 8081 - 2181
 CONSOLE_PORT_OFFSET = 8090 - 2181
-ADMIN_PORT_OFFSET = 8091 - 2181
+HTTP_PORT_OFFSET = 8091 - 2181
 NODES_MAX = 9
 READY_TIMEOUT_S = 60
 POLL_INTERVAL_S = 0.1
