@@ -1,4 +1,4 @@
-# Three members with 10 GiB each, which also fit on a laptop's single node.
+# Three members with 10 GiB of storage each, which also fit on a laptop's single node.
 # Clients connect to zoo-client-a:2181,zoo-client-b:2181,zoo-client-c:2181.
 apiVersion: raftkeeper.io/v1beta1
 kind: RaftKeeperCluster

@@ -99,7 +99,7 @@ EVERY_CHANGE = (
     ),
     Stage(
         "wheel",
-        f"The wheel: installation, and the quick unit tests on Python {OLDEST}",
+        f"The wheel's installation and quick unit tests, on Python {OLDEST}",
         (
             f"{WHEEL} test T='{UNIT_TESTS}' PART=quick",
             *(f"{command} dist/wheels/node" for command in INSTALL_WHEEL),
