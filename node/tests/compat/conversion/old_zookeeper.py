@@ -52,6 +52,13 @@ class OldZooKeeper(ZooKeeper):
         super().__init__(profile, directory=directory, membership=membership)
         self.version = version
         self.compression = compression
+        self._upgrade_flags: list[str] = []
+
+    def upgrade(self) -> None:
+        """Run the newest release from the next start on."""
+        self.version = RELEASES[-1]
+        # The files of ZooKeeper 3.4 may have no snapshot, which later releases refuse by default.
+        self._upgrade_flags = ["-Dzookeeper.snapshot.trust.empty=true"]
 
     def command(self) -> Sequence[str]:
         java, *rest = super().command()
@@ -61,6 +68,7 @@ class OldZooKeeper(ZooKeeper):
             f"-Dzookeeper.snapCount={TRANSACTIONS_PER_SNAPSHOT}",
             f"-Dzookeeper.snapshot.compression.method={self.compression}",
             "-Dzookeeper.preAllocSize=64",
+            *self._upgrade_flags,
             *rest,
         ]
 

@@ -74,6 +74,10 @@ def test_convert_and_export_preserve_every_znode(
             time.sleep(random.Random(seed).uniform(1, 4))
             old.kill()
         report = run("convert", old.data_directory, "--to", tmp_path / "new" / "data")
+        if release < "3.6":
+            # These releases can recover a stale pzxid from a fuzzy snapshot (ZOOKEEPER-3125, ZOOKEEPER-3249). The
+            # conversion replays the log as the newest release does, so that release recovers their files.
+            old.upgrade()
         old.start()
         expected = read_served_tree(old)
     assert report["znodes"] == len(expected) + len(SYSTEM_PATHS)
