@@ -205,8 +205,14 @@ class Preflight:
             # A missing scheme is always binding, because no change to an application gets it past such an ACL.
             for objection in (*observed, *compare_schemes(member, all_schemes), *differences):
                 addresses.setdefault(objection, []).append(address)
+
+        def describe(where: list[str]) -> str:
+            # On Kubernetes, the addresses would take more of the status than the problems do.
+            is_everywhere = len(where) == len(members) > 1
+            return "every checked member" if is_everywhere else ", ".join(where)
+
         return [
-            objection._replace(text=f"{', '.join(where)}: {objection.text}")
+            objection._replace(text=f"{describe(where)}: {objection.text}")
             for objection, where in addresses.items()
         ]
 
@@ -294,10 +300,14 @@ def _describe_failure(problems: Sequence[Objection]) -> str:
     if not problems:
         return ""
     texts = [f"{one.text} [{one.name}]" if one.name else one.text for one in problems]
-    failure = f"the preflight failed: {'; '.join(texts)}"
-    if any(one.name for one in problems):
-        failure += ". Correct this, or pass a name in brackets to --accept (import.accept)"
-    return failure
+    names = dict.fromkeys(f"[{one.name}]" for one in problems if one.name)
+    if not names:
+        return f"the preflight failed: {'; '.join(texts)}"
+    # The import record and the operator's status both shorten a long message, and only its beginning survives that.
+    return (
+        f"the preflight failed on {', '.join(names)}."
+        f" Correct the following, or pass a name in brackets to --accept (import.accept): {'; '.join(texts)}"
+    )
 
 
 @dataclass(slots=True)

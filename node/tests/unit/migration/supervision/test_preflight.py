@@ -54,6 +54,26 @@ async def test_refusal_is_reported_after_its_cause_has_gone(
     assert "passes now" in message
 
 
+def test_shortened_failure_still_names_every_problem() -> None:
+    preflight = Preflight(Server("rk"), print)
+    with pytest.raises(ClientError):
+        preflight.require([Objection("long " * 500, name) for name in ("", "sasl", "health")])
+    beginning = preflight.progress("")[1][:200]
+    assert "[sasl], [health]" in beginning
+    assert "import.accept" in beginning
+
+
+async def test_difference_of_all_members_does_not_list_their_addresses(target: FakeServer) -> None:
+    publish_settings(target)
+    settings = SourceSettings({"session.max_timeout_ms": 3_600_000})
+    async with FakeServer(bootstrapped_engine()).serving() as other:
+        publish_settings(other)
+        both = Server(f"{target.server.addresses},{other.server.addresses}")
+        preflight = Preflight(both, print, settings=settings)
+        with pytest.raises(ClientError, match=r"every checked member: session\.max_timeout_ms"):
+            preflight.require(await preflight.inspect([], membership=""))
+
+
 async def test_unreachable_target_cannot_be_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preflight_module, "PROBE_S", 0)
     preflight = Preflight(Server(f"127.0.0.1:{free_port()}"), print, accepted=["", "members"])
