@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.exceptions import KazooException
+from kazoo.exceptions import KazooException, ReconfigInProcessError
 
 from harness.cluster import ServerProfile, make
+from harness.polling import wait_until
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(300)]
 
@@ -36,7 +37,12 @@ def test_non_incremental_reconfig_validates_the_member_list(kind: str) -> None:
         def outcome(members: str, from_config: int = -1) -> str | dict[str, str]:
             before = version()
             try:
-                data, _ = client.reconfig(None, None, members, from_config=from_config)
+                # A RaftKeeper leader asks for a retry until it knows which followers are in sync.
+                data, _ = wait_until(
+                    lambda: client.reconfig(None, None, members, from_config=from_config),
+                    "the new leader accepts membership changes",
+                    retry_on=(ReconfigInProcessError,),
+                )
             except KazooException as error:
                 assert version() == before
                 return type(error).__name__
