@@ -261,6 +261,10 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
     ensemble.apply(bootstrap=bootstrap)
     ensemble.wait_for_import("Completed")
     ensemble.wait_settled(3)
+    # The new Service has another address, and DNS caches keep the old one for up to 30 s.
+    ensemble.wait(
+        "the new Service to be reachable", lambda: succeeds(lambda: run(ensemble.host, "ls", "/"))
+    )
     assert run(ensemble.host, "get", "/early") == "after the cutover"
     assert not import_pods(ensemble)
 
