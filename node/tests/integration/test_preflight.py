@@ -2,7 +2,6 @@
 
 import os
 import pty
-import re
 import socket
 import subprocess
 import sys
@@ -31,7 +30,7 @@ async def test_every_member_of_the_target_is_checked(tmp_path: Path) -> None:
         assert "publishes the client addresses ['zk:2181']" in str(preflight.warnings)
         with pytest.raises(ClientError, match="scheme x509") as refused:
             preflight.require(await preflight.inspect(["x509"]))
-        assert all(member.address in str(refused.value) for member in target.members)
+        assert "all 3 target addresses" in str(refused.value)
 
         follower = next(number for number in target.nodes if number != target.leader())
         target.nodes[follower].kill()
@@ -101,7 +100,7 @@ async def test_source_that_requires_a_certificate_is_detected_on_either_port(
             preflight = Preflight(Server(target.address), print, old)
             with pytest.raises(ClientError, match="requires a client certificate") as refused:
                 preflight.require(await preflight.inspect([]))
-            assert re.findall(r"\[(.*?)\]", str(refused.value)) == ["client.tls_client_auth"]
+            assert "failed on [client.tls_client_auth]." in str(refused.value)
 
 
 async def test_source_server_with_an_open_but_silent_port_is_running() -> None:

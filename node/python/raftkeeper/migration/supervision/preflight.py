@@ -209,7 +209,7 @@ class Preflight:
         def describe(where: list[str]) -> str:
             # On Kubernetes, the addresses would take more of the status than the problems do.
             is_everywhere = len(where) == len(members) > 1
-            return "every checked member" if is_everywhere else ", ".join(where)
+            return f"all {len(where)} target addresses" if is_everywhere else ", ".join(where)
 
         return [
             objection._replace(text=f"{describe(where)}: {objection.text}")

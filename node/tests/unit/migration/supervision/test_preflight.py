@@ -70,7 +70,7 @@ async def test_difference_of_all_members_does_not_list_their_addresses(target: F
         publish_settings(other)
         both = Server(f"{target.server.addresses},{other.server.addresses}")
         preflight = Preflight(both, print, settings=settings)
-        with pytest.raises(ClientError, match=r"every checked member: session\.max_timeout_ms"):
+        with pytest.raises(ClientError, match=r"all 2 target addresses: session\.max_timeout_ms"):
             preflight.require(await preflight.inspect([], membership=""))
 
 
