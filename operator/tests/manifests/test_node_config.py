@@ -17,9 +17,7 @@ from raftkeeper_operator.manifests.node_config import (
     write_toml,
 )
 
-NODE_SOURCES = Path(__file__).parents[3] / "node" / "python"
-
-# A script that validates the configuration like `raftkeeper config check`, but without the compiled engine.
+# A script that validates the configuration with the installed node, like `raftkeeper config check`.
 CHECK = """
 import sys
 from pathlib import Path
@@ -45,7 +43,7 @@ def test_node_accepts_the_generated_configuration(spec: dict[str, Any], tmp_path
     file.write_text(write_toml(node_settings(make_cluster(spec))), encoding="utf-8")
     check = subprocess.run(
         [sys.executable, "-c", CHECK, str(file)],
-        env={"PYTHONPATH": str(NODE_SOURCES), "PATH": "/usr/bin:/bin"},
+        env={"PATH": "/usr/bin:/bin"},
         capture_output=True,
         text=True,
         timeout=60,
