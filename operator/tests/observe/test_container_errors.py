@@ -36,3 +36,25 @@ def test_oom_kill_is_reported_with_the_memory_limit(state: dict[str, object]) ->
     assert (pod.last_crash.at_ms, pod.last_crash.cause) == (5_000, cause)
     assert pod.last_crash.out_of_memory
     assert pod.problem == (f"CrashLoopBackOff: {cause}" if "waiting" in state else "")
+
+
+EXITED = {"terminated": {"exitCode": 1}}
+
+
+@pytest.mark.parametrize(
+    ("status", "cannot_start"),
+    [
+        ({"state": {"waiting": {"reason": "ErrImagePull"}}}, True),
+        ({"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": EXITED}, True),
+        ({"state": EXITED, "lastState": EXITED}, True),
+        ({"state": EXITED}, False),
+        ({"state": {"running": {}}, "lastState": EXITED}, False),
+        ({"state": {"waiting": {"reason": "ContainerCreating"}}}, False),
+    ],
+    ids=str,
+)
+def test_pod_cannot_start_once_the_kubelet_has_failed_or_it_has_crashed_twice(
+    status: dict[str, object], cannot_start: bool
+) -> None:
+    body = {"status": {"containerStatuses": [{"name": "raftkeeper", **status}]}}
+    assert read_pod(body, {}, None).cannot_start is cannot_start

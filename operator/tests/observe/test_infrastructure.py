@@ -82,7 +82,7 @@ async def test_nodes_are_listed_in_pages(
         api.put(node(number))
     found = await Infrastructure(kube).kube_nodes()
     assert request_count(api, NODES_PATH) == 3
-    assert found.hosts() == {f"n{number}" for number in range(5)}
+    assert [one.name for one in found.nodes] == [f"n{number}" for number in range(5)]
 
 
 async def test_kubernetes_node_cache_uses_little_memory() -> None:

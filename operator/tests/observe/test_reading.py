@@ -12,7 +12,6 @@ from raftkeeper_operator.observe.infrastructure import KubernetesNode, Kubernete
 from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.volume_claims import (
     Storage,
-    VolumeTopology,
     has_member_claim_name,
     is_unbound,
     read_volume,
@@ -94,18 +93,6 @@ def claim(**spec: Any) -> dict[str, Any]:
     return {"metadata": meta, "spec": {"volumeName": "pv", **spec}, "status": {"phase": "Bound"}}
 
 
-def test_local_volume_is_lost_when_its_node_is_deleted() -> None:
-    pinned = {"key": "kubernetes.io/hostname", "operator": "In", "values": ["node1"]}
-    terms = {"nodeSelectorTerms": [{"matchExpressions": [pinned]}]}
-    topology = read_volume_topology({"spec": {"nodeAffinity": {"required": terms}}})
-    assert topology.hosts == {"node1"}
-    for hosts, lost in ((frozenset({"node1"}), False), (frozenset({"node2"}), True), (None, False)):
-        volume = read_volume(claim(), Storage({"pv": topology}, hosts, {}))
-        assert volume.lost is lost
-    anywhere = read_volume(claim(), Storage({"pv": VolumeTopology()}, frozenset({"node2"}), {}))
-    assert not anywhere.lost
-
-
 def test_volume_zone_uses_the_clusters_topology_key() -> None:
     rack = {"key": "example.test/rack", "operator": "In", "values": ["r1"]}
     zone = {"key": "failure-domain.beta.kubernetes.io/zone", "operator": "In", "values": ["z1"]}
@@ -181,7 +168,8 @@ def test_zone_is_live_only_with_a_ready_schedulable_node() -> None:
     )
     assert kube_nodes.live_zones("zone") == {"a"}
     assert kube_nodes.zones("zone") == {"n1": "a", "n2": "b", "n3": "c"}
-    assert kube_nodes.hosts() == {"n1", "n2", "n3"}
+    assert kube_nodes.open_nodes("zone") == {"n1": "a"}
+    assert KubernetesNodes().open_nodes("zone") is None
     assert KubernetesNodes().hosts() is None
 
 

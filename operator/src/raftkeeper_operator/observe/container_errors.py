@@ -26,6 +26,21 @@ def pod_error(pod: Mapping[str, Any]) -> str:
     return "Failed" if failed else ""
 
 
+def cannot_start(pod: Mapping[str, Any]) -> bool:
+    """Return whether the kubelet has failed to pull or create a container, or a container keeps crashing.
+
+    A single exit does not count, because every container has one after a reboot of its node.
+    """
+    for kind in ("initContainerStatuses", "containerStatuses"):
+        for status in get_field(pod, "status", kind) or []:
+            if str(get_field(status, "state", "waiting", "reason") or "") not in STARTING:
+                return True
+            states = ("state", "lastState")
+            if all(get_field(status, state, "terminated", "exitCode") for state in states):
+                return True
+    return False
+
+
 def container_status(pod: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     """Return the status of a pod's container, or an empty mapping if it has no status yet."""
     statuses = get_field(pod, "status", "containerStatuses") or []

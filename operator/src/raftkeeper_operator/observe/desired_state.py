@@ -28,6 +28,8 @@ class DesiredState:
     """Zones in which observers may run. Empty if any zone is allowed."""
     requires_own_node: bool = False
     """Whether each member requires its own Kubernetes node (`nodeAntiAffinity: Required`)."""
+    requires_zones: bool = True
+    """Whether a pod may run only in the zone of its StatefulSet, if that has one (`zonePolicy: Required`)."""
     paused: bool = False
     hibernate: bool = False
     storage_bytes: int = 0

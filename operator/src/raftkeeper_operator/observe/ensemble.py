@@ -224,5 +224,10 @@ class NodeStatus:
         return self.last_term, self.last_index
 
     @property
+    def is_blank(self) -> bool:
+        """Whether the disk has never held data. After a forced recovery, an empty disk may have data set aside."""
+        return self.state == "waiting" and not self.member_id and not self.recovery_epoch
+
+    @property
     def is_truncated(self) -> bool:
         return self.log_end < self.lost_tail

@@ -17,7 +17,6 @@ import structlog
 from raftkeeper_operator.clients.errors import KubeError, Rejected, Unreachable
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import NODES, STORAGE_CLASSES, VOLUMES
-from raftkeeper_operator.manifests.observer_placement import HOST_LABEL
 from raftkeeper_operator.observe.fields import (
     condition,
     get_field,
@@ -25,6 +24,7 @@ from raftkeeper_operator.observe.fields import (
     milliseconds,
     name_of,
 )
+from raftkeeper_operator.observe.hosts import Hosts
 from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
 from raftkeeper_operator.observe.volume_claims import Storage, VolumeTopology, read_volume_topology
 
@@ -72,17 +72,20 @@ class KubernetesNodes:
         found = {node.name: node.labels.get(topology_key, "") for node in self.nodes}
         return {name: zone for name, zone in found.items() if zone}
 
-    def live_zones(self, topology_key: str) -> frozenset[str]:
-        """Return the zones that have at least one ready, schedulable node."""
-        live = tuple(node for node in self.nodes if node.schedulable)
-        return frozenset(KubernetesNodes(live, known=True).zones(topology_key).values())
-
-    def hosts(self) -> frozenset[str] | None:
-        """Return the node names and hostnames that a volume's node affinity can match, or None if unknown."""
+    def open_nodes(self, topology_key: str) -> dict[str, str] | None:
+        """Return the zone, or '', of each ready and schedulable node, or None if the nodes are unknown."""
         if not self.known:
             return None
-        names = {node.labels.get(HOST_LABEL) or node.name for node in self.nodes}
-        return frozenset(names | {node.name for node in self.nodes})
+        schedulable = (node for node in self.nodes if node.schedulable)
+        return {node.name: node.labels.get(topology_key, "") for node in schedulable}
+
+    def live_zones(self, topology_key: str) -> frozenset[str]:
+        """Return the zones that have at least one ready, schedulable node."""
+        return frozenset((self.open_nodes(topology_key) or {}).values()) - {""}
+
+    def hosts(self) -> Hosts | None:
+        """Return the nodes that a volume's node affinity can match, or None if unknown."""
+        return Hosts({node.name: node.labels for node in self.nodes}) if self.known else None
 
     def states(self) -> dict[str, NodeReadiness] | None:
         """Return the readiness of each node by name, or None if unknown."""
@@ -118,6 +121,7 @@ class Infrastructure:
         self._kube = kube
         self._clock = clock
         self._kube_nodes = KubernetesNodes()
+        self._hosts: Hosts | None = None
         self._classes: dict[str, bool] | None = None
         self._read_at = float("-inf")
         self._failed_at = float("-inf")
@@ -141,7 +145,7 @@ class Infrastructure:
                 topologies[name] = await self._topology(
                     name, str(get_field(claim, "metadata", "uid") or "")
                 )
-        return Storage(topologies, self._kube_nodes.hosts(), self._classes)
+        return Storage(topologies, self._hosts, self._classes)
 
     async def _refresh(self) -> None:
         """Refresh the cache if it has expired. Concurrent callers share one request."""
@@ -157,6 +161,7 @@ class Infrastructure:
                 )
             try:
                 self._kube_nodes = await self._read_nodes()
+                self._hosts = self._kube_nodes.hosts()
                 self._classes = await self._read_classes()
             except KubeError as error:
                 self._failed_at, self._last_error = self._clock(), str(error)

@@ -7,6 +7,7 @@ The observer reads Kubernetes first, then each member's status, then the members
 on the membership being at least as recent as the pods.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from raftkeeper_operator.observe.desired_state import DesiredState
@@ -89,6 +90,8 @@ class Pod:
     """The scheduler's message if the pod is unschedulable, otherwise ''."""
     unschedulable_ms: int = 0
     """Time of the scheduler's last attempt, or 0 if unknown."""
+    is_node_promised: bool = False
+    """Whether an autoscaler has announced a node for this unschedulable pod."""
     scheduled_ms: int = 0
     """Time at which the pod was scheduled, or 0 if it has not been."""
     start_blocker: str = ""
@@ -97,6 +100,8 @@ class Pod:
     """Time at which the pod's node, volumes and network all became ready, or 0 if unknown."""
     problem: str = ""
     """The kubelet's reason why a container is not running, such as ImagePullBackOff or CrashLoopBackOff."""
+    cannot_start: bool = False
+    """Whether the kubelet has failed to pull or create a container, or the container keeps crashing."""
     node_name: str = ""
     zone: str = ""
     """Zone of the pod's Kubernetes node."""
@@ -145,6 +150,8 @@ class Volume:
     terminating: bool = False
     zone: str = ""
     """The zone that the volume is restricted to. Empty if it is not restricted to one zone."""
+    node_names: frozenset[str] | None = None
+    """The Kubernetes nodes that can mount the volume, or None if any can or that is unknown."""
     lost: bool = False
     """Whether the claim's phase is Lost, or all the nodes that it is bound to have been deleted."""
     lost_since_ms: int = 0
@@ -278,11 +285,13 @@ class Certificate:
     name: str
     """Name of the Secret that holds the certificate."""
     renew_ms: int
-    """Time at which renewal is due, after two thirds of the lifetime."""
+    """Time at which renewal is due, normally after two thirds of the lifetime."""
     not_after_ms: int
     """Expiry time, or 0 if there is no usable certificate."""
     covers_all: bool = True
     """Whether the certificate covers all required DNS names."""
+    follows_rotation: bool = False
+    """Whether the renewal is a step in replacing the CA, and is not due to the certificate's age."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -408,6 +417,8 @@ class ObservedState:
     """The answers of the other sites. They are asked only if this site's pods lead to no leader."""
     live_zones: frozenset[str] = frozenset()
     """Zones that have at least one ready, schedulable node."""
+    open_nodes: Mapping[str, str] | None = None
+    """The zone, or '', of each ready and schedulable Kubernetes node. None if the operator cannot list nodes."""
     transfer_request: TransferRequest | None = None
     recovery_request: str = ""
     """The value of the recover annotation, which may be malformed or answered. Empty if there is none."""

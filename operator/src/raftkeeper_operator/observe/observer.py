@@ -80,7 +80,7 @@ from raftkeeper_operator.observe.stored_state import (
     target_template,
 )
 from raftkeeper_operator.observe.volume_claims import Storage, is_lost, read_volume
-from raftkeeper_operator.observe.warning_events import creation_error
+from raftkeeper_operator.observe.warning_events import creation_error, is_node_promised
 from raftkeeper_operator.observe.workloads import (
     read_pod,
     read_stateful_set,
@@ -297,6 +297,8 @@ class Observer:
             since_ms = self._leader_since(cluster.uid, ensemble.term, ensemble.leader_id, body)
             ensemble = replace(ensemble, leader_since_ms=since_ms)
         ids = {str(member.id): member.pod for member in ensemble.members} if ensemble else {}
+        parsed = _pods(observation, pods, zones, kube_nodes.states())
+        parsed = await self._with_promises(parsed, pods)
         return ObservedState(
             now_ms=now_ms,
             uid=cluster.uid,
@@ -306,9 +308,7 @@ class Observer:
             desired=read_desired(cluster, observation.template.revision),
             deleting=is_deleting(body),
             stateful_sets=await self._stateful_sets(observation, pods),
-            pods=self._with_progress(
-                cluster.uid, _pods(observation, pods, zones, kube_nodes.states()), now_ms
-            ),
+            pods=self._with_progress(cluster.uid, parsed, now_ms),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
             budget=_budget(objects.get(BUDGETS, names.disruption_budget)),
@@ -318,6 +318,7 @@ class Observer:
             ensemble=ensemble,
             other_sites=observation.responses.other_sites,
             live_zones=kube_nodes.live_zones(topology),
+            open_nodes=kube_nodes.open_nodes(topology),
             transfer_request=read_transfer_request(body, ids),
             recovery_request=read_recovery_request(body),
             upgrade_queue=await self._pending_upgrades.queue_of(
@@ -327,6 +328,15 @@ class Observer:
             client_addresses=read_client_addresses(cluster, objects),
             imports=await read_import(self._kube, cluster, observation.working_template),
         )
+
+    async def _with_promises(
+        self, pods: tuple[Pod, ...], bodies: Mapping[str, Object]
+    ) -> tuple[Pod, ...]:
+        found = []
+        for pod in pods:
+            is_promised = pod.unschedulable and await is_node_promised(self._kube, bodies[pod.name])
+            found.append(replace(pod, is_node_promised=bool(is_promised)))
+        return tuple(found)
 
     def _with_progress(self, uid: str, pods: tuple[Pod, ...], now_ms: int) -> tuple[Pod, ...]:
         known = self._progress.get(uid, {})
@@ -365,7 +375,7 @@ class Observer:
         storage = await self._infrastructure.storage(claims)
         topology = cluster.spec.placement.topology_key
         uid, now_ms, before = cluster.uid, self._clock_ms(), self._losses.get(cluster.uid, {})
-        lost = [uid_of(claim) for claim in claims if is_lost(claim, storage)]
+        lost = [uid_of(claim) for claim in claims if is_lost(claim, storage, topology)]
         self._losses[uid] = since_ms = {claim: before.get(claim, now_ms) for claim in lost}
         found = [
             read_volume(item, storage, topology, lost_since_ms=since_ms.get(uid_of(item), 0))

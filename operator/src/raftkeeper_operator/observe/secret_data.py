@@ -89,4 +89,4 @@ def read_access(
 
 
 def _certificate(name: str, due: Due) -> Certificate:
-    return Certificate(name, due.renew_ms, due.not_after_ms, due.covers_all)
+    return Certificate(name, due.renew_ms, due.not_after_ms, due.covers_all, due.follows_rotation)

@@ -53,6 +53,8 @@ def read_desired(cluster: ClusterContext, revision: str) -> DesiredState:
         observers=spec.observers.replicas,
         observer_zones=tuple(spec.observers.placement.zones),
         requires_own_node=spec.placement.node_anti_affinity == "Required",
+        # Without zones, the StatefulSets that are being emptied keep the default policy that they had.
+        requires_zones=spec.placement.zone_policy != "Preferred",
         paused=spec.paused,
         hibernate=spec.hibernate,
         storage_bytes=parse_quantity(storage.data.size),

@@ -1,13 +1,12 @@
 """Parsing of PersistentVolumeClaims and their topology."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import DATA_CLAIM, LOG_CLAIM
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
-from raftkeeper_operator.manifests.observer_placement import HOST_LABEL
 from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
@@ -21,6 +20,7 @@ from raftkeeper_operator.observe.fields import (
     size,
     uid_of,
 )
+from raftkeeper_operator.observe.hosts import Hosts, Term
 from raftkeeper_operator.observe.observed_state import Volume
 
 DEPRECATED_LABELS = {"failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone"}
@@ -32,14 +32,13 @@ VOLUME_RESIZE_FAILED = ("NodeResizeFailed", "ControllerResizeFailed", "NodeExpan
 class VolumeTopology:
     """The nodes and zones in which a PersistentVolume can be mounted."""
 
-    hosts: frozenset[str] = frozenset()
-    """Nodes that can mount the volume. Empty if any node can."""
-    zones: Mapping[str, str] = field(default_factory=dict)
-    """The zone for each topology key that restricts the volume to a single zone."""
+    terms: tuple[Term, ...] = ()
+    """A node can mount the volume if it satisfies one of these. Empty if any node can, or if that is unknown."""
 
     def zone(self, topology_key: str) -> str:
         """Return the volume's zone under this key, or '' if it is not restricted to one."""
-        return self.zones.get(topology_key, "")
+        zones = {zone for term in self.terms for zone in term.get(topology_key, ())}
+        return zones.pop() if len(zones) == 1 else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,29 +47,26 @@ class Storage:
 
     topologies: Mapping[str, VolumeTopology]
     """Topologies, keyed by PersistentVolume name."""
-    hosts: frozenset[str] | None
-    """Names of all Kubernetes nodes, or None if they cannot be listed."""
+    hosts: Hosts | None
+    """All Kubernetes nodes, or None if they cannot be listed."""
     classes: Mapping[str, bool] | None
     """Whether each storage class allows expansion, or None if the classes cannot be listed."""
 
 
 def read_volume_topology(volume: Mapping[str, Any]) -> VolumeTopology:
     """Parse the required node affinity of a PersistentVolume."""
-    hosts: set[str] = set()
-    zones: dict[str, set[str]] = {}
-    for term in get_field(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms") or []:
-        for match in term.get("matchExpressions") or []:
-            if match.get("operator") != "In":
-                continue
-            if match.get("key") == HOST_LABEL:
-                hosts |= set(match.get("values") or [])
-            else:
-                key = str(match.get("key") or "")
-                zones.setdefault(DEPRECATED_LABELS.get(key, key), set()).update(
-                    match.get("values") or []
-                )
-    single = {key: str(names.pop()) for key, names in zones.items() if len(names) == 1}
-    return VolumeTopology(frozenset(hosts), single)
+    terms = get_field(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms") or []
+    return VolumeTopology(tuple(map(_read_term, terms)))
+
+
+def _read_term(term: Mapping[str, Any]) -> Term:
+    """Parse a node selector term. Drivers use only the operator `In`, and ignoring another matches more nodes."""
+    found = {}
+    for match in (*(term.get("matchExpressions") or ()), *(term.get("matchFields") or ())):
+        if match.get("operator") == "In":
+            key = str(match.get("key") or "")
+            found[DEPRECATED_LABELS.get(key, key)] = frozenset(map(str, match.get("values") or ()))
+    return found
 
 
 def has_member_claim_name(body: Mapping[str, Any]) -> bool:
@@ -79,15 +75,23 @@ def has_member_claim_name(body: Mapping[str, Any]) -> bool:
     return kind in {DATA_CLAIM, LOG_CLAIM} and ordinal_of(pod) >= 0
 
 
-def is_lost(body: Mapping[str, Any], storage: Storage) -> bool:
+def is_lost(
+    body: Mapping[str, Any], storage: Storage, topology_key: str = DEFAULT_TOPOLOGY_KEY
+) -> bool:
     """Return whether the claim's phase is Lost, or every Kubernetes node that can mount its volume was deleted.
 
     A node that is merely unready does not count as deleted. If the operator cannot list nodes, none
-    counts as deleted.
+    counts as deleted. A zone without nodes does not lose its volumes (`hosts.py`).
     """
-    hosts = _topology(body, storage).hosts
-    unreachable = bool(hosts) and storage.hosts is not None and not hosts & storage.hosts
-    return get_field(body, "status", "phase") == "Lost" or unreachable
+    if get_field(body, "status", "phase") == "Lost":
+        return True
+    terms, hosts = _topology(body, storage).terms, storage.hosts
+    return bool(terms) and hosts is not None and hosts.are_deleted(terms, topology_key)
+
+
+def _node_names(body: Mapping[str, Any], storage: Storage) -> frozenset[str] | None:
+    terms = _topology(body, storage).terms
+    return storage.hosts.matching(terms) if terms and storage.hosts is not None else None
 
 
 def _topology(body: Mapping[str, Any], storage: Storage) -> VolumeTopology:
@@ -120,7 +124,8 @@ def read_volume(
         retired_ms=int(retired_at) * 1000 if retired_at.isdecimal() else 0,
         terminating=is_deleting(body),
         zone=_topology(body, storage).zone(topology_key),
-        lost=is_lost(body, storage),
+        node_names=_node_names(body, storage),
+        lost=is_lost(body, storage, topology_key),
         lost_since_ms=lost_since_ms,
         expandable=(storage.classes or {}).get(class_of(body), False),
         resize_error=_resize_error(body),

@@ -9,6 +9,7 @@ from raftkeeper_operator.api.names import DATA_CLAIM, LOG_CLAIM, OBSERVERS, zone
 from raftkeeper_operator.manifests.overlay import NODE_CONTAINER
 from raftkeeper_operator.observe.container_errors import (
     OOM_KILLED,
+    cannot_start,
     container_status,
     describe_exit,
     pod_error,
@@ -115,6 +116,7 @@ def read_pod(
         start_blocker=start_blocker_of(body, hosts),
         runnable_since_ms=runnable_since_ms(body, hosts),
         problem=pod_error(body),
+        cannot_start=cannot_start(body),
         last_crash=_last_crash(body),
         restarts=int(container_status(body, NODE_CONTAINER).get("restartCount") or 0),
         node_name=node_name,

@@ -63,6 +63,8 @@ class Due:
     renew_ms: int
     not_after_ms: int
     covers_all: bool = True
+    follows_rotation: bool = False
+    """Whether the renewal is a step in replacing the CA, and is not due to the certificate's age."""
 
 
 NOW = Due(0, 0, covers_all=False)
@@ -78,7 +80,9 @@ def authority_due(data: Data) -> Due:
     except BadCertificate:
         return NOW
     since = _next_since(data)
-    return Due(since + PROPAGATION_MS if since else info.renew_ms, info.not_after_ms)
+    if since:
+        return Due(since + PROPAGATION_MS, info.not_after_ms, follows_rotation=True)
+    return Due(info.renew_ms, info.not_after_ms)
 
 
 def renew_authority(data: Data, leaf: Data, common_name: str, now_ms: int) -> dict[str, str]:
@@ -123,14 +127,15 @@ def leaf_due(data: Data, authority: Data, names: Sequence[str]) -> Due:
         return NOW
     covers = usable and info.names >= set(names)
     if data.get(BUNDLE, "") != trusted(authority):
-        return Due(0, info.not_after_ms, covers_all=covers)
+        return Due(0, info.not_after_ms, covers_all=covers, follows_rotation=True)
     if is_signed_by(data[CERTIFICATE], authority.get(CERTIFICATE, "")):
         return Due(info.renew_ms, info.not_after_ms, covers_all=covers)
     if usable and _is_signed_by_trusted_ca(data, authority):
         # The CA has been rotated, and the certificate is still signed by the previous CA. Wait until all members
         # trust the new CA before reissuing the certificate, even if it is missing a required DNS name.
-        return Due(min(_since(data) + PROPAGATION_MS, info.not_after_ms), info.not_after_ms)
-    return Due(0, info.not_after_ms, covers_all=covers)
+        renew_ms = min(_since(data) + PROPAGATION_MS, info.not_after_ms)
+        return Due(renew_ms, info.not_after_ms, follows_rotation=True)
+    return Due(0, info.not_after_ms, covers_all=covers, follows_rotation=True)
 
 
 def renew_leaf(data: Data, authority: Data, names: Sequence[str], now_ms: int) -> dict[str, str]:
