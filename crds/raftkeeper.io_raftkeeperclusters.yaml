@@ -2056,6 +2056,10 @@ spec:
             properties:
               observedGeneration:
                 type: integer
+              observedAt:
+                type: string
+                description: When the operator last observed a cluster that has no leader, to the minute.
+                  Unset while there is one.
               phase:
                 type: string
                 enum:
@@ -2075,7 +2079,8 @@ spec:
                 - Deleting
               ready:
                 type: string
-                description: Ready and desired voters, for example `3/3`.
+                description: Ready and desired voters, for example `3/3`. While a voter is down, any surplus
+                  voters count as desired.
               clusterId:
                 type: string
               configIndex:

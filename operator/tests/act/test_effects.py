@@ -609,7 +609,7 @@ def unbootstrap(env: Harness) -> plans.DeleteEmptyVolume:
     return plans.DeleteEmptyVolume("data-zoo-2", env.uid("persistentvolumeclaims", "data-zoo-2"))
 
 
-async def test_empty_volume_is_deleted_only_while_its_node_waits_and_no_ensemble_exists(
+async def test_empty_volume_is_deleted_only_while_its_node_waits_and_is_no_member(
     env: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     action, reason = unbootstrap(env), "cannot confirm that zoo-2 has an empty disk"
@@ -618,13 +618,14 @@ async def test_empty_volume_is_deleted_only_while_its_node_waits_and_no_ensemble
         {"state": "member", "member_id": 3},
         {"state": "waiting", "member_id": 3},
         {"state": "starting", "member_id": 0},
+        {"state": "waiting", "member_id": 0, "recovery_epoch": 1},
     ):
         with monkeypatch.context() as patch:
             patch.setattr(env.keepers, "status", lambda _, one=identity: {"identity": one})
             await assert_stale(env, action, reason, observed)
     await assert_stale(env, action, reason, replace(observed, endpoints={}))
     env.keepers.leader_id = 1
-    await assert_stale(env, action, reason, observed)
+    await assert_stale(env, action, "zoo-2 was added to the ensemble", observed)
     env.keepers.leader_id = 0
     await assert_stale(env, replace(action, uid="another"), "deleted or replaced", observed)
     await assert_stale(env, replace(action, volume="data-zoo-9"), "deleted or replaced", observed)
@@ -637,10 +638,8 @@ async def test_empty_volume_is_kept_if_its_node_could_join_an_ensemble(env: Harn
     observed = await env.observe()
     await assert_stale(env, action, reason, replace(observed, access=None))
     config = env.get("configmaps", "zoo-bootstrap")
-    closed = config["data"]
-    for change in ({"bootstrap": "true"}, {"cluster-id": env.keepers.cluster_id}):
-        config["data"] = closed | change
-        await assert_stale(env, action, reason, observed)
+    config["data"] |= {"bootstrap": "true"}
+    await assert_stale(env, action, reason, observed)
     env.api.objects.delete(("configmaps", SPACE, "zoo-bootstrap"), {})
     await assert_stale(env, action, reason, observed)
     # No node can have written to a claim that was never bound.

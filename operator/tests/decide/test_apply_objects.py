@@ -54,3 +54,9 @@ def test_certificate_is_renewed_when_due_or_missing_a_dns_name(renew_ms: int, co
     )
     plan = decide(replace(healthy_cluster(), certificates=certificates))
     assert plan.action == RenewCertificate("x-tls")
+
+
+def test_renewal_for_a_new_ca_is_not_blamed_on_the_certificates_age() -> None:
+    certificate = Certificate("x-tls", 0, NOW + 9, follows_rotation=True)
+    message = decide(replace(healthy_cluster(), certificates=(certificate,))).message
+    assert message.endswith("because the cluster has a new CA")

@@ -192,11 +192,12 @@ def test_only_voter_may_be_evicted_unless_configured() -> None:
     assert decide(want(state, allow_single_node_drain=False)).action == keep(1)
 
 
-@pytest.mark.parametrize(("voters", "kept"), [(1, 2), (3, 3)])
-def test_budget_counts_a_new_pod_before_it_joins(voters: int, kept: int) -> None:
-    state = want(healthy_cluster(replicas=voters), replicas=5)
-    pod = make_pod(f"x-{voters}", make_waiting("new"), ready=False)
-    assert decide(add_pod(state, pod)).action == keep(kept)
+@pytest.mark.parametrize(("voters", "kept"), [(1, 3), (3, 4)])
+def test_budget_counts_new_pods_before_they_join(voters: int, kept: int) -> None:
+    state = want(healthy_cluster(replicas=voters), replicas=voters + 2)
+    for ordinal in (voters, voters + 1):
+        state = add_pod(state, make_pod(f"x-{ordinal}", make_waiting(f"new{ordinal}"), ready=False))
+    assert decide(state).action == keep(kept)
 
 
 def test_budget_is_created_restored_and_deleted() -> None:

@@ -161,7 +161,7 @@ def test_learner_blocks_the_rollout() -> None:
 
 
 def test_joining_pod_does_not_block_the_rollout() -> None:
-    state = want(change_stateful_set(rolling(), "x", replicas=4), replicas=5, zones=())
+    state = want(change_stateful_set(rolling(), "x", replicas=5), replicas=5, zones=())
     waiting = make_pod("x-3", make_waiting("life-1"), revision="v2", ready=False)
     assert decide_when_granted(add_pod(state, waiting)).action == EvictPod("x-2", "uid-x-2")
 

@@ -95,7 +95,7 @@ def test_old_volume_is_deleted_before_its_pod_ordinal_is_reused() -> None:
     assert (waiting.action, waiting.reason) == (None, "VolumeTerminating")
 
 
-def test_retained_volume_blocks_scale_up_only_in_its_zone() -> None:
+def test_retained_volume_blocks_the_whole_scale_up() -> None:
     volume = make_volume("x-3", 4, retired_ms=LONG_AGO)
     state = want(add_volume(GROWING, volume), when_scaled="Retain")
     plan = decide(state)
@@ -107,7 +107,7 @@ def test_retained_volume_blocks_scale_up_only_in_its_zone() -> None:
     assert decide(both).target == "data-x-3"
     zones = want(healthy_cluster(zones=("a", "b", "c")), replicas=5, when_scaled="Retain")
     zones = add_volume(zones, make_volume("x-a-1", 4, retired_ms=LONG_AGO))
-    assert decide(zones).action == ScaleStatefulSet("x-b", 2, "rv-x-b")
+    assert decide(zones).reason == "VolumeRetained", "x-b-1 alone would unbalance the zones"
 
 
 def test_retained_volume_without_a_member_is_adopted() -> None:
@@ -133,8 +133,11 @@ def test_scale_up_keeps_a_leftover_volume_of_another_ensemble() -> None:
     assert (plan.action, plan.reason) == (None, "VolumeRetained")
 
 
-def test_empty_pod_is_added_as_a_learner() -> None:
-    action = decide(newcomer()).action
+def test_empty_pod_is_added_as_a_learner_once_all_new_pods_run() -> None:
+    assert decide(newcomer()).action == ScaleStatefulSet("x", 5, "rv-x")
+    state = change_stateful_set(newcomer(), "x", replicas=5)
+    assert decide(state).reason == "PodMissing"
+    action = decide(add_pod(state, make_pod("x-4", make_waiting("life-5"), ready=False))).action
     assert action == AddLearner("x-3", "x-3" + SUFFIX, "life-4", "", 7)
 
 
@@ -273,7 +276,8 @@ def test_leader_is_not_removed_if_no_voter_can_take_over() -> None:
 
 
 def test_pod_with_the_incarnation_of_an_existing_member_is_not_added() -> None:
-    state = newcomer(node=make_waiting("life-2"))
+    state = change_stateful_set(newcomer(node=make_waiting("life-2")), "x", replicas=5)
+    state = add_pod(state, make_pod("x-4", make_waiting("life-5"), ready=False))
     assert decide(state).name != "AddLearner"
 
 
@@ -286,6 +290,10 @@ def test_scale_down_removes_an_unhealthy_member_first() -> None:
     state = want(healthy_cluster(replicas=5, zones=("a", "b", "c")), replicas=3)
     state = break_pod(state, "x-b-1")
     assert decide(state).action == RemoveMember(5, 7)
+
+
+def test_scale_down_removes_a_member_that_is_down_whatever_its_ordinal() -> None:
+    assert decide(break_pod(SHRINKING, "x-3")).action == RemoveMember(4, 7)
 
 
 def test_healthy_member_is_not_removed_while_another_is_down() -> None:

@@ -163,9 +163,10 @@ def test_rollback_message_includes_the_reason() -> None:
 
 def test_incompatible_pod_is_not_added_as_a_learner() -> None:
     state = want(
-        change_stateful_set(running("1.1.0", 2), "x", replicas=4), replicas=5, revision="v1"
+        change_stateful_set(running("1.1.0", 2), "x", replicas=5), replicas=5, revision="v1"
     )
     state = add_pod(state, make_pod("x-3", make_waiting("life-9"), ready=False))
+    state = add_pod(state, make_pod("x-4", make_waiting("life-10"), ready=False))
     state = replace(state, revisions=Revisions("v1", "", ("v1",), good_level=2))
     plan = decide(change_node(state, "x-3", feature_level=1))
     assert (plan.action, plan.reason, plan.target) == (None, "VersionSkew", "x-3")

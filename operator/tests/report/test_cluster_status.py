@@ -2,7 +2,15 @@
 
 from dataclasses import replace
 
-from tests.decide.states import NOW, break_pod, change_member, change_node, healthy_cluster, want
+from tests.decide.states import (
+    NOW,
+    break_pod,
+    change_member,
+    change_node,
+    healthy_cluster,
+    leaderless,
+    want,
+)
 from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.decide.rules import decide
@@ -52,3 +60,18 @@ def test_lowest_running_version_is_found_by_number() -> None:
     for pod, version in (("x-0", "0.10.0"), ("x-1", "0.9.10"), ("x-2", "0.9.9")):
         state = change_node(state, pod, version=version)
     assert status_of(state)["version"] == "0.9.9"
+
+
+def test_ready_count_does_not_look_complete_while_a_surplus_voter_is_down() -> None:
+    shrinking = want(healthy_cluster(replicas=4), replicas=3)
+    assert status_of(shrinking)["ready"] == "4/3"
+    assert status_of(break_pod(shrinking, "x-1"))["ready"] == "3/4"
+
+
+def test_only_a_cluster_without_a_leader_has_a_heartbeat() -> None:
+    outage = leaderless(healthy_cluster())
+    minute_ms = NOW - NOW % 60_000
+    assert status_of(outage)["observedAt"] == timestamp(minute_ms)
+    assert status_of(replace(outage, now_ms=NOW + 60_000))["observedAt"] != timestamp(minute_ms)
+    assert "observedAt" not in status_of(healthy_cluster(), status_of(outage))
+    assert "observedAt" not in status_of(want(outage, hibernate=True))

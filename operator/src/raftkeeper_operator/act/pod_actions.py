@@ -117,30 +117,23 @@ async def delete_empty_volume(context: ActionContext, action: DeleteEmptyVolume)
 async def _check_disk_is_empty(context: ActionContext, pod: str) -> None:
     """Verify that the pod's disk is empty and will stay empty, or raise PreconditionFailed.
 
-    Bootstrapping must be disabled, no ensemble may exist yet, and the pod's node must be waiting to
-    be added.
+    Bootstrapping must be disabled, the pod's node must report a disk that has never held data, and
+    the leader, if there is one, must not have added that node.
     """
-    names = context.observation.cluster.names
+    names, access = context.observation.cluster.names, context.observation.access
     bootstrap = read_bootstrap_config(
         await context.clients.kube.get(CONFIG_MAPS, context.namespace, names.bootstrap_config)
     )
-    if (
-        bootstrap is None
-        or bootstrap.open
-        or bootstrap.cluster_id
-        or context.observation.access is None
-    ):
+    if bootstrap is None or bootstrap.open or access is None:
         raise PreconditionFailed(
             f"cannot confirm that {pod} has not joined an ensemble since it was observed"
         )
-    responses = await query_members(
-        context.clients.keeper, context.observation.access, context.observation.endpoints
-    )
-    node = responses.nodes.get(pod)
-    if node is None or node.state != "waiting" or node.member_id or responses.ensemble is not None:
-        raise PreconditionFailed(
-            f"cannot confirm that {pod} has an empty disk and that no ensemble exists yet"
-        )
+    responses = await query_members(context.clients.keeper, access, context.observation.endpoints)
+    node, ensemble = responses.nodes.get(pod), responses.ensemble
+    if node is None or not node.is_blank:
+        raise PreconditionFailed(f"cannot confirm that {pod} has an empty disk")
+    if ensemble is not None and ensemble.of_incarnation(node.incarnation) is not None:
+        raise PreconditionFailed(f"{pod} was added to the ensemble since it was observed")
 
 
 async def _membership(context: ActionContext) -> Ensemble:

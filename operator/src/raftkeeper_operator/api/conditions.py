@@ -85,6 +85,12 @@ class Reason(StrEnum):
     """The operator is executing status.plan."""
     BLOCKED = "Blocked"
     """The next action is blocked. See status.plan.blockedBy."""
+    POD_UNSCHEDULABLE = "PodUnschedulable"
+    """No Kubernetes node has room for a pod that the cluster needs, and no autoscaler is adding one."""
+    POD_REJECTED = "PodRejected"
+    """A ResourceQuota or an admission policy keeps refusing a pod that the cluster needs, or its claim."""
+    VOLUME_RETAINED = "VolumeRetained"
+    """A new member needs the name of a claim that only an administrator may delete."""
     PAUSED = "Paused"
     """Reconciliation is paused by spec.paused."""
     # Reasons for the FullyReplicated condition

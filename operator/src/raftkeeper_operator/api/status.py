@@ -29,6 +29,8 @@ CopyState = Literal["Intact", "Corrupt", "Empty", "Lost", "Foreign", "Unknown"]
 RecoveryPhase = Literal["Isolated", "Recovering", "Stalled", "Completed"]
 RequestResult = Literal["Accepted", "Refused", "Outdated"]
 
+HEARTBEAT_MS = 60_000
+"""The interval at which `observedAt` advances."""
 MEMBERS_MAX = 32
 """Maximum length of member lists. Allows for all voters and observers, plus learners and outgoing members."""
 VOLUMES_MAX = 256
@@ -177,9 +179,11 @@ class ClusterStatus(ApiModel):
     """The observed state of the cluster."""
 
     observed_generation: int | None = None
+    observed_at: str | None = None
+    """When the operator last observed a cluster that has no leader, to the minute. Unset while there is one."""
     phase: Phase | None = None
     ready: str | None = None
-    """Ready and desired voters, for example `3/3`."""
+    """Ready and desired voters, for example `3/3`. While a voter is down, any surplus voters count as desired."""
     cluster_id: str | None = None
     config_index: int | None = None
     term: int | None = None

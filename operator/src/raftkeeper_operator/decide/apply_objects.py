@@ -84,10 +84,12 @@ def _renewals(facts: Facts) -> Iterator[Plan]:
             why = "is missing or invalid"
         elif not certificate.covers_all:
             why = "does not cover all required names"
-        elif facts.state.now_ms >= certificate.renew_ms:
-            why = "has passed two thirds of its lifetime"
-        else:
+        elif facts.state.now_ms < certificate.renew_ms:
             continue
+        elif certificate.follows_rotation:
+            why = "is updated, because the cluster has a new CA"
+        else:
+            why = "has passed two thirds of its lifetime"
         yield act(
             RenewCertificate(certificate.name),
             "RenewingCertificate",

@@ -14,6 +14,7 @@ With several sites, no budget sees every voter. A site's budget is therefore ope
 from dataclasses import replace
 from typing import Final
 
+from raftkeeper_operator.decide.capacity import awaits_rollout, pods_needed
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     DeleteDisruptionBudget,
@@ -268,14 +269,20 @@ def _is_budget_spent(facts: Facts, ensemble: Ensemble) -> bool:
 
 def _covered_pods(facts: Facts) -> int:
     """Count the pods that the budget expects to be ready. A new pod counts before it is added as a learner."""
-    members = (facts.state.ensemble or facts.state.previous).members
+    ensemble = facts.state.ensemble
+    members = (ensemble or facts.state.previous).members
     pods = {
         m.pod
         for m in members
         if not m.is_foreign and Slot.of(m.pod).stateful_set != facts.observer_set
     }
-    pods |= {p.name for p in facts.voter_pods if p.ready or (p.node and p.node.state == "waiting")}
-    return len(pods)
+    pods |= {pod.name for pod in facts.voter_pods if pod.ready}
+    nodes = {slot.pod: facts.node_in(slot.pod) for slot in facts.wanted_slots}
+    new = {pod for pod, node in nodes.items() if node and node.state == "waiting"} - pods
+    # The pods of a scale-up that cannot begin never become ready. Counting them would block every eviction.
+    if ensemble and (len(new) < pods_needed(facts, ensemble) or awaits_rollout(facts, ensemble)):
+        return len(pods)
+    return len(pods | new)
 
 
 def _open_budget(facts: Facts, ensemble: Ensemble, member: Member) -> Plan | None:

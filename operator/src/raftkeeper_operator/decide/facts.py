@@ -28,10 +28,7 @@ LEADERLESS_TIMEOUT_MS = 60_000
 """How long the ensemble may be without a leader before that counts as an outage instead of an election."""
 ANTI_AFFINITY = "anti-affinity"
 """Substring of the scheduler's message when it rejects a Kubernetes node that already runs another member."""
-ANTI_AFFINITY_HINT = (
-    "; placement.nodeAntiAffinity is Required, so each member needs its own node: add a node, "
-    "or set it to Preferred"
-)
+ANTI_AFFINITY_HINT = "; placement.nodeAntiAffinity is Required, so each member needs its own node"
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,6 +120,11 @@ class Facts:
         """All pods outside the observers' StatefulSet, including those whose nodes are not voters yet."""
         return tuple(pod for pod in self.state.pods if pod.stateful_set != self.observer_set)
 
+    @cached_property
+    def member_pods(self) -> tuple[Pod, ...]:
+        """The pods of the members. A new pod that waits for room, or for the rest of its scale-up, is not one."""
+        return tuple(pod for pod in self.state.pods if Slot.of(pod.name) in self.occupied_slots)
+
     def address(self, slot: Slot) -> str:
         return slot.pod + self.desired.address_suffix
 
@@ -172,6 +174,11 @@ class Facts:
     def zone_of_stateful_set(self, name: str) -> str:
         """Return the zone from a StatefulSet name, `<cluster>-<zone>`, or '' if there are no zones."""
         return name.removeprefix(self.state.name).removeprefix("-")
+
+    def pinned_zone(self, slot: Slot) -> str:
+        """Return the only zone in which a voter's pod at this ordinal may run, or '' if there is no such limit."""
+        is_pinned = self.desired.requires_zones and slot.stateful_set != self.observer_set
+        return self.zone_of_stateful_set(slot.stateful_set) if is_pinned else ""
 
     def zone_of(self, pod: Pod) -> str:
         """Return the zone of the pod's member: its site, its StatefulSet's zone, or else its Kubernetes node's."""
@@ -233,7 +240,9 @@ class Facts:
             }
             previous = [Slot.of(m.pod) for m in state.previous.members if self.is_ours(m)]
             asleep = [
-                Slot(v.stateful_set, v.ordinal) for v in volumes if v.stateful_set not in awake
+                Slot(v.stateful_set, v.ordinal)
+                for v in volumes
+                if v.stateful_set not in awake and not v.unbound
             ]
             return (*previous, *asleep)
         if self.bootstrap_slots:
@@ -318,6 +327,12 @@ class Facts:
         """The pods that are loading their data, and still advance. An election may have to wait for them."""
         recent_ms = self.state.now_ms - LEADERLESS_TIMEOUT_MS
         return tuple(pod for pod in self.state.pods if pod.work and pod.progressed_ms > recent_ms)
+
+    @property
+    def plan_age_ms(self) -> int:
+        """For how long the status has shown the same plan."""
+        since_ms = self.state.previous.plan_since_ms
+        return self.state.now_ms - since_ms if since_ms else 0
 
     @property
     def leaderless_too_long(self) -> bool:
@@ -486,15 +501,15 @@ class Facts:
         with the zone.
         """
         replace_after_ms = self.desired.replace_after_ms
-        stateful_set = self.state.stateful_set(volume.stateful_set)
-        zone = (stateful_set.zone if stateful_set else "") or volume.zone
-        if (
-            not volume.lost
-            or replace_after_ms is None
-            or (zone and zone not in self.state.live_zones)
-        ):
+        if not volume.lost or replace_after_ms is None or self.is_zone_down(volume):
             return False
         return self.state.now_ms - volume.lost_since_ms >= replace_after_ms
+
+    def is_zone_down(self, volume: Volume) -> bool:
+        """Return whether the volume belongs to a zone that has no ready, schedulable node."""
+        stateful_set = self.state.stateful_set(volume.stateful_set)
+        zone = (stateful_set.zone if stateful_set else "") or volume.zone
+        return bool(zone) and zone not in self.state.live_zones
 
     @cached_property
     def followed_leader(self) -> Member | None:
@@ -557,7 +572,7 @@ class Facts:
         return next((pod for pod in self.voter_pods if pod.terminating), None)
 
     def obstacle(self, pod: Pod) -> str:
-        """Explain why Kubernetes is not running the pod's containers, with a suggested fix.
+        """Explain why Kubernetes is not running the pod's containers.
 
         Return '' if the containers are running or crash after starting, since Kubernetes is then not the cause.
         """
@@ -578,6 +593,9 @@ class Facts:
             moment = datetime.fromtimestamp(pod.unschedulable_ms / 1000, UTC)
             since = f" as of {moment:%H:%M:%S} UTC"
         advice = ANTI_AFFINITY_HINT if blocked_by_anti_affinity else ""
+        if advice and not self.known_cluster_id:
+            # Once there are members, this takes a rollout. `pods_not_running.py` knows when one is possible.
+            advice += ": add a node, or set it to Preferred"
         return f"unschedulable{since}: {pod.unschedulable}{advice}"
 
     def creation_error(self, slot: Slot) -> str:

@@ -46,11 +46,11 @@ def soaking_since_ms(facts: Facts) -> int:
     if not _pending_level(facts):
         return 0
     target = state.revisions.target(facts.desired.revision)
-    if any(not pod.ready or pod.revision != target for pod in state.pods):
+    if any(not pod.ready or pod.revision != target for pod in facts.member_pods):
         return 0
     started_ms = state.previous.soaking_since_ms or state.now_ms
     # A pod may have failed and recovered between two observations. That restarts the period too.
-    return max([started_ms, *(pod.ready_since_ms for pod in state.pods)])
+    return max([started_ms, *(pod.ready_since_ms for pod in facts.member_pods)])
 
 
 def describe_rollback(facts: Facts) -> str:

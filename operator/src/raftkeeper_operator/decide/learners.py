@@ -4,6 +4,7 @@ The operator adds one learner at a time. Observers, which are never promoted, ar
 `observers.py`.
 """
 
+from raftkeeper_operator.decide.capacity import why_held
 from raftkeeper_operator.decide.disruptions import change_blockers
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.foreign_claims import refuse_foreign_claims
@@ -17,6 +18,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.pods_not_running import wait_for_claimant
 from raftkeeper_operator.decide.quorum import explain_unhealthy
 from raftkeeper_operator.decide.sites import why_not_join
 from raftkeeper_operator.decide.version_skew import why_incompatible
@@ -31,6 +33,8 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
         return None
     if conflict := refuse_foreign_claims(facts, [slot]):
         return conflict
+    if held := why_held(facts, slot):
+        return wait_for_claimant(facts, slot, held)
     for volume in facts.volumes_at(slot):
         if volume.terminating:
             # The member would lose its disk at its next restart. Kubernetes replaces the claim once the pod is gone.

@@ -261,8 +261,8 @@ class DeleteVolume(Action):
 class DeleteEmptyVolume(Action):
     """Delete a volume that is known to be empty.
 
-    Either the claim was never bound, or its node currently reports an empty disk while
-    bootstrapping is forbidden.
+    Either the claim was never bound, or its node currently reports a disk that has never held
+    data, while bootstrapping is forbidden.
     """
 
     volume: str

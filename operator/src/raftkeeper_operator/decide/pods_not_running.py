@@ -6,12 +6,18 @@ without the rule, the scheduler waits five minutes before it retries. Recreating
 wait, and is safe because the pod has never run.
 """
 
-from raftkeeper_operator.decide.facts import Facts, Slot
+from collections.abc import Iterator
+
+from raftkeeper_operator.api.conditions import Reason
+from raftkeeper_operator.decide.capacity import claimants, waits_for_room
+from raftkeeper_operator.decide.facts import ANTI_AFFINITY_HINT, Facts, Slot
 from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
 from raftkeeper_operator.observe.observed_state import Pod
 
 POD_START_GRACE_MS = 30_000
 """Time allowed for attaching volumes and setting up the network before a pod is reported as stuck."""
+ROOM_WAIT_MS = 60_000
+"""How long a pod may be refused or unschedulable before it needs help, unless an autoscaler has announced a node."""
 
 
 def pod_not_running(facts: Facts) -> Pod | None:
@@ -28,12 +34,14 @@ def pod_not_running(facts: Facts) -> Pod | None:
 
 def explain_pod_not_running(facts: Facts) -> Plan | None:
     """Return a waiting plan that explains why a required pod is not created or running, or None."""
+    if slot := next(_slots_without_room(facts), None):
+        return explain_lack_of_room(facts, slot)
     pod = pod_not_running(facts)
     if pod is None:
-        return _explain_missing_pod(facts)
+        return None
     obstacle = facts.obstacle(pod)
     return wait(
-        "PodUnschedulable" if pod.unschedulable else "PodNotRunning",
+        "PodNotRunning",
         f"{pod.name} cannot run: {obstacle}",
         f"{pod.name}: {obstacle}",
         target=pod.name,
@@ -48,22 +56,134 @@ def rejected_pod(facts: Facts) -> tuple[str, str] | None:
     return None
 
 
-def _explain_missing_pod(facts: Facts) -> Plan | None:
-    rejected = rejected_pod(facts)
-    if rejected is None:
-        return None
-    pod, error = rejected
-    message = f"{pod} cannot be created: {error}"
-    return wait("PodMissing", message, message, target=pod)
+# Pods that are refused, or have no node
+
+
+def _slots_without_room(facts: Facts) -> Iterator[Slot]:
+    """Yield the slots whose pods the cluster needs, but which are refused or unschedulable, the most urgent first."""
+    has_leader = facts.state.ensemble is not None
+
+    def urgency(slot: Slot) -> tuple[bool, ...]:
+        return (
+            slot.stateful_set == facts.observer_set,
+            # The operator replaces a lost volume by itself, and a member that is leaving matters only for a quorum.
+            any(volume.lost for volume in facts.volumes_at(slot)),
+            has_leader and slot not in facts.all_wanted_slots,
+            slot not in facts.occupied_slots,
+        )
+
+    slots = dict.fromkeys((*facts.occupied_slots, *facts.all_wanted_slots))
+    for slot in sorted(slots, key=urgency):
+        pod = facts.pod_at(slot)
+        if facts.creation_error(slot) or (pod and pod.unschedulable and not pod.terminating):
+            yield slot
+
+
+def explain_lack_of_room(facts: Facts, slot: Slot) -> Plan:
+    """Return the waiting plan for a pod that is refused or unschedulable, with the steps that would help."""
+    pod = facts.pod_at(slot)
+    if pod is None:
+        reason = Reason.POD_REJECTED
+        problem = f"{slot.pod} cannot be created: {facts.creation_error(slot)}"
+    else:
+        reason = Reason.POD_UNSCHEDULABLE
+        problem = f"{slot.pod} cannot run: {facts.obstacle(pod)}"
+    steps = ", or ".join(_remedies(facts, slot))
+    message = f"{problem.rstrip('.')}. {steps[0].upper()}{steps[1:]}"
+    # If Kubernetes refuses to create a pod, the only sign is an Event, and Events do not trigger a reconcile.
+    return wait(reason.value, message, target=slot.pod, recheck_ms=2_000)
+
+
+def wait_for_claimant(facts: Facts, slot: Slot, why: str) -> Plan:
+    """Return the waiting plan of a new member that `capacity.why_held` holds back."""
+    if waiting := [one for one in claimants(facts) if waits_for_room(facts, one)]:
+        return explain_lack_of_room(facts, waiting[0])  # only that can be acted on
+    message = f"{slot.pod} is not added yet: {why}"
+    return wait("WaitingForPod", message, target=slot.pod, recheck_ms=1_000)
+
+
+def _remedies(facts: Facts, slot: Slot) -> Iterator[str]:
+    """Yield the steps that each let the slot's pod run, or end the need for it. The least destructive is first."""
+    pod, ensemble = facts.pod_at(slot), facts.state.ensemble
+    if pod is not None:
+        yield _how_to_find_a_node(facts, slot)
+    elif "quota" in facts.creation_error(slot):
+        yield "raise the ResourceQuota of the namespace"
+    else:
+        yield "correct the pod settings, or the policy that rejects them"
+    is_new = ensemble is not None and slot not in facts.occupied_slots
+    # The rollout that applies this setting restarts the voters, so it needs all of them, and never has just two.
+    can_restart = ensemble is not None and len(ensemble.voters) != 2 and is_new
+    is_crowded = pod is not None and ANTI_AFFINITY_HINT in facts.obstacle(pod)
+    if is_crowded and can_restart:
+        yield "set placement.nodeAntiAffinity to Preferred"
+    is_repair = ensemble is not None and len(ensemble.voters) % 2 == 0 and not facts.desired.site
+    if is_new and (not is_repair or slot.stateful_set == facts.observer_set):
+        yield "revert the change of the spec that added this pod"
+
+
+def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
+    volumes = facts.volumes_at(slot)
+    if any(volume.class_error for volume in volumes):
+        return "create the StorageClass, or correct its name in the spec"
+    is_observer = slot.stateful_set == facts.observer_set
+    allowed = facts.desired.observer_zones if is_observer else (facts.pinned_zone(slot),)
+    zone = next(filter(None, (*(volume.zone for volume in volumes), *allowed)), "")
+    new_node = f"add a node in zone {zone}" if zone else "add a node"
+    objects = " ".join([*(f"pvc/{volume.name}" for volume in volumes), f"pod/{slot.pod}"])
+    if any(volume.lost for volume in volumes):
+        if zone and zone not in facts.state.live_zones:
+            return new_node  # the operator replaces no volume while its whole zone is down
+        return "replace its volume as in docs/runbook/volume-lost.md"
+    nodes = next((v.node_names for v in volumes if v.node_names and not v.zone), None)
+    if nodes is None or len(nodes) > 1:
+        return new_node
+    # The volume is tied to one node, so no other node helps.
+    if is_observer or not (slot in facts.occupied_slots or any(v.cluster_id for v in volumes)):
+        return f"release it from node {min(nodes)} with `kubectl delete {objects}`"
+    return f"make room on node {min(nodes)}, which has its volume, and uncordon that node"
+
+
+def is_overdue(facts: Facts, slot: Slot) -> bool:
+    """Return whether a refused or unschedulable pod has waited so long that it will get no room unaided."""
+    pod, deadline_ms = facts.pod_at(slot), facts.desired.progress_deadline_ms
+    patience_ms = deadline_ms if pod and pod.is_node_promised else min(ROOM_WAIT_MS, deadline_ms)
+    # A refused pod has no age. An unchanged plan also shows that the operator is doing nothing that frees room.
+    age_ms = facts.state.now_ms - pod.created_ms if pod is not None else facts.plan_age_ms
+    return min(age_ms, facts.plan_age_ms) >= patience_ms
+
+
+def explain_overdue_pod(facts: Facts) -> Plan | None:
+    """Report a pod that gets no room until someone intervenes, or return None if the operator can still proceed."""
+    ensemble = facts.state.ensemble
+    if ensemble is not None and any(learner.active for learner in facts.learners(ensemble)):
+        return None  # once it is promoted, the member that it replaces frees a node
+    for slot in _slots_without_room(facts):
+        if is_overdue(facts, slot) and not _will_be_replaced(facts, slot):
+            return explain_lack_of_room(facts, slot)
+    return None
+
+
+def _will_be_replaced(facts: Facts, slot: Slot) -> bool:
+    """Return whether the slot's volume is lost, and the operator will replace it after `replaceAfter`."""
+    lost = [volume for volume in facts.volumes_at(slot) if volume.lost]
+    if not lost or facts.state.ensemble is None or facts.desired.replace_after_ms is None:
+        return False
+    return facts.pod_at(slot) is not None and not facts.is_zone_down(lost[0])
 
 
 def retry_unscheduled(facts: Facts) -> Plan | None:
     """Recreate an unscheduled pod, so that the scheduler tries again immediately.
 
     This applies if another pod was scheduled after this pod was created, or if this pod has no
-    volume claims.
+    volume claims. Voters and observers never repel each other, so they are compared separately.
     """
-    latest_ms = max((pod.scheduled_ms for pod in facts.state.pods), default=0)
+
+    def latest_ms(pod: Pod) -> int:
+        is_voter = pod in facts.voter_pods
+        peers = (one for one in facts.state.pods if (one in facts.voter_pods) == is_voter)
+        return max(one.scheduled_ms for one in peers)
+
     return facts.first_possible(
         act(
             DeletePod(pod.name, pod.uid),
@@ -77,6 +197,7 @@ def retry_unscheduled(facts: Facts) -> Plan | None:
         # Timestamps have one-second resolution. Use >= to cover the case where another pod was scheduled in the
         # same second in which this pod was created.
         and (
-            latest_ms >= pod.created_ms or not facts.volumes_at(Slot(pod.stateful_set, pod.ordinal))
+            latest_ms(pod) >= pod.created_ms
+            or not facts.volumes_at(Slot(pod.stateful_set, pod.ordinal))
         )
     )

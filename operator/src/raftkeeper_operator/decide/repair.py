@@ -104,10 +104,8 @@ def _why_disk_unavailable(facts: Facts, slot: Slot, pod: Pod) -> tuple[str, int]
     since_ms = pod.unready_since_ms
     if pod.node is not None and pod.node.corruption:
         return f"its disk is corrupt: {pod.node.corruption}", since_ms
-    stateful_set = facts.state.stateful_set(slot.stateful_set)
     for volume in facts.volumes_at(slot):
-        zone = (stateful_set.zone if stateful_set else "") or volume.zone
-        if zone and zone not in facts.state.live_zones:
+        if facts.is_zone_down(volume):
             return "", 0
         if volume.lost:
             # A volume appears lost when its Kubernetes Node is deleted, but the Node may soon be recreated. To

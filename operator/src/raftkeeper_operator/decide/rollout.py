@@ -95,7 +95,9 @@ def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | No
     """
     for pod in facts.voter_pods:
         within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
-        if pod.revision == target and not pod.running and within_deadline:
+        # A pod without a node is not starting, and may be waiting for an outdated pod to be replaced.
+        is_starting = not pod.running and not pod.unschedulable
+        if pod.revision == target and is_starting and within_deadline:
             return wait("WaitingForPod", f"{pod.name} is starting", target=pod.name)
     for pod in outdated:
         if not pod.running:

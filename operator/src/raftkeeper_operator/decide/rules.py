@@ -48,6 +48,7 @@ from raftkeeper_operator.decide.bootstrap import (
     bootstrap_ensemble,
     create_stateful_sets,
 )
+from raftkeeper_operator.decide.capacity import give_way
 from raftkeeper_operator.decide.client_addresses import advertise_client_addresses
 from raftkeeper_operator.decide.deletion import delete_cluster, retain_volumes
 from raftkeeper_operator.decide.disruptions import (
@@ -141,6 +142,8 @@ RULES: tuple[Rule, ...] = (
     # Create and start the pods first, because the operator cannot observe a member until its pod exists.
     create_stateful_sets,
     wake,
+    # Free a voter's node before anything that needs the voter, including a forced recovery.
+    give_way,
     adopt_claims_of_members,
     adopt_volumes,
     explain_restore,

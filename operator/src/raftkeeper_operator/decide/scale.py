@@ -1,14 +1,23 @@
 """Rules for scaling the ensemble and moving members between zones, one member at a time.
 
 Each step adds or removes one member. The number of voters always stays between `min(old, new)` and `max(old, new) +
-1`, where `old` and `new` are the sizes before and after the change.
+1`, where `old` and `new` are the sizes before and after the change. A scale-up starts all its pods before it adds
+the first member, and a move adds a member before it removes one. `capacity.py` has the rules for scarce nodes.
 """
 
 from collections import Counter
 from collections.abc import Iterator
 
+from raftkeeper_operator.decide.capacity import (
+    awaits_rollout,
+    is_in_the_way,
+    is_rebuilding,
+    pods_needed,
+    waits_for_room,
+    why_held,
+)
 from raftkeeper_operator.decide.disruptions import disrupt
-from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.foreign_claims import refuse_new_pods
 from raftkeeper_operator.decide.leadership import best_new_leader
 from raftkeeper_operator.decide.learners import add_learner
@@ -26,6 +35,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.pods_not_running import explain_lack_of_room, wait_for_claimant
 from raftkeeper_operator.decide.volumes import explain_kept_volume
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
@@ -48,9 +58,9 @@ def scale(facts: Facts) -> Plan | None:
     extra = voting - set(facts.wanted_slots)
     if extra and (len(voting) > facts.desired.replicas or not missing):
         return _shrink(facts, ensemble, occupied, extra)
-    if missing:
-        return grow(facts, ensemble, occupied, missing)
-    return None
+    if not missing or awaits_rollout(facts, ensemble):
+        return None
+    return grow(facts, ensemble, occupied, missing, pods_needed(facts, ensemble))
 
 
 # Scaling up
@@ -61,39 +71,55 @@ def grow(
     ensemble: Ensemble,
     occupied: dict[Slot, tuple[Member, ...]],
     missing: list[Slot],
+    needed: int = 1,
 ) -> Plan | None:
-    """Add a member at one of the `missing` pod ordinals. These are in the spec but have no member yet.
+    """Add a member at one of the `missing` pod ordinals, once `needed` of them have a running pod.
 
-    Prefer an ordinal whose node responds, then one that has a pod, and then the smallest StatefulSet. An ordinal that
-    is blocked by a retained volume does not block other StatefulSets.
+    These ordinals are in the spec, but have no member yet. The smallest StatefulSet comes first. An ordinal that is
+    blocked by a retained volume, or that has no room, is passed over as long as enough others remain.
     """
-    blocked = {
-        slot: plan for slot in missing if (plan := explain_kept_volume(facts, ensemble, slot))
-    }
-    # A StatefulSet's ordinals must be contiguous, so creating a pod also creates all pods with lower ordinals. If a
-    # blocked pod does not exist yet, skip the ordinals above it too.
-    first = {
-        slot.stateful_set: slot.ordinal for slot in reversed(blocked) if facts.pod_at(slot) is None
-    }
-    missing = [
+    blocked = {slot: plan for slot in missing if (plan := _obstacle(facts, ensemble, slot))}
+    # A StatefulSet's ordinals must be contiguous, so creating a pod also creates all pods with lower ordinals. A
+    # pod that does not exist yet is therefore blocked by any ordinal below it.
+    lowest = {slot.stateful_set: slot.ordinal for slot in reversed(blocked)}
+    possible = [
         slot
         for slot in missing
-        if slot not in blocked and slot.ordinal < first.get(slot.stateful_set, slot.ordinal + 1)
+        if slot not in blocked
+        and (facts.pod_at(slot) or slot.ordinal < lowest.get(slot.stateful_set, slot.ordinal + 1))
     ]
-    if not missing:
+    if len(possible) < needed:
         return next(iter(blocked.values()))
     member_counts = Counter(slot.stateful_set for slot in occupied)
-    missing = sorted(
-        missing,
+    possible.sort(
         key=lambda slot: (
             facts.state.stateful_set(slot.stateful_set) is None,
-            facts.node_in(slot.pod) is None,
+            # After a forced recovery, all pods exist, and one that is slow to start must not delay the next copy.
+            is_rebuilding(ensemble) and facts.node_in(slot.pod) is None,
             facts.pod_at(slot) is None,
             member_counts[slot.stateful_set],
             slot.ordinal,
-        ),
+        )
     )
-    return _fill(facts, ensemble, missing[0])
+    starting = (slot for slot in possible[:needed] if not _is_waiting_to_join(facts, slot))
+    return _fill(facts, ensemble, next(starting, possible[0]))
+
+
+def _obstacle(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
+    """Return the waiting plan of an ordinal at which no member can be added until something else changes."""
+    if kept := explain_kept_volume(facts, ensemble, slot):
+        return kept
+    if waits_for_room(facts, slot):
+        return explain_lack_of_room(facts, slot)
+    held = why_held(facts, slot)
+    return wait_for_claimant(facts, slot, held) if held else None
+
+
+def _is_waiting_to_join(facts: Facts, slot: Slot) -> bool:
+    pod = facts.pod_at(slot)
+    if pod is None or pod.terminating:
+        return False
+    return pod.node is not None and pod.node.state == "waiting"
 
 
 def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
@@ -102,11 +128,11 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         return _join(facts, ensemble, slot, pod)
     stateful_set = facts.state.stateful_set(slot.stateful_set)
     if stateful_set is None or stateful_set.replicas > slot.ordinal:
-        error = facts.creation_error(slot)
-        why = f"cannot be created: {error}" if error else "does not exist yet"
         # Poll until the pod exists. If Kubernetes refuses to create it, the only sign is an Event, and Events do
         # not trigger a reconcile.
-        return wait("PodMissing", f"{slot.pod} {why}", target=slot.pod, recheck_ms=2_000)
+        return wait(
+            "PodMissing", f"{slot.pod} does not exist yet", target=slot.pod, recheck_ms=2_000
+        )
     if conflict := refuse_new_pods(facts, stateful_set.name, slot.ordinal + 1):
         return conflict
     if not stateful_set.current and not stateful_set.deleting:
@@ -171,9 +197,7 @@ def _join(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod) -> Plan | None
     if pod.node is not None and pod.node.state == "waiting":
         return add_learner(facts, ensemble, slot, pod, _progress(facts, ensemble, slot))
     if pod.unschedulable:
-        return wait(
-            "PodUnschedulable", f"{pod.name} cannot run: {facts.obstacle(pod)}", target=pod.name
-        )
+        return explain_lack_of_room(facts, slot)
     problem = pod.problem or (pod.node.reason if pod.node else "") or "it is not responding yet"
     return wait("PodNotReady", f"waiting to add {pod.name}: {problem}", target=pod.name)
 
@@ -190,8 +214,11 @@ def _shrink(
     """Remove a surplus voter. Prefer an unhealthy voter, then one in the largest StatefulSet, then a follower."""
     member_counts = Counter(slot.stateful_set for slot in occupied)
     highest = {slot.stateful_set: slot for slot in sorted(extra, key=lambda slot: slot.ordinal)}
+    # A voter that is down would block the removal of every other one, so it goes first, whatever its ordinal. Its
+    # pod stays until those above it are gone.
+    down = {slot for slot in extra if not any(map(facts.healthy, occupied[slot]))}
     candidates = []
-    for slot in highest.values():
+    for slot in {*down, *highest.values()}:
         voter = next(member for member in occupied[slot] if member.votes)
         leads = voter.id == ensemble.leader_id
         candidates.append(
@@ -203,7 +230,33 @@ def _shrink(
         )
     _, slot, voter = min(candidates, key=lambda item: item[0])
     plan = remove_voter(facts, ensemble, slot, voter, extra)
+    if not voter.removal.safe and _removals_free_nodes(facts, ensemble, extra):
+        # The leader refuses to add a disruption to a failure, but this failure ends only with the removals.
+        if voter.id == ensemble.leader_id:
+            return plan
+        why = f"removing member {voter.id} of {slot.pod}, so that the voters without a node get one"
+        return act(RemoveMember(voter.id, ensemble.config_index), "ScalingDown", why, slot.pod)
     return disrupt(facts, ensemble, voter, plan, removal=True)
+
+
+def _removals_free_nodes(facts: Facts, ensemble: Ensemble, extra: set[Slot]) -> bool:
+    """Return whether each unhealthy voter waits for the place of a surplus one, and a quorum outlasts the removals.
+
+    The leader still refuses any single removal that would leave no healthy quorum (ADR 32).
+    """
+    unhealthy = [voter for voter in ensemble.voters if not facts.healthy(voter)]
+    if not unhealthy or ensemble.granted not in (None, *unhealthy):
+        return False  # the leader has another reason, or a healthy voter may stop at any time
+    leaving = [pod for slot in extra if (pod := facts.pod_at(slot)) is not None]
+    for voter in unhealthy:
+        slot = Slot.of(voter.pod)
+        if slot not in facts.wanted_slots or facts.state.open_nodes is None:
+            return False  # without the nodes, it is only a guess which pod is in the way
+        if not any(is_in_the_way(facts, pod, slot) for pod in leaving):
+            return False
+    surplus = len(facts.own_voters(ensemble)) - facts.desired.replicas
+    remaining = len(ensemble.voters) - surplus
+    return surplus > 0 and remaining - len(unhealthy) >= quorum(remaining)
 
 
 def remove_voter(

@@ -6,7 +6,8 @@ restarts.
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.decide.apply_objects import missing_prerequisite
-from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.capacity import is_in_the_way, usable_nodes, waits_for_room
+from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     Plan,
     RecordGoodRevision,
@@ -15,6 +16,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.pods_not_running import is_overdue
 from raftkeeper_operator.decide.upgrade_queue import wait_in_upgrade_queue
 from raftkeeper_operator.decide.version_skew import (
     incompatible_pod,
@@ -40,16 +42,17 @@ def healthy_ms(facts: Facts, pod: Pod) -> int:
 
 def record_good_revision(facts: Facts) -> Plan | None:
     """Record a revision as the rollback target once all voters are healthy on it."""
-    state, pods = facts.state, facts.voter_pods or facts.state.pods
-    revisions = state.revisions
+    state, revisions = facts.state, facts.state.revisions
+    # The pods of a scale-up do not count, because they may wait for a node for good.
+    pods = [pod for pod in facts.member_pods if pod in facts.voter_pods] or facts.member_pods
     in_use = {stateful_set.revision for stateful_set in state.stateful_sets} | {
         pod.revision for pod in pods
     }
     if len(in_use) != 1 or state.ensemble is None or not pods:
         return None
     revision = in_use.pop()
-    wanted = {slot.pod for slot in facts.wanted_slots} - {pod.name for pod in pods}
-    if wanted or any(healthy_ms(facts, p) < facts.desired.min_healthy_ms for p in pods):
+    absent = {voter.pod for voter in facts.own_voters(state.ensemble)} - {pod.name for pod in pods}
+    if absent or any(healthy_ms(facts, p) < facts.desired.min_healthy_ms for p in pods):
         return None
     rejected = revisions.rejected if revisions.rejected == facts.desired.revision else ""
     superfluous = set(revisions.known) - {revision, rejected, facts.desired.revision}
@@ -63,6 +66,58 @@ def record_good_revision(facts: Facts) -> Plan | None:
         "RecordingRevision",
         f"all {len(pods)} voters are healthy on revision {revision}",
     )
+
+
+def failed_start(facts: Facts) -> tuple[str, str] | None:
+    """Return the name of a pod that shows that the new revision cannot start, and its problem."""
+    if facts.state.revisions.good == target_revision(facts):
+        return None
+    if (pod := _pod_that_prolongs_outage(facts) or stalled_pod(facts)) is not None:
+        crash = pod.last_crash.cause if pod.last_crash else ""
+        problem = pod.problem or facts.obstacle(pod) or crash or (pod.node and pod.node.reason)
+        return pod.name, problem or "it did not become ready"
+    if (slot := _voter_that_does_not_fit(facts)) is not None:
+        pod = facts.pod_at(slot)
+        return slot.pod, facts.obstacle(pod) if pod else facts.creation_error(slot)
+    return None
+
+
+def _is_outage(facts: Facts) -> bool:
+    """Return whether an ensemble that has been running has no leader."""
+    is_leaderless = facts.state.ensemble is None and not facts.members_unreachable
+    return is_leaderless and bool(facts.state.revisions.good)
+
+
+def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
+    """Return a pod that the kubelet cannot start on the new revision, if there is no leader.
+
+    The progress deadline protects a slow start. It is not worth an outage, and a pod that loads its data has started.
+    """
+    target = target_revision(facts)
+    pods = facts.voter_pods if _is_outage(facts) else ()
+    failing = (pod for pod in pods if pod.cannot_start and not pod.terminating)
+    return next((pod for pod in failing if pod.revision == target), None)
+
+
+def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
+    """Return a voter that has no room because the new revision has other scheduling requirements."""
+    target = target_revision(facts)
+    if target not in facts.state.revisions.other_requirements:
+        return None
+    slots = [slot for slot in facts.occupied_slots if slot.stateful_set != facts.observer_set]
+    for slot in slots:
+        source = facts.pod_at(slot) or facts.state.stateful_set(slot.stateful_set)
+        if source is None or source.revision != target or not waits_for_room(facts, slot):
+            continue
+        if usable_nodes(facts, slot) == set():
+            continue  # its nodes are cordoned or down, so no revision would run
+        new = (pod for pod in facts.state.pods if pod not in facts.member_pods)
+        if any(is_in_the_way(facts, pod, slot) for pod in new):
+            continue  # `capacity.py` frees its place first
+        # The restart of a sole voter is an outage by design, and may have to wait for an autoscaler.
+        if is_overdue(facts, slot) or (_is_outage(facts) and len(slots) > 1):
+            return slot
+    return None
 
 
 def stalled_pod(facts: Facts) -> Pod | None:
@@ -101,7 +156,7 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
     -   It is running, but the ensemble has no leader. This does not apply to the only voter, unless it is isolated or
         a forced recovery is in progress.
     -   Kubernetes cannot run it, although the new template did not change the scheduling
-      requirements.
+      requirements, or although it is not a member's pod, for which there was room before.
     """
     state, ensemble, node = facts.state, facts.state.ensemble, pod.node
     if node is not None and (node.state == "waiting" or node.draining):
@@ -114,6 +169,8 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
         return True
     if facts.obstacle(pod) and pod.revision not in state.revisions.other_requirements:
         return True
+    if facts.obstacle(pod) and pod not in facts.member_pods:
+        return True
     if pod.running and (facts.is_isolated or facts.is_recovering):
         return True
     voters = {member.pod for member in state.previous.members if member.votes}
@@ -123,13 +180,11 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
 def roll_back(facts: Facts) -> Plan | None:
     """Roll back a failed rollout to the last healthy revision, or wait for manual intervention."""
     if (skewed := incompatible_new_pod(facts)) is not None:
-        return _abort_rollout(facts, *skewed, "VersionSkew", "is incompatible with its peers")
-    pod = stalled_pod(facts)
-    if pod is None:
-        return None
-    problem = pod.problem or facts.obstacle(pod) or (pod.node.reason if pod.node else "")
-    problem = problem or "it did not become ready"
-    return _abort_rollout(facts, pod, problem, "UpgradeStalled", "failed to start")
+        pod, why = skewed
+        return _abort_rollout(facts, pod.name, why, "VersionSkew", "is incompatible with its peers")
+    if (failed := failed_start(facts)) is not None:
+        return _abort_rollout(facts, *failed, "UpgradeStalled", "failed to start")
+    return None
 
 
 def incompatible_new_pod(facts: Facts) -> tuple[Pod, str] | None:
@@ -140,18 +195,17 @@ def incompatible_new_pod(facts: Facts) -> tuple[Pod, str] | None:
     return incompatible_pod(facts, target)
 
 
-def _abort_rollout(facts: Facts, pod: Pod, problem: str, reason: str, symptom: str) -> Plan:
+def _abort_rollout(facts: Facts, pod: str, problem: str, reason: str, symptom: str) -> Plan:
+    failure = f"{pod} {symptom} on revision {target_revision(facts)} ({problem})"
     revisions, used = facts.state.revisions, level_in_use(facts)
     level_too_old = 0 < revisions.good_level < used
     known = bool(revisions.good) and revisions.good in revisions.known
     if facts.desired.on_failure == "Rollback" and known and not level_too_old:
         return act(
-            RejectRevision(
-                facts.desired.revision, f"{pod.name}: {problem}", revisions.resource_version
-            ),
+            RejectRevision(facts.desired.revision, f"{pod}: {problem}", revisions.resource_version),
             "RollingBack",
-            f"{pod.name} {symptom} on revision {pod.revision} ({problem}); rolling back to {revisions.good}",
-            pod.name,
+            f"{failure}; rolling back to {revisions.good}",
+            pod,
         )
     why = "onFailure is Pause" if known else "no earlier revision is known to be good"
     if known and level_too_old:
@@ -161,9 +215,9 @@ def _abort_rollout(facts: Facts, pod: Pod, problem: str, reason: str, symptom: s
         )
     return wait(
         reason,
-        f"{pod.name} {symptom} on revision {pod.revision} ({problem}); {why}; change the spec to continue",
-        f"{pod.name}: {problem}",
-        target=pod.name,
+        f"{failure}; {why}; change the spec to continue",
+        f"{pod}: {problem}",
+        target=pod,
     )
 
 

@@ -65,7 +65,8 @@ def _recreate_stateful_sets(facts: Facts) -> Plan | None:
     """Delete a StatefulSet whose claim templates are outdated, keeping its pods, so that it is recreated.
 
     Nothing replaces a deleted pod while the StatefulSet is absent, so all its pods must be ready
-    first. Pods whose claims are lost or unbound are exempt, because they cannot become ready.
+    first. Pods whose claims are lost or unbound, and empty pods that wait for the rest of a
+    scale-up, are exempt, because they cannot become ready.
     """
     blocked = None
     for stateful_set in facts.state.stateful_sets:
@@ -125,6 +126,8 @@ def _is_ready_or_without_volume(facts: Facts, slot: Slot) -> bool:
     pod = facts.pod_at(slot)
     if pod is None or pod.terminating:
         return False
+    if pod.node is not None and pod.node.state == "waiting" and slot not in facts.occupied_slots:
+        return True
     return pod.ready or any(volume.unbound or volume.lost for volume in facts.volumes_at(slot))
 
 

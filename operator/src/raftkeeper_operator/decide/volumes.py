@@ -25,8 +25,8 @@ Invariants:
     in use ── member removal ──► free ──► retired ── quarantine expires ──► deleted
               commits              └── slot is needed again ─────────────► deleted immediately
 
-`whenScaled: Delete` skips the quarantine, and `Retain` leaves deletion to an administrator. Nothing
-is deleted without a leader. The action rechecks the membership with the leader (see
+`whenScaled: Delete` skips the quarantine, and `Retain` leaves deletion to an administrator. No
+volume that may have data is deleted without a leader. The action rechecks the membership with the leader (see
 `act/pod_actions.py`) and deletes by UID.
 
 These are all the paths on which a claim is deleted:
@@ -35,6 +35,7 @@ These are all the paths on which a claim is deleted:
     `wipe_removed`                              invariants 1 and 2
     `scale.py`, before it adds a pod            invariants 1 and 2
     `first_apply.py`, `volume_expansion.py`     the claim was never bound, or it is empty before the first bootstrap
+    `capacity.py`                               its node reports that it has never held data
     `deletion.py`, and Kubernetes itself        the cluster is deleted with `whenDeleted: Delete`
 """
 
@@ -143,7 +144,7 @@ def explain_kept_volume(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | 
     """Report a volume that keeps a new member from using this pod ordinal, and that only a person may delete."""
     if others := _of_other_ensemble(facts, ensemble, slot):
         why = _why_not_reusable(facts, slot, others)
-        return _explain_other_ensemble(slot, others, why) if why else None
+        return _explain_other_ensemble(facts, ensemble, slot, others[0], why) if why else None
     retained = _retained_at(facts, ensemble, slot)
     return _explain_retained(slot, retained) if retained is not None else None
 
@@ -171,15 +172,23 @@ def _why_not_reusable(facts: Facts, slot: Slot, volumes: list[Volume]) -> str:
     return ""
 
 
-def _explain_other_ensemble(slot: Slot, volumes: list[Volume], why: str) -> Plan:
-    names = " ".join(volume.name for volume in volumes)
+def _explain_other_ensemble(
+    facts: Facts, ensemble: Ensemble, slot: Slot, first: Volume, why: str
+) -> Plan:
+    # One command names all such claims, because a recovery typically leaves several.
+    names = []
+    for other in facts.all_wanted_slots:
+        volumes = _of_other_ensemble(facts, ensemble, other)
+        if volumes and _why_not_reusable(facts, other, volumes) == why:
+            names += [volume.name for volume in volumes]
+    command = f"kubectl delete pvc {' '.join(names)} -n {facts.state.namespace}"
     return wait(
         "VolumeRetained",
-        f"new member {slot.pod} cannot use volume {volumes[0].name}: {why}. It may have the last "
-        f"copy of the data of ensemble {volumes[0].cluster_id}, so the operator does not delete "
-        f"it. If that data is no longer needed, run `kubectl delete pvc {names}`",
-        f"{volumes[0].name} must be deleted manually",
-        target=volumes[0].name,
+        f"new member {slot.pod} cannot use volume {first.name}: {why}. It may have the last "
+        f"copy of the data of ensemble {first.cluster_id}, so the operator does not delete "
+        f"it. If that data is no longer needed, run `{command}`",
+        f"{first.name} must be deleted manually",
+        target=first.name,
     )
 
 

@@ -16,7 +16,11 @@ from raftkeeper_operator.decide.disruptions import (
 )
 from raftkeeper_operator.decide.facts import Facts, names, quorum
 from raftkeeper_operator.decide.plan import Plan
-from raftkeeper_operator.decide.pods_not_running import pod_not_running, rejected_pod
+from raftkeeper_operator.decide.pods_not_running import (
+    explain_overdue_pod,
+    pod_not_running,
+    rejected_pod,
+)
 from raftkeeper_operator.decide.quorum import (
     evidence,
     explain_cluster_id_mismatch,
@@ -29,9 +33,9 @@ from raftkeeper_operator.decide.quorum import (
 from raftkeeper_operator.decide.recovery import explain_stalled_recovery
 from raftkeeper_operator.decide.restored_volumes import explain_restore
 from raftkeeper_operator.decide.target_template import (
+    failed_start,
     incompatible_new_pod,
     rejection_reason,
-    stalled_pod,
     target_revision,
 )
 from raftkeeper_operator.decide.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
@@ -204,6 +208,11 @@ def _reconciling(facts: Facts, plan: Plan) -> Verdict:
         return yes(C.RECONCILING, R.RECONCILING, plan.message)
     if plan.idle or plan.reason == "Hibernated":
         return no(C.RECONCILING, R.RECONCILED, plan.message)
+    if plan.reason == R.VOLUME_RETAINED:
+        return yes(C.RECONCILING, R.VOLUME_RETAINED, plan.message)
+    is_unchanged = plan.reason == facts.state.previous.plan_reason
+    if is_unchanged and (overdue := explain_overdue_pod(facts)) is not None:
+        return yes(C.RECONCILING, Reason(overdue.reason), overdue.message)
     return yes(C.RECONCILING, R.BLOCKED, plan.message)
 
 
@@ -295,9 +304,8 @@ def _upgraded(facts: Facts) -> Verdict:
         return no(C.UPGRADED, R.UPGRADE_QUEUED, f"{queued.blocked_by[0]}: {queued.message}")
     if (skewed := incompatible_new_pod(facts)) is not None:
         return no(C.UPGRADED, R.VERSION_SKEW, f"{skewed[0].name}: {skewed[1]}")
-    if (stalled := stalled_pod(facts)) is not None:
-        problem = stalled.problem or facts.obstacle(stalled) or "did not become ready"
-        return no(C.UPGRADED, R.UPGRADE_STALLED, f"{stalled.name}: {problem}")
+    if (failed := failed_start(facts)) is not None:
+        return no(C.UPGRADED, R.UPGRADE_STALLED, ": ".join(failed))
     untried = target != facts.state.revisions.good
     for pod in facts.state.pods if untried else ():
         if pod.revision == target and pod.problem and not pod.ready:

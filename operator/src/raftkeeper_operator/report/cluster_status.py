@@ -12,7 +12,7 @@ from typing import Any
 
 from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, selector
 from raftkeeper_operator.api.recovery_request import REQUEST_NAME
-from raftkeeper_operator.api.status import MEMBERS_MAX, RecoveryPhase, RecoveryStatus
+from raftkeeper_operator.api.status import HEARTBEAT_MS, MEMBERS_MAX, RecoveryPhase, RecoveryStatus
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.finalization import describe_rollback, soaking_since_ms
 from raftkeeper_operator.decide.plan import Plan, TransferLeadership
@@ -66,11 +66,17 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         # The ensemble serves, so count the last known voters by what Kubernetes says.
         pods = (state.pod(member.pod) for member in state.previous.members if member.votes)
         ready = sum(pod is not None and pod.ready for pod in pods)
+    expected = state.desired.replicas
+    own_voters = sum(m.votes and not m.is_foreign for m in (ensemble or state.previous).members)
+    if ready < own_voters:
+        # A surplus voter that is down must not leave a count that looks complete, such as 3/3 with four voters.
+        expected = max(expected, own_voters)
     versions = sorted({pod.node.version for pod in state.pods if pod.node} - {""}, key=_numbers_in)
     pending = state.upgrade_queue is not None and not is_rolled_out(facts, target_revision(facts))
     status: Object = {
         "observedGeneration": state.generation,
-        "ready": f"{ready}/{state.desired.replicas}",
+        "observedAt": _heartbeat(state),
+        "ready": f"{ready}/{expected}",
         "clusterId": facts.cluster_id or (ensemble.cluster_id if ensemble else ""),
         "version": versions[0] if versions else before.get("version"),
         "targetVersion": cluster.target_version,
@@ -97,6 +103,13 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         status["import"] = progress.model_dump(by_alias=True, exclude_none=True)
     status |= _ensemble(facts, ensemble, before)
     return {key: value for key, value in status.items() if value not in (None, "", [], {})}
+
+
+def _heartbeat(state: ObservedState) -> str | None:
+    """Return `status.observedAt`. During an outage, the pods cannot show whether the operator is still running."""
+    if state.ensemble is not None or state.desired.hibernate:
+        return None
+    return timestamp(state.now_ms - state.now_ms % HEARTBEAT_MS)
 
 
 def _numbers_in(version: str) -> list[int]:

@@ -42,6 +42,7 @@ WARNINGS = frozenset(
         "LogTruncated",
         "NameConflict",
         "PermanentQuorumLoss",
+        "PodRejected",
         "QuorumLost",
         "Recovered",
         "Recovering",

@@ -27,6 +27,7 @@ STALLING = frozenset(
         *(Reason.CLUSTER_ID_MISMATCH, Reason.ADDRESS_CHANGED, Reason.PERMANENT_QUORUM_LOSS),
         *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED, Reason.RECONCILE_FAILED),
         *(Reason.LOG_TRUNCATED, Reason.RECOVERY_STALLED),
+        *(Reason.POD_UNSCHEDULABLE, Reason.POD_REJECTED, Reason.VOLUME_RETAINED),
     }
 )
 """The reasons for which a resource cannot reach its spec until someone intervenes."""
@@ -54,10 +55,12 @@ def unknown(kind: ConditionType, facts: Facts) -> Verdict:
 
 def with_stalled(verdicts: Sequence[Verdict]) -> list[Verdict]:
     """Add Stalled if a condition has a `STALLING` reason. Reconciling becomes False, or kstatus would keep waiting."""
-    cause = next((verdict[2:] for verdict in verdicts if verdict[2] in STALLING), None)
+    reconciling = ConditionType.RECONCILING.value
+    # The reasons of Reconciling come last. A pod without a node may follow from a lost quorum or a failed rollout.
+    ordered = sorted(verdicts, key=lambda verdict: verdict[0] == reconciling)
+    cause = next((verdict[2:] for verdict in ordered if verdict[2] in STALLING), None)
     if cause is None:
         return list(verdicts)
-    reconciling = ConditionType.RECONCILING.value
     stalled = ConditionType.STALLED.value
     found = [(reconciling, "False", *cause) if one[0] == reconciling else one for one in verdicts]
     return [*found, (stalled, "True", *cause)]

@@ -1,0 +1,259 @@
+"""Tests for the guards of the rules for scarce nodes. tests/model/test_scarcity.py has the complete flows."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from tests.decide.states import (
+    LONG_AGO,
+    NOW,
+    add_member,
+    add_pod,
+    add_volume,
+    break_pod,
+    change_pod,
+    change_stateful_set,
+    change_volume,
+    drop_pod,
+    grant,
+    healthy_cluster,
+    leaderless,
+    make_member,
+    make_node,
+    make_pod,
+    make_volume,
+    make_waiting,
+    want,
+    without_budget,
+)
+
+from raftkeeper_operator.decide.capacity import REPORT_WAIT_MS, give_way
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.plan import (
+    Action,
+    DeleteEmptyVolume,
+    DeletePod,
+    RemoveMember,
+    ScaleStatefulSet,
+)
+from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.decide.target_template import failed_start
+from raftkeeper_operator.observe.observed_state import Crash, ObservedState, Revisions
+from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
+from raftkeeper_operator.report.verdict import with_stalled
+
+SCALE_AWAY = ScaleStatefulSet("x", 3, "rv-x")
+DELETE_CLAIM = DeleteEmptyVolume("data-x-3", "uid-data-x-3")
+PENDING: dict[str, Any] = {
+    "node": None,
+    "running": False,
+    "ready": False,
+    "node_name": "",
+    "unschedulable": "didn't match pod anti-affinity rules",
+}
+
+
+def placed(replicas: int = 3) -> ObservedState:
+    """Return a healthy cluster in which x-N runs on node nN."""
+    state = without_budget(healthy_cluster(replicas=replicas, requires_own_node=True))
+    for number in range(replicas):
+        state = change_pod(state, f"x-{number}", node_name=f"n{number}")
+    return replace(state, open_nodes={f"n{number}": "" for number in range(replicas)})
+
+
+def displace(state: ObservedState, pod: str, *nodes: str) -> ObservedState:
+    """Make a member's pod unschedulable, with a volume that only `nodes` can mount."""
+    state = change_pod(break_pod(state, pod, problem=""), pod, **PENDING)
+    return change_volume(state, f"data-{pod}", node_names=frozenset(nodes))
+
+
+def with_new_pod(state: ObservedState, **pod: Any) -> ObservedState:
+    state = change_stateful_set(want(state, replicas=5), "x", replicas=4)
+    state = add_pod(state, make_pod("x-3", None, ready=False))
+    state = add_volume(state, make_volume("x-3", 0, unbound=not pod["node_name"]))
+    return change_pod(state, "x-3", **pod)
+
+
+def stolen(**pod: Any) -> ObservedState:
+    """Return a cluster in which x-3, which is empty, runs on the only node that x-2 can use."""
+    values = {"node": make_waiting("new"), "node_name": "n2", "scheduled_ms": LONG_AGO} | pod
+    return with_new_pod(displace(placed(), "x-2", "n2"), **values)
+
+
+def retreat(state: ObservedState) -> Action | None:
+    plan = give_way(Facts(state))
+    return plan.action if plan else None
+
+
+# Giving way
+
+
+def test_new_pod_loses_its_empty_claim_and_is_then_scaled_away() -> None:
+    for state in (stolen(), leaderless(stolen())):
+        assert decide(state).action == DELETE_CLAIM
+        assert decide(change_volume(state, "data-x-3", terminating=True)).action == SCALE_AWAY
+
+
+@pytest.mark.parametrize("label", [{"member_id": 9}, {"cluster_id": "before a recovery"}], ids=str)
+def test_labeled_claim_is_kept(label: dict[str, Any]) -> None:
+    assert retreat(change_volume(stolen(), "data-x-3", **label)) == SCALE_AWAY
+
+
+def test_claim_is_kept_if_its_node_may_have_set_data_aside() -> None:
+    assert retreat(stolen(node=replace(make_waiting("new"), recovery_epoch=1))) == SCALE_AWAY
+
+
+def test_new_pod_gets_a_limited_time_to_report_its_disk() -> None:
+    assert retreat(stolen(node=None, scheduled_ms=NOW - 1_000)) is None
+    assert retreat(stolen(node=None, scheduled_ms=NOW - REPORT_WAIT_MS)) == SCALE_AWAY
+
+
+@pytest.mark.parametrize("node", [None, make_node(4)])
+def test_pod_that_may_be_a_voter_is_kept_while_there_is_no_leader(node: Any) -> None:
+    assert retreat(leaderless(stolen(node=node))) is None
+
+
+def test_pod_that_the_leader_has_added_is_kept() -> None:
+    learner = make_member(4, "x-3", "learner", incarnation="new")
+    assert retreat(add_member(stolen(), learner)) is None
+
+
+def test_pod_on_a_node_that_the_voter_cannot_use_stays_but_is_not_added() -> None:
+    state = change_stateful_set(stolen(node_name="n3", scheduled_ms=1), "x", replicas=5)
+    state = add_pod(state, make_pod("x-4", make_waiting("other"), ready=False, node_name="n4"))
+    plan = decide(state)
+    assert (plan.action, plan.target) == (None, "x-2")
+
+
+def test_pending_pod_stays_unless_a_voter_needs_a_node() -> None:
+    state = with_new_pod(placed(), **PENDING)
+    assert retreat(state) is None
+    assert retreat(break_pod(state, "x-1")) is None
+    assert retreat(change_volume(displace(state, "x-1"), "data-x-1", lost=True)) is None
+    on_failed_node = change_pod(state, "x-1", terminating=True, start_blocker="not ready")
+    assert retreat(on_failed_node) is None
+    for needy in (
+        displace(state, "x-1"),
+        drop_pod(state, "x-1"),
+        change_pod(state, "x-1", terminating=True),
+    ):
+        assert retreat(needy) == SCALE_AWAY
+
+
+def replacement_on_n2(**pod: Any) -> ObservedState:
+    """Return a cluster in which x-1 has a new disk, and runs on the only node that x-2 can use."""
+    state = break_pod(displace(placed(5), "x-2", "n2"), "x-1", problem="")
+    state = change_volume(state, "data-x-1", member_id=0, cluster_id="", terminating=True)
+    return change_pod(state, "x-1", node=make_waiting("new"), node_name="n2", **pod)
+
+
+def test_pod_is_not_deleted_again_and_again_on_a_guess() -> None:
+    late = replacement_on_n2(created_ms=NOW, scheduled_ms=NOW)
+    assert retreat(late) == DeletePod("x-1", "uid-x-1")
+    assert retreat(replace(late, open_nodes=None)) is None
+    rival = replacement_on_n2(scheduled_ms=LONG_AGO)
+    assert retreat(replace(rival, open_nodes=None)) == DeletePod("x-1", "uid-x-1")
+
+
+def test_observer_that_was_there_first_keeps_its_node() -> None:
+    state = want(displace(placed(), "x-2", "n2"), observers=1)
+    state = change_pod(state, "x-2", created_ms=NOW)
+    state = add_member(state, make_member(4, "x-observer-0", "learner"))
+    observer = make_pod("x-observer-0", make_node(4), node_name="n2", scheduled_ms=LONG_AGO)
+    assert retreat(add_pod(state, observer)) is None
+    deletion = DeletePod("x-observer-0", "uid-x-observer-0")
+    assert retreat(add_pod(state, replace(observer, scheduled_ms=NOW))) == deletion
+
+
+# Scaling down
+
+
+def test_surplus_voters_leave_without_a_grant_only_to_free_a_node() -> None:
+    state = want(placed(5), replicas=3)
+    needy = displace(state, "x-1", "n3")
+    assert decide(needy).action == RemoveMember(5, 7)
+    for blocked in (
+        displace(state, "x-1", "elsewhere"),
+        displace(needy, "x-2", "n4"),  # one of the three that stay is no quorum
+        grant(needy, 3, "someone"),
+        replace(needy, open_nodes=None),
+    ):
+        assert decide(blocked).name not in {"RemoveMember", "DrainMember"}
+
+
+# Stalled
+
+
+def stall(state: ObservedState, waited_ms: int) -> str:
+    """Return the reason and message of Stalled, or '', after the plan has been the same for `waited_ms`."""
+    plan = decide(state)
+    previous = replace(state.previous, plan_reason=plan.reason, plan_since_ms=NOW - waited_ms)
+    verdicts = with_stalled(evaluate_cluster(replace(state, previous=previous), plan)[1])
+    return next((": ".join(one[2:]) for one in verdicts if one[0] == "Stalled"), "")
+
+
+def test_pod_without_a_node_stalls_the_cluster_after_a_minute() -> None:
+    state = with_new_pod(placed(), **PENDING)
+    assert not stall(state, 59_000)
+    assert not stall(change_pod(state, "x-3", created_ms=NOW - 59_000), 600_000)
+    assert stall(state, 60_000).endswith(
+        "Add a node, or set placement.nodeAntiAffinity to Preferred, "
+        "or revert the change of the spec that added this pod"
+    )
+
+
+def test_autoscaler_gets_the_progress_deadline() -> None:
+    state = with_new_pod(placed(), **PENDING, is_node_promised=True)
+    assert not stall(state, 599_000)
+    assert stall(state, 600_000).startswith("PodUnschedulable")
+
+
+def test_voter_without_a_node_gets_only_advice_that_works_for_it() -> None:
+    message = stall(displace(placed(), "x-2", "n2"), 60_000)
+    assert message.endswith("Make room on node n2, which has its volume, and uncordon that node")
+
+
+def test_lost_volume_that_will_be_replaced_stalls_nothing() -> None:
+    state = displace(placed(), "x-2")
+    state = change_volume(state, "data-x-2", lost=True, lost_since_ms=NOW - 600_000)
+    assert not stall(state, 600_000)
+    assert "volume-lost.md" in stall(want(state, replace_after_ms=None), 600_000)
+
+
+def test_retained_volume_stalls_the_cluster() -> None:
+    state = add_volume(placed(), make_volume("x-3", 4, retired_ms=LONG_AGO))
+    assert stall(want(state, replicas=5, when_scaled="Retain"), 0).startswith("VolumeRetained")
+
+
+# Rolling back
+
+
+def on_new_revision(**pod: Any) -> ObservedState:
+    """Return a cluster in which x-2 has just been recreated with revision v2, and is not ready."""
+    state = change_stateful_set(want(placed(), revision="v2"), "x", revision="v2")
+    state = replace(state, revisions=Revisions("v1", "", ("v1", "v2"), frozenset({"v2"})))
+    state = break_pod(state, "x-2", problem="")
+    return change_pod(state, "x-2", revision="v2", created_ms=NOW, unready_since_ms=NOW, **pod)
+
+
+@pytest.mark.parametrize("pod", [{"cannot_start": True, "problem": "ErrImagePull"}, PENDING])
+def test_revision_that_cannot_start_is_rolled_back_at_once_without_a_leader(
+    pod: dict[str, Any],
+) -> None:
+    state = on_new_revision(**pod)
+    assert decide(state).name != "RejectRevision"
+    assert decide(leaderless(state)).name == "RejectRevision"
+
+
+def test_revision_is_not_blamed_for_an_outage_while_it_may_still_start() -> None:
+    loading = on_new_revision(running=True, node=replace(make_node(3), state="starting"))
+    rebooted = on_new_revision(problem="exit code 255")
+    cordoned = change_volume(on_new_revision(**PENDING), "data-x-2", node_names=frozenset({"n9"}))
+    for state in (loading, rebooted, cordoned):
+        assert failed_start(Facts(leaderless(state))) is None
+
+
+def test_rollback_names_the_last_crash_of_a_container_that_is_running_again() -> None:
+    state = on_new_revision(running=True, last_crash=Crash(NOW, "exit code 2: bad setting"))
+    failed = failed_start(Facts(replace(state, now_ms=NOW + 600_000)))
+    assert failed == ("x-2", "exit code 2: bad setting")
