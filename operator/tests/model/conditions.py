@@ -6,11 +6,12 @@ from tests.model.ensemble import InvariantViolation
 from tests.model.invariants import is_intact
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
-from raftkeeper_operator.decide.facts import Facts, quorum
+from raftkeeper_operator.decide.facts import quorum
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
+from raftkeeper_operator.report.verdict import Verdict
 
 if TYPE_CHECKING:
     from tests.model.world import World
@@ -18,9 +19,10 @@ if TYPE_CHECKING:
 C = ConditionType
 
 
-def check_conditions(world: "World", state: ObservedState, plan: Plan) -> None:
-    """Check the conditions computed from a fresh observation. Unknown conditions are skipped."""
-    for kind, status, reason, message in evaluate_cluster(state, plan)[1]:
+def check_conditions(world: "World", state: ObservedState, plan: Plan) -> list[Verdict]:
+    """Check the conditions computed from a fresh observation, and return them. Unknown conditions are skipped."""
+    _, verdicts = evaluate_cluster(state, plan)
+    for kind, status, reason, message in verdicts:
         needed = (m for m in world.ensemble.members if m.votes or not m.is_foreign)
         down = {member.id for member in needed} - world.ensemble.up
         if reason == Reason.RECONCILED and down and not world.desired.hibernate:
@@ -41,6 +43,7 @@ def check_conditions(world: "World", state: ObservedState, plan: Plan) -> None:
             raise InvariantViolation(
                 f"{kind} is incorrectly reported as {status} ({reason}): {message}"
             )
+    return verdicts
 
 
 def _voters(world: "World") -> list[Member]:
@@ -62,13 +65,13 @@ def _replicated(world: "World") -> bool:
 
 
 def _has_desired_members(world: "World") -> bool:
-    wanted = sorted(slot.pod for slot in Facts(world.observe()).all_wanted_slots)
+    wanted = sorted(slot.pod for slot in world.spec_facts().all_wanted_slots)
     return sorted(m.pod for m in world.ensemble.members if not m.is_foreign) == wanted
 
 
 def _observers_serve(world: "World") -> bool:
     up = {member.pod for member in world.ensemble.members if member.id in world.ensemble.up}
-    return all(slot.pod in up for slot in Facts(world.observe()).observer_slots)
+    return all(slot.pod in up for slot in world.spec_facts().observer_slots)
 
 
 def _upgraded(world: "World") -> bool:

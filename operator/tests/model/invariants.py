@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from tests.model.ensemble import InvariantViolation, Rejected
 from tests.model.kubernetes import OBSERVER_SET, ModelClaim, ModelPod, corruption_reason
 
-from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.facts import Slot
 from raftkeeper_operator.decide.recovery_requests import Answer
 from raftkeeper_operator.observe.ensemble import Member
 
@@ -16,17 +16,35 @@ if TYPE_CHECKING:
 def check_removal(world: "World", member: Member) -> None:
     """Check that removing a voter is safe.
 
-    A running voter may be removed only if all other voters are running. If the spec still requires the voter's pod,
-    the voter may be removed only if its disk is lost or corrupt.
+    A running voter may be removed only if all other voters are running, or wait for a place in the pool. If the
+    spec still requires the voter's pod, the voter may be removed only if its disk is lost or corrupt.
     """
     voters = {voter.id for voter in world.ensemble.members if voter.votes}
-    down = voters - world.ensemble.up - {member.id}
+    down = voters - world.ensemble.up - {member.id} - _waiting_for_surplus_pods(world)
     if member.id in world.ensemble.up and down:
         raise InvariantViolation(f"member {member.id} is removed while {sorted(down)} are down")
-    if Slot.of(member.pod) in Facts(world.observe()).wanted_slots and is_intact(world, member):
+    if Slot.of(member.pod) in world.spec_facts().wanted_slots and is_intact(world, member):
         raise InvariantViolation(
             f"member {member.id} of {member.pod} is removed although its disk is intact"
         )
+
+
+def _waiting_for_surplus_pods(world: "World") -> set[int]:
+    """Return the voters that have no place, but would have one without the pods that the spec does not require."""
+    kube, pool = world.kube, world.kube.pool
+    if pool is None:
+        return set()
+    wanted = {slot.pod for slot in world.spec_facts().all_wanted_slots}
+    kept = [pod for pod in kube.pods.values() if pod.name in wanted]
+
+    def would_fit(pod: ModelPod | None) -> bool:
+        if pod is None:
+            return pool.requests_quota is not None or pool.claims_quota is not None
+        claims = [claim for claim in kube.claims_of(pod) if claim is not None]
+        reasons = (pool.why_not_on(node, pod, claims, kept) for node in pool.nodes.values())
+        return not pod.node and not all(reasons)
+
+    return {one.id for one in world.ensemble.members if would_fit(kube.pods.get(one.pod))}
 
 
 def check_claims_remain(world: "World", member: Member) -> None:
@@ -52,7 +70,7 @@ def check_roles(world: "World") -> None:
 
 def check_observer_removal(world: "World", member: Member) -> None:
     """Check that an observer is removed only if its disk is unusable or the spec no longer requires it."""
-    if Slot.of(member.pod) not in Facts(world.observe()).observer_slots:
+    if Slot.of(member.pod) not in world.spec_facts().observer_slots:
         return
     zones, claim = world.desired.observer_zones, world.kube.claims.get(f"data-{member.pod}")
     is_misplaced = bool(zones) and claim is not None and claim.zone not in zones
@@ -67,7 +85,7 @@ def check_observer_restart(world: "World", pod: ModelPod) -> None:
     """
     if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or world.ensemble.view() is None:
         return
-    wanted = {slot.pod for slot in Facts(world.observe()).observer_slots}
+    wanted = {slot.pod for slot in world.spec_facts().observer_slots}
     for name in sorted(wanted & {member.pod for member in world.ensemble.members}):
         other = world.kube.pods.get(name)
         if other is None or not other.ready_since_ms:
@@ -142,8 +160,10 @@ def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> N
         )
         raise (InvariantViolation if fresh else Rejected)(problem)
     pod = world.kube.pods.get(claim.name.partition("-")[2])
-    is_open = bootstrap["open"] == "true" or bootstrap["cluster_id"]
-    if is_open or pod is None or not pod.running:
+    is_added = any(
+        member.incarnation == claim.disk.incarnation for member in world.ensemble.members
+    )
+    if bootstrap["open"] == "true" or is_added or pod is None or not pod.running:
         raise Rejected("the node did not confirm that the volume is empty")
 
 

@@ -1,12 +1,13 @@
 """A model of Kubernetes: StatefulSets, pods, claims, evictions and a scheduler.
 
 Controllers advance one step per tick, which exposes intermediate states. This module knows nothing
-about members.
+about members. Every pod finds a node, unless a fault prevents it or `ModelKubernetes.pool` limits the nodes.
 """
 
 from dataclasses import dataclass, field
 
 from tests.model.ensemble import Disk, Rejected
+from tests.model.scheduler import LARGE_REVISION, SHARING_REVISION, NodePool
 
 OBSERVER_SET = "x-observer"
 OBSERVER_ZONE = "d"
@@ -31,6 +32,8 @@ class ModelStatefulSet:
     """Whether the controller has observed the latest change."""
     allowed_zones: tuple[str, ...] = ()
     """The zones in which the observers may run."""
+    creation_error: str = ""
+    """Why the controller could not create a pod or a claim in its last attempt."""
 
     def touch(self, expected_version: str) -> None:
         """Increment the resource version. Raise `Rejected` if the caller's expected version is outdated."""
@@ -63,6 +66,8 @@ class ModelClaim:
     is_log: bool = False
     zone: str = ""
     """The zone in which the volume was provisioned, which is the zone of its first pod."""
+    node: str = ""
+    """The node of its first pod, if the nodes are limited."""
     written_by: str = ""
     """For a log volume, the incarnation ID of the matching data volume, or '' if the log volume is empty."""
 
@@ -110,6 +115,16 @@ class ModelPod:
     is_isolated: bool = False
     """Whether the container started with its client and peer ports on loopback."""
     allowed_zones: tuple[str, ...] = ()
+    pinned_zone: str = ""
+    """The zone of the pod's StatefulSet, or '' if it has none."""
+    node: str = ""
+    """The node that the pod is scheduled on, if the nodes are limited."""
+    scheduler_message: str = ""
+    """Why the scheduler found no node in its last attempt, if the nodes are limited."""
+
+    @property
+    def is_observer(self) -> bool:
+        return self.stateful_set == OBSERVER_SET
 
 
 @dataclass
@@ -139,6 +154,8 @@ class ModelKubernetes:
     classes: frozenset[str] = frozenset({"", "fast"})
     """The storage classes that exist. The default class is ''."""
     zones_down: set[str] = field(default_factory=set)
+    pool: NodePool | None = None
+    """The nodes, or None if there are always enough."""
     made: int = 0
 
     def fresh(self, kind: str) -> str:
@@ -155,15 +172,20 @@ class ModelKubernetes:
         mounted = {uid for pod in self.pods.values() for uid in (pod.claim_uid, pod.log_uid)}
         for claim in [c for c in self.claims.values() if c.terminating and c.uid not in mounted]:
             del self.claims[claim.name]
-        for stateful_set in self.stateful_sets.values():
+        stateful_sets = list(self.stateful_sets.values())
+        if self.pool is not None:
+            self.pool.rng.shuffle(stateful_sets)  # any of them may get the rest of a quota
+        for stateful_set in stateful_sets:
             self._reconcile(stateful_set, now_ms)
+        if self.pool is not None:
+            self._schedule(self.pool, now_ms)
         for pod in self.pods.values():
             if pod.zone in self.zones_down and pod.running:
                 self.crash(pod, now_ms)
             self._start(pod, now_ms)
 
     def _reconcile(self, stateful_set: ModelStatefulSet, now_ms: int) -> None:
-        stateful_set.observed = True
+        stateful_set.observed, stateful_set.creation_error = True, ""
         for claim in self.claims.values():
             if (
                 f"{claim.stateful_set}-{claim.ordinal}" in self.pods
@@ -180,6 +202,9 @@ class ModelKubernetes:
             self._claim(stateful_set, f"data-{name}", ordinal)
             if self.log_volumes:
                 self._claim(stateful_set, f"log-{name}", ordinal)
+            if name not in self.pods and (error := self._why_refused(stateful_set, name)):
+                stateful_set.creation_error = error
+                continue
             if name not in self.pods:
                 uid = self.fresh("pod")
                 self.pods[name] = ModelPod(
@@ -193,12 +218,15 @@ class ModelKubernetes:
                 )
                 self.pods[name].unready_since_ms = now_ms
                 self.pods[name].allowed_zones = stateful_set.allowed_zones
+                self.pods[name].pinned_zone = stateful_set.zone
             pod = self.pods[name]
-            if stateful_set.name == OBSERVER_SET and not pod.scheduled_ms:
+            if pod.is_observer and not pod.scheduled_ms and self.pool is None:
                 volume_zone = self.claims[f"data-{name}"].zone
                 pod.zone = volume_zone or (*pod.allowed_zones, OBSERVER_ZONE)[0]
 
     def _claim(self, stateful_set: ModelStatefulSet, name: str, ordinal: int) -> None:
+        if self.pool is not None and not self.pool.admits_claim(len(self.claims)):
+            return
         if name not in self.claims:
             disk, uid = Disk(self.fresh("life")), self.fresh("pvc")
             claim = ModelClaim(
@@ -208,6 +236,46 @@ class ModelKubernetes:
             if name.startswith("log-"):
                 claim.is_log, claim.storage_class, claim.bytes = True, "", stateful_set.log_bytes
             self.claims[name] = claim
+
+    def _why_refused(self, stateful_set: ModelStatefulSet, pod: str) -> str:
+        """Return why the ResourceQuota refuses a new pod or one of its claims, or ''."""
+        if self.pool is None:
+            return ""
+        kinds = ("data", "log") if self.log_volumes else ("data",)
+        if any(f"{kind}-{pod}" not in self.claims for kind in kinds):
+            return "exceeded quota: limits, requested: persistentvolumeclaims=1"
+        if not self.pool.admits_pod(stateful_set.revision, self.pods.values()):
+            return "exceeded quota: limits, requested: requests.memory"
+        return ""
+
+    def _schedule(self, pool: NodePool, now_ms: int) -> None:
+        """Offer a node to each Pending pod, in any order, and bind the volumes of those that get one."""
+        pods = list(self.pods.values())
+        pending = [pod for pod in pods if not (pod.node or pod.terminating)]
+        for pod in pool.rng.sample(pending, len(pending)):
+            if self.why_no_volume(pod):
+                continue
+            claims = [claim for claim in self.claims_of(pod) if claim is not None]
+            node, pod.scheduler_message = pool.choose_node(pod, claims, pods)
+            if node is None:
+                continue
+            pod.node, pod.zone, pod.scheduled_ms = node.name, node.zone, now_ms
+            # Kubernetes keeps a claim from the moment that a pod which uses it is scheduled.
+            pod.claim_uid, *log = [claim.uid for claim in claims]
+            pod.log_uid = log[0] if log else ""
+            for claim in claims:
+                claim.node = claim.node or node.name
+
+    def remove_node(self, name: str, now_ms: int) -> None:
+        """Delete a node of the pool, with its pods and its local volumes."""
+        assert self.pool is not None
+        del self.pool.nodes[name]
+        for pod in self.pods.values():
+            if pod.node == name:
+                self.stop(pod)
+        for claim in self.claims.values():
+            if claim.node == name and self.pool.binding == "node":
+                claim.lost_since_ms = now_ms
 
     def claims_of(self, pod: ModelPod) -> list[ModelClaim | None]:
         """Return the pod's data claim and, if configured, its log claim. Missing claims are None."""
@@ -228,8 +296,12 @@ class ModelKubernetes:
         return not claim.bound and claim.storage_class not in self.classes
 
     def other_requirements(self, good: str) -> frozenset[str]:
-        """Return the revisions that are harder to schedule than `good`, the last healthy revision."""
+        """Return the revisions whose scheduling requirements differ from those of `good`, the last healthy revision."""
         oversized = self.oversized_revisions
+        if self.pool is not None and good:
+            special = {LARGE_REVISION, SHARING_REVISION}
+            ordinary = {one.revision for one in (*self.stateful_sets.values(), *self.pods.values())}
+            return frozenset((special | ordinary if good in special else special) - {good})
         return frozenset(oversized if good and good not in oversized else ())
 
     def why_unschedulable(self, pod: ModelPod) -> str:
@@ -237,6 +309,8 @@ class ModelKubernetes:
 
         A scheduled pod keeps its node while its zone is up.
         """
+        if self.pool is not None:
+            return pod.scheduler_message
         if pod.zone in self.zones_down:
             return "the zone is down"
         if pod.runnable_since_ms:
@@ -252,7 +326,7 @@ class ModelKubernetes:
     def _start(self, pod: ModelPod, now_ms: int) -> None:
         if pod.running or pod.terminating or self.why_no_volume(pod):
             return
-        if self.why_unschedulable(pod):
+        if self.why_unschedulable(pod) or (self.pool is not None and not pod.node):
             return
         for claim in self.claims_of(pod):
             if claim is not None:

@@ -25,7 +25,7 @@ def judged(ensemble: Ensemble, now_ms: int, drained: Collection[int] = ()) -> En
             is_leader_new=now_ms - ensemble.leader_since_ms < LEADER_NEW_MS,
             new_files=new_files,
         )
-        return Ruling(**asdict(verdict))
+        return Ruling(**vars(verdict))
 
     members = tuple(
         replace(

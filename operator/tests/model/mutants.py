@@ -15,6 +15,7 @@ from pathlib import Path
 
 from tests.model.ensemble import InvariantViolation
 from tests.model.run import RECOVERY_KINDS, Decide, Move, Run, play
+from tests.model.scarcity import play_scarce_seed
 from tests.model.world import World, first_desired, want
 
 PACKAGE = "raftkeeper_operator.decide"
@@ -51,6 +52,8 @@ class Mutation:
     error: str
     losses: bool = False
     """Whether to use scenarios that lose a majority of the disks."""
+    scarce: bool = False
+    """Whether to use scenarios with a limited pool of nodes."""
 
 
 def read_mutations() -> list[Mutation]:
@@ -146,6 +149,12 @@ def _keep_a_member_unschedulable(run: Run) -> None:
         run.step()
 
 
+def _roll_out_onto_full_nodes(run: Run) -> None:
+    want(run.world, revision="v2")
+    run.work(2)
+    _keep_a_member_unschedulable(run)
+
+
 def _shrink_while_a_member_is_down(run: Run) -> None:
     want(run.world, replicas=5)
     run.converge()
@@ -221,6 +230,7 @@ def _delete_the_claim_of_a_new_pod(run: Run) -> None:
 SCRIPTS: dict[str, Callable[[Run], None]] = {
     "upgrade": lambda run: want(run.world, revision="v2"),
     "full nodes": _keep_a_member_unschedulable,
+    "rollout onto full nodes": _roll_out_onto_full_nodes,
     "shrink": _shrink_while_a_member_is_down,
     "lost learner": _lose_the_node_of_a_learner,
     "regrow": _grow_onto_an_unused_retired_volume,
@@ -236,14 +246,17 @@ SCRIPTS: dict[str, Callable[[Run], None]] = {
 """Scenarios that start with three healthy members, and that too few seeds generate."""
 
 
-def play_seed(decide: Decide, seed: int | str, *, losses: bool = False) -> None:
-    """Run the scenario that a seed generates."""
+def play_seed(decide: Decide, seed: int | str, mutation: Mutation) -> None:
+    """Run the scenario that a seed generates, of the kind that the mutation asks for."""
     if isinstance(seed, str):
         run = play(decide, World(first_desired(3, ())), [])
         SCRIPTS[seed](run)
         run.converge()
         return
-    rng = random.Random(seed)
+    if mutation.scarce:
+        play_scarce_seed(decide, seed)
+        return
+    rng, losses = random.Random(seed), mutation.losses
     kinds = RECOVERY_KINDS if losses else KINDS
     size, zones = rng.choice([1, 3, 5]), rng.choice([(), ("a", "b", "c")])
     budget = rng.random() < 0.5
@@ -256,10 +269,10 @@ def play_seed(decide: Decide, seed: int | str, *, losses: bool = False) -> None:
     play(decide, world, moves)
 
 
-def first_violation(decide: Decide, seed: int | str, *, losses: bool = False) -> str:
+def first_violation(decide: Decide, seed: int | str, mutation: Mutation) -> str:
     """Return the first line of the seed's invariant violation, or '' if there is none."""
     try:
-        play_seed(decide, seed, losses=losses)
+        play_seed(decide, seed, mutation)
     except InvariantViolation as violation:
         return str(violation).splitlines()[0]
     return ""
@@ -271,7 +284,9 @@ def _search_seeds() -> None:
             continue
         decide = load_decide(mutation)
         for seed in [mutation.seed, *range(SEEDS_TRIED)]:
-            if error := first_violation(decide, seed, losses=mutation.losses):
+            error = first_violation(decide, seed, mutation)
+            # A bug that stands for one of the rules with scarce nodes must break that rule.
+            if error and (not mutation.scarce or error.startswith(mutation.error)):
                 print(f"{mutation.name}: seed = {seed}, error {error[:110]!r}", flush=True)
                 break
         else:

@@ -19,6 +19,7 @@ from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import FinishDeletion, Plan
 from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedState
 from raftkeeper_operator.report.action_report import Report, Result
+from raftkeeper_operator.report.verdict import Verdict
 
 Decide: TypeAlias = Callable[[ObservedState], Plan]
 Move: TypeAlias = tuple[str, int]
@@ -112,6 +113,8 @@ class Run:
         self.seen: list[ObservedState] = []
         self.acted = False
         """Whether the last reconcile executed an action."""
+        self.conditions: list[Verdict] = []
+        """The conditions that the last reconcile computed."""
         self.history: list[str] = []
         self.failures = FailureTracker(lambda: world.now_ms / 1000)
 
@@ -122,7 +125,7 @@ class Run:
         state = replace(state, backed_off=backed_off)
         self.seen = [*self.seen[-STATES_KEPT + 1 :], state]
         plan = self.decide(state)
-        check_conditions(self.world, state, plan)
+        self.conditions = check_conditions(self.world, state, plan)
         self._act(plan, late=False, fresh=True)
         if plan.action is not None:
             self.failures.note(KEY, plan, Report(Result.DONE if self.acted else Result.REJECTED))

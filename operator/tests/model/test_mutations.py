@@ -14,11 +14,9 @@ MUTATIONS = read_mutations()
 def test_injected_bug_is_detected_by_the_model(mutation: Mutation) -> None:
     """The recorded seed must fail with the bug injected and pass without it."""
     with_bug = load_decide(mutation)
-    assert first_violation(with_bug, mutation.seed, losses=mutation.losses).startswith(
-        mutation.error
-    )
+    assert first_violation(with_bug, mutation.seed, mutation).startswith(mutation.error)
     assert mutation.error
-    play_seed(decide, mutation.seed, losses=mutation.losses)
+    play_seed(decide, mutation.seed, mutation)
 
 
 def test_loading_a_mutation_leaves_the_real_modules_unchanged() -> None:

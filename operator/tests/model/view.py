@@ -57,10 +57,28 @@ def observe(world: "World") -> ObservedState:
         ),
         drifted=world.drifted,
         ensemble=_ensemble_with_levels(world) if responds else None,
-        live_zones=frozenset({"", *ZONES} - kube.zones_down),
+        live_zones=_live_zones(world),
+        open_nodes=_open_nodes(world),
         recovery_request=world.recovery_request,
         previous=world.previous,
     )
+
+
+def _live_zones(world: "World") -> frozenset[str]:
+    if (nodes := _open_nodes(world)) is not None:
+        return frozenset(nodes.values())
+    return frozenset({"", *ZONES} - world.kube.zones_down)
+
+
+def _open_nodes(world: "World") -> dict[str, str] | None:
+    if (pool := world.kube.pool) is None:
+        return None
+    return {node.name: node.zone for node in pool.nodes.values() if not node.cordoned}
+
+
+def _is_cordoned(world: "World", pod: ModelPod) -> bool:
+    node = world.kube.pool.nodes.get(pod.node) if world.kube.pool else None
+    return node.cordoned if node is not None else pod.uid in world.kube.cordoned
 
 
 def _observe_budget(world: "World") -> DisruptionBudget | None:
@@ -102,6 +120,7 @@ def _observe_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> Sta
         deletes_volumes=stateful_set.deletes_volumes,
         observed=stateful_set.observed,
         data_class=stateful_set.storage_class,
+        creation_error=stateful_set.creation_error,
     )
 
 
@@ -125,8 +144,11 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         scheduled_ms=pod.scheduled_ms,
         runnable_since_ms=pod.runnable_since_ms,
         problem="ImagePullBackOff" if bad else "",
+        cannot_start=bad and bool(pod.scheduled_ms),
+        # Without a limit, each pod has a node of its own.
+        node_name=pod.node or (f"node-of-{pod.uid}" if pod.runnable_since_ms else ""),
         zone=pod.zone,
-        cordoned=pod.uid in world.kube.cordoned,
+        cordoned=_is_cordoned(world, pod),
         placement=",".join(pod.allowed_zones),
         node=_observe_node(world, pod) if pod.running and not world.unreachable_ticks else None,
     )
@@ -169,9 +191,8 @@ def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
         claim.bytes if claim.bound else 0,
         claim.retired_ms,
         claim.terminating,
-        zone=claim.zone
-        if claim.stateful_set == OBSERVER_SET
-        else claim.stateful_set.partition("-")[2],
+        zone=_zone_of_claim(world, claim),
+        node_names=_nodes_of_claim(world, claim),
         lost=bool(claim.lost_since_ms),
         lost_since_ms=claim.lost_since_ms,
         expandable=True,
@@ -182,6 +203,20 @@ def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
         class_error="there is no such class" if world.kube.has_no_class(claim) else "",
         recovery=claim.label_recovery,
     )
+
+
+def _nodes_of_claim(world: "World", claim: ModelClaim) -> frozenset[str] | None:
+    pool = world.kube.pool
+    if pool is None or not claim.bound or pool.binding == "nothing":
+        return None
+    return frozenset(node.name for node in pool.nodes.values() if pool.can_mount(claim, node))
+
+
+def _zone_of_claim(world: "World", claim: ModelClaim) -> str:
+    if (pool := world.kube.pool) is not None:
+        return claim.zone if pool.binding == "zone" else ""
+    is_observer = claim.stateful_set == OBSERVER_SET
+    return claim.zone if is_observer else claim.stateful_set.partition("-")[2]
 
 
 def _ensemble_with_levels(world: "World") -> Ensemble | None:

@@ -345,6 +345,11 @@ class World:
         """Return the current observed state."""
         return observe(self)
 
+    def spec_facts(self) -> Facts:
+        """Return the facts that follow from the spec alone, such as the wanted slots, without observing."""
+        state = ObservedState(self.now_ms, self.uid, "x", "ns", 0, self.desired, self.deleting)
+        return Facts(state)
+
     def allowed_zones(self, stateful_set: str) -> tuple[str, ...]:
         """Return the zones allowed for the observer StatefulSet, or () for any other StatefulSet."""
         return self.desired.observer_zones if stateful_set == OBSERVER_SET else ()
@@ -623,7 +628,7 @@ class World:
                 self._write_record(record)
             case acts.RejectRevision(revision, _, seen):
                 self._check_record(seen)
-                wrong = kube.bad_revisions | kube.oversized_revisions
+                wrong = kube.bad_revisions | kube.oversized_revisions | self._too_demanding()
                 if fresh and revision not in wrong and is_compatible(revision, self.level_in_use):
                     raise InvariantViolation(f"revision {revision} is rejected although it works")
                 self._write_record(replace(self.revisions, rejected=revision))
@@ -636,6 +641,14 @@ class World:
                 pass
             case _:
                 raise InvariantViolation(f"the model does not implement {action}")
+
+    def _too_demanding(self) -> frozenset[str]:
+        """Return the revisions that may be why a member has no place in the pool."""
+        names = (member.pod for member in self.ensemble.members)
+        pods = (self.kube.pods.get(name) for name in names if not name.startswith(OBSERVER_SET))
+        if self.kube.pool is None or all(pod is not None and pod.node for pod in pods):
+            return frozenset()
+        return self.kube.other_requirements(self.revisions.good)
 
     def _drop_stateful_set(self, name: str, uid: str) -> None:
         if name not in self.kube.stateful_sets or self.kube.stateful_sets[name].uid != uid:

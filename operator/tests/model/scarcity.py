@@ -1,0 +1,381 @@
+"""Runs the operator against a limited pool of nodes, and checks the three rules of ADR 44.
+
+1.  A change that cannot complete costs the existing members nothing.
+2.  Reverting the spec undoes an unfinished change.
+3.  The operator never waits for itself. If only a human can help, Stalled is set, and names a step that works.
+
+To run a range of seeds, use `PYTHONPATH=. python -P -m tests.model.scarcity FIRST COUNT`.
+"""
+
+import itertools
+import random
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from tests.model.ensemble import InvariantViolation
+from tests.model.invariants import is_intact
+from tests.model.kubernetes import ModelClaim, ModelPod
+from tests.model.run import CONVERGENCE_STEPS_MAX, Decide, Run
+from tests.model.scheduler import (
+    LARGE_REVISION,
+    SHARING_REVISION,
+    Binding,
+    NodePool,
+    request_of,
+)
+from tests.model.world import World, first_desired, want
+
+from raftkeeper_operator.api.conditions import ConditionType
+from raftkeeper_operator.decide.facts import Slot, quorum
+from raftkeeper_operator.decide.plan import AddLearner, Plan
+from raftkeeper_operator.decide.rules import decide as real_decide
+from raftkeeper_operator.observe.desired_state import DesiredState
+from raftkeeper_operator.report.verdict import with_stalled
+
+ZONES = ("a", "b", "c")
+ROOMY = 4
+"""The capacity of a node that an administrator adds. Any pod fits on it."""
+INTERVENTIONS_MAX = 20
+"""How often the administrator follows the status. One step provides for one pod."""
+
+CHANGES: tuple[dict[str, Any], ...] = (
+    *({"replicas": count} for count in (1, 3, 3, 5, 5, 5, 7)),
+    *({"observers": count} for count in (0, 1, 2)),
+    {"zones": ()},
+    {"zones": ZONES},
+    {"zones": ("a", "b", "d")},
+    {"zones": ("b",)},
+    {"observer_zones": ("d",)},
+    {"observer_zones": ()},
+    *({"revision": name} for name in ("v2", "bad", LARGE_REVISION, SHARING_REVISION)),
+    {"replicas": 5, "revision": "v3"},
+    {"replicas": 5, "revision": LARGE_REVISION},
+    {"replicas": 5, "zones": ZONES},
+)
+RESTARTS = (*("work",) * 8, "step", "die", "tick", "tick", "delete pod", "delete pod", "drain")
+"""The events that take nothing away from the cluster."""
+FAULTS = (
+    *RESTARTS,
+    *("change", "change", "change", "add node", "remove node", "cordon node", "quota"),
+    *("lose volume", "crash", "late", "stale"),
+)
+
+
+class ScarceRun(Run):
+    """A run on a limited pool of nodes. The administrator does only what a Stalled status says."""
+
+    def __init__(self, desired: DesiredState, pool: NodePool, decide: Decide) -> None:
+        super().__init__(World(desired), decide)
+        self.pool = self.world.kube.pool = pool
+        self.stall: tuple[str, str] | None = None
+        """The reason and message of the Stalled condition after the last reconcile, or None if it is not set."""
+
+    def step(self, *, dies: bool = False) -> Plan:
+        waiting = self._waiting_voters()
+        plan = super().step(dies=dies)
+        verdicts = with_stalled(self.conditions)
+        self.stall = next((v[2:] for v in verdicts if v[0] == ConditionType.STALLED), None)
+        if plan.reason == "ActionBackOff":
+            raise InvariantViolation(f"an action keeps failing: {plan.message}")
+        if isinstance(plan.action, AddLearner) and self.acted:
+            self._check_addition(plan.target, waiting)
+        return plan
+
+    def change(self, **spec: Any) -> None:
+        """Update the spec, with the fields that follow from the revision and the zones."""
+        self.history.append(f"-- spec {spec}")
+        want(self.world, **spec)
+        want(self.world, requires_own_node=self.world.desired.revision != SHARING_REVISION)
+
+    # Random events
+
+    def move(self, kind: str, number: int) -> None:
+        super().move(kind, number)
+        nodes = list(self.pool.nodes.values())
+        match kind:
+            case "change":
+                self.change(**CHANGES[number % len(CHANGES)])
+            case "add node":
+                self.pool.add_node("abcd"[number % 4], 1 + number // 4 % 3)
+            case "remove node" if nodes:
+                self._remove_node(nodes[number % len(nodes)].name)
+            case "cordon node" if nodes:
+                nodes[number % len(nodes)].cordoned ^= True
+            case "quota":
+                self.set_quota(("requests", "claims", "")[number % 3], number // 3 % 3)
+            case _:
+                pass
+
+    def set_quota(self, resource: str, spare: int) -> None:
+        """Limit `requests` or `claims` to the current use plus `spare`. Any other resource lifts the quota."""
+        kube = self.world.kube
+        requests = sum(request_of(pod.revision) for pod in kube.pods.values())
+        self.pool.requests_quota = requests + spare if resource == "requests" else None
+        self.pool.claims_quota = len(kube.claims) + spare if resource == "claims" else None
+
+    def _remove_node(self, name: str) -> None:
+        """Delete a node, unless that would lose a majority of the disks, which only a forced recovery can repair."""
+        world = self.world
+        voters = [member for member in world.ensemble.members if member.votes]
+        elsewhere = [
+            voter
+            for voter in voters
+            if is_intact(world, voter) and world.kube.claims[f"data-{voter.pod}"].node != name
+        ]
+        is_safe = world.ensemble.before is None and len(elsewhere) >= quorum(len(voters))
+        if is_safe or self.pool.binding != "node":
+            world.kube.remove_node(name, world.now_ms)
+
+    # Rule 1
+
+    def _waiting_voters(self) -> list[str]:
+        """Return the pods of the voters that have their data, but are refused or have found no node."""
+        kube, found = self.world.kube, []
+        for voter in self.world.ensemble.members:
+            pod = kube.pods.get(voter.pod)
+            stateful_set = kube.stateful_sets.get(Slot.of(voter.pod).stateful_set)
+            is_refused = pod is None and stateful_set is not None and stateful_set.creation_error
+            is_pending = pod is not None and pod.scheduler_message and not pod.terminating
+            if voter.votes and is_intact(self.world, voter) and (is_refused or is_pending):
+                found.append(voter.pod)
+        return found
+
+    def _check_addition(self, pod: str, waiting: list[str]) -> None:
+        """Check that no member is added while a voter that the spec keeps has no node, except as a replacement."""
+        is_replacement = sum(member.pod == pod for member in self.world.ensemble.members) > 1
+        wanted = {slot.pod for slot in self.world.spec_facts().wanted_slots}
+        if (kept := sorted(wanted.intersection(waiting))) and not is_replacement:
+            raise InvariantViolation(f"a member was added, {pod}, while {kept[0]} had no node")
+
+    def _check_voters_have_their_nodes(self) -> None:
+        """Check that no voter is down only because a pod without a vote has taken its place."""
+        world = self.world
+        voting = {member.incarnation for member in world.ensemble.members if member.votes}
+        observing = {member.pod for member in world.ensemble.members if not member.votes}
+        voter_pods = {member.pod for member in world.ensemble.members if member.votes}
+        kept = [
+            pod
+            for pod in world.kube.pods.values()
+            if pod.name in observing
+            or (pod.name in voter_pods and not pod.node)
+            or any(claim.disk.incarnation in voting for claim in self._claims_at(pod.name))
+        ]
+        for name in self._waiting_voters():
+            if self._can_place([name], [pod for pod in kept if pod.name != name]):
+                raise InvariantViolation(f"a voter is down, although there is room for it: {name}")
+
+    # Rule 3
+
+    def settle(self) -> bool:
+        """Reconcile without any help. Return True once the spec is reached, and False once Stalled stays set."""
+        quiet = stalled = 0
+        for _ in range(CONVERGENCE_STEPS_MAX):
+            plan = self.step()
+            if not self.acted:
+                self.world.tick()
+            quiet = quiet + 1 if plan.idle else 0
+            stalled = stalled + 1 if self.stall and plan.action is None else 0
+            # Retired claims are deleted after the quarantine, which takes ten ticks, and may free a quota.
+            if quiet > 12:
+                self.check_converged()
+                return True
+            if stalled > 20:
+                self._check_stall()
+                return False
+        raise InvariantViolation(f"neither done nor Stalled: {plan.reason}: {plan.message}")
+
+    def _check_stall(self) -> None:
+        assert self.stall is not None
+        self._check_voters_have_their_nodes()
+        if self.stall[0] not in {"RolledBack", "VolumeRetained"} and self._has_room_for_spec():
+            raise InvariantViolation(f"Stalled, although the nodes have room: {self.stall[1]}")
+
+    def _has_room_for_spec(self) -> bool:
+        """Return whether the pods that the spec lacks can be placed without moving a pod that it keeps.
+
+        A member leaves only after its successor has joined, and only while a quorum remains.
+        """
+        world = self.world
+        facts = world.spec_facts()
+        wanted = [slot.pod for slot in facts.all_wanted_slots]
+        voters = {member.pod for member in world.ensemble.members if member.votes}
+        placed = [pod for pod in world.kube.pods.values() if pod.node]
+        staying = len(voters.intersection(wanted, (pod.name for pod in placed)))
+        can_leave = voters.issuperset(slot.pod for slot in facts.wanted_slots)
+        if can_leave and staying >= quorum(world.desired.replicas):
+            placed = [pod for pod in placed if pod.name in wanted]
+        elif voters.difference(wanted).intersection(self._waiting_voters()):
+            return False  # the quorum may depend on a voter that is leaving, but cannot run
+        lacking = [name for name in wanted if name not in {pod.name for pod in placed}]
+        return self._can_place(lacking, placed)
+
+    def _can_place(self, names: Sequence[str], others: Sequence[ModelPod]) -> bool:
+        """Return whether the quota and the nodes admit new pods with these names, beside `others`."""
+        kube, pool = self.world.kube, self.pool
+        new_claims = sum(1 + kube.log_volumes - len(self._claims_at(name)) for name in names)
+        if new_claims and not pool.admits_claim(len(kube.claims) + new_claims - 1):
+            return False
+        pods = [self._new_pod(name) for name in names]
+        if pods and not pool.admits_pod(pods[0].revision, (*others, *pods[1:])):
+            return False
+        return self._fits(pods, list(others))
+
+    def _fits(self, pods: list[ModelPod], others: list[ModelPod]) -> bool:
+        if not pods:
+            return True
+        first, claims = pods[0], self._claims_at(pods[0].name)
+        return any(
+            self._fits(pods[1:], [*others, replace(first, node=node.name)])
+            for node in self.pool.nodes.values()
+            if not self.pool.why_not_on(node, first, claims, others)
+        )
+
+    def _new_pod(self, name: str) -> ModelPod:
+        slot, world = Slot.of(name), self.world
+        stateful_set = world.kube.stateful_sets[slot.stateful_set]
+        pod = ModelPod(name, slot.stateful_set, slot.ordinal, "", stateful_set.revision, "", 0)
+        pod.pinned_zone = stateful_set.zone
+        pod.allowed_zones = world.allowed_zones(slot.stateful_set)
+        return pod
+
+    def _claims_at(self, pod: str) -> list[ModelClaim]:
+        claims = (self.world.kube.claims.get(f"{kind}-{pod}") for kind in ("data", "log"))
+        return [claim for claim in claims if claim is not None]
+
+    def settle_with_help(self) -> None:
+        """Reconcile until the spec is reached, and follow the Stalled message whenever the operator stops."""
+        for _ in range(INTERVENTIONS_MAX):
+            if self.settle():
+                return
+            assert self.stall is not None
+            self.history.append(f"-- following {self.stall}")
+            self._follow(*self.stall)
+        raise InvariantViolation(f"the advice does not work: {self.stall}")
+
+    def _follow(self, reason: str, message: str) -> None:
+        """Take the first step that the message names."""
+        kube = self.world.kube
+        if reason in {"RolledBack", "UpgradeStalled"}:
+            self.change(revision=self.world.revisions.good)
+        elif reason == "VolumeRetained":
+            kube.claims[re.findall(r"(?:data|log)-x[\w-]*", message)[0]].terminating = True
+        elif "Raise the ResourceQuota" in message:
+            self.set_quota("", 0)
+        elif found := re.search(r"Make room on node (\w+)", message):
+            node = self.pool.nodes[found[1]]
+            if node.cordoned or node.capacity < ROOMY:
+                node.cordoned, node.capacity = False, node.capacity + ROOMY
+            else:
+                self._follow_deletion(message)
+        elif found := re.search(r"Add a node(?: in zone (\w+))?", message):
+            self.pool.add_node(found[1] or "a", ROOMY)
+        else:
+            self._follow_deletion(message)
+
+    def _follow_deletion(self, message: str) -> None:
+        found = re.search(r"kubectl delete ((?:\w+/[\w-]+ ?)+)", message)
+        if found is None:
+            raise InvariantViolation(f"Stalled names no step: {message}")
+        kube = self.world.kube
+        for kind, _, name in (word.partition("/") for word in found[1].split()):
+            if kind == "pvc":
+                kube.claims[name].terminating = True
+            else:
+                kube.stop(kube.pods[name])
+
+
+def start(
+    zones_of_nodes: str = "abc",
+    *,
+    binding: Binding = "node",
+    capacity: int = 2,
+    seed: int = 0,
+    log: bool = False,
+    decide: Decide = real_decide,
+    **spec: Any,
+) -> ScarceRun:
+    """Return a healthy cluster, on one node for each letter of `zones_of_nodes`. `spec` overrides the defaults."""
+    pool = NodePool(random.Random(seed), binding)
+    for zone in zones_of_nodes:
+        pool.add_node(zone, capacity)
+    desired = replace(first_desired(3, (), log=log), requires_own_node=True, **spec)
+    run = ScarceRun(desired, pool, decide)
+    with explained(run):
+        run.settle_with_help()
+    return run
+
+
+@contextmanager
+def explained(run: Run) -> Iterator[None]:
+    """Add the run's last events to an invariant violation."""
+    try:
+        yield
+    except InvariantViolation as violation:
+        raise InvariantViolation("\n".join([str(violation), *run.history[-60:]])) from violation
+
+
+def play_scarce_seed(decide: Decide, seed: int) -> None:
+    """Run the scenario that a seed generates: a change that is reverted, and then any faults and changes."""
+    rng = random.Random(seed)
+    replicas, observers = rng.choice([1, 3, 3, 3, 5]), rng.choice([0, 0, 1])
+    zones = "".join(itertools.islice(itertools.cycle(ZONES), max(3, replicas)))
+    run = start(
+        zones + "".join(rng.choices("abcd", k=rng.choice([0, 0, 1, 2]))),
+        binding=rng.choice(["node", "node", "zone", "zone", "nothing"]),
+        capacity=rng.choice([1, 2, 3]),
+        seed=seed,
+        log=rng.random() < 0.2,
+        decide=decide,
+        replicas=replicas,
+        observers=observers,
+        zones=rng.choice([(), (), ZONES]),
+        when_scaled=rng.choice(["Quarantine", "Delete"]),
+    )
+    with explained(run):
+        if rng.random() < 0.3:
+            run.set_quota(rng.choice(["requests", "claims"]), rng.randrange(3))
+        _change_and_revert(run, rng)
+        run.change(when_scaled=rng.choice(["Quarantine", "Quarantine", "Retain"]))
+        for _ in range(rng.randrange(60)):
+            run.move(rng.choice(FAULTS), rng.randrange(1_000))
+        run.settle_with_help()
+
+
+def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
+    """Check rules 1 and 2 for one change, which is reverted after a random number of steps and restarts."""
+    world, change = run.world, rng.choice(CHANGES)
+    before = {field: getattr(world.desired, field) for field in change}
+    voters = {member.id for member in world.ensemble.members if member.votes}
+    run.change(**change)
+    for _ in range(rng.randrange(30)):
+        run.move(rng.choice(RESTARTS), rng.randrange(1_000))
+    if rng.random() < 0.5 and not run.settle() and "zones" not in change:
+        now = {member.id for member in world.ensemble.members if member.votes}
+        is_complete = len(now) == world.desired.replicas  # only an observer lacks a node
+        if not (now == voters or is_complete) or not now <= world.ensemble.up:
+            raise InvariantViolation(f"a change that cannot complete left the voters {now}")
+    if run.step().idle:
+        return  # the change is finished, so going back is another change
+    run.change(**before)
+    if not run.settle():
+        raise InvariantViolation(f"the revert needs help: {run.stall}")
+
+
+def _play_seeds(first: int, count: int) -> int:
+    failed = 0
+    for seed in range(first, first + count):
+        try:
+            play_scarce_seed(real_decide, seed)
+        except InvariantViolation as violation:
+            failed += 1
+            print(f"seed {seed}: {violation if count == 1 else str(violation).splitlines()[0]}")
+    print(f"{count - failed} passed, {failed} failed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(_play_seeds(*map(int, sys.argv[1:])))

@@ -1,0 +1,110 @@
+"""A model of a limited pool of Kubernetes nodes, with the scheduler's filters and a ResourceQuota.
+
+tests/e2e/test_scarce_nodes.py meets the same situations on a real cluster.
+"""
+
+import random
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Literal, TypeAlias
+
+if TYPE_CHECKING:
+    from tests.model.kubernetes import ModelClaim, ModelPod
+
+LARGE_REVISION = "large"
+"""A revision whose pods request twice as much as any others."""
+SHARING_REVISION = "sharing"
+"""A revision with `nodeAntiAffinity: Preferred`. Every other revision has the default, `Required`."""
+
+Binding: TypeAlias = Literal["node", "zone", "nothing"]
+"""What a volume is tied to once a pod has used it, as with a local disk, a cloud disk and NFS."""
+
+
+def request_of(revision: str) -> int:
+    """Return the resources that a pod requests, in the unit of `ModelNode.capacity`."""
+    return 2 if revision == LARGE_REVISION else 1
+
+
+@dataclass
+class ModelNode:
+    name: str
+    zone: str
+    capacity: int
+    cordoned: bool = False
+
+
+@dataclass
+class NodePool:
+    """The Kubernetes nodes, and the limits of the cluster's namespace."""
+
+    rng: random.Random
+    """The source of the scheduler's choices. It may take any Pending pod next, and any node that fits."""
+    binding: Binding = "node"
+    nodes: dict[str, ModelNode] = field(default_factory=dict)
+    requests_quota: int | None = None
+    """The limit on the requests of all pods, including Pending ones, or None if there is none."""
+    claims_quota: int | None = None
+    """The limit on the number of claims, or None if there is none."""
+    added: int = 0
+
+    def add_node(self, zone: str, capacity: int) -> ModelNode:
+        self.added += 1
+        node = ModelNode(f"node{self.added}", zone, capacity)
+        self.nodes[node.name] = node
+        return node
+
+    def admits_pod(self, revision: str, pods: Iterable["ModelPod"]) -> bool:
+        used = sum(request_of(pod.revision) for pod in pods)
+        return self.requests_quota is None or used + request_of(revision) <= self.requests_quota
+
+    def admits_claim(self, claims: int) -> bool:
+        return self.claims_quota is None or claims < self.claims_quota
+
+    def can_mount(self, claim: "ModelClaim", node: ModelNode) -> bool:
+        if not claim.bound or self.binding == "nothing":
+            return True
+        return claim.node == node.name if self.binding == "node" else claim.zone == node.zone
+
+    def why_not_on(
+        self,
+        node: ModelNode,
+        pod: "ModelPod",
+        claims: Iterable["ModelClaim"],
+        pods: Iterable["ModelPod"],
+    ) -> str:
+        """Return the first of the scheduler's filters that keeps `pod` off the node, or '' if it fits beside `pods`."""
+        neighbors = [other for other in pods if other.node == node.name and other is not pod]
+        if node.cordoned:
+            return "node(s) were unschedulable"
+        if pod.allowed_zones and node.zone not in pod.allowed_zones:
+            return "node(s) didn't match Pod's node affinity/selector"
+        if pod.pinned_zone not in {"", node.zone}:
+            return "node(s) didn't match Pod's node affinity/selector"
+        if sum(request_of(one.revision) for one in (pod, *neighbors)) > node.capacity:
+            return "Insufficient memory"
+        if not all(self.can_mount(claim, node) for claim in claims):
+            return "node(s) had volume node affinity conflict"
+        if any(_repel(pod, other) for other in neighbors):
+            return "node(s) didn't match pod anti-affinity rules"
+        return ""
+
+    def choose_node(
+        self, pod: "ModelPod", claims: list["ModelClaim"], pods: list["ModelPod"]
+    ) -> tuple[ModelNode | None, str]:
+        """Return a node that fits, or else None and the scheduler's message."""
+        reasons = {
+            name: self.why_not_on(node, pod, claims, pods) for name, node in self.nodes.items()
+        }
+        if fitting := [name for name, why in reasons.items() if not why]:
+            return self.nodes[self.rng.choice(fitting)], ""
+        return (
+            None,
+            f"0/{len(reasons)} nodes are available: {', '.join(sorted({*reasons.values()}))}",
+        )
+
+
+def _repel(one: "ModelPod", other: "ModelPod") -> bool:
+    """Return whether two pods cannot share a node. One pod's required anti-affinity is enough."""
+    if one.is_observer or other.is_observer:
+        return False
+    return {one.revision, other.revision} != {SHARING_REVISION}
