@@ -68,6 +68,7 @@ class Resources:
     """
 
     namespace = "default"
+    context = "production"
 
     def __init__(self, status: Object | None = None, responses: list[Object] | None = None) -> None:
         self.clusters: dict[str, Object] = {
@@ -82,6 +83,7 @@ class Resources:
         self.changed: Object = {}
         self.created: list[tuple[str, Object]] = []
         self.backup_status: Object = {}
+        self.pods: list[Object] = []
 
     def get(self, plural: str, name: str) -> Object:
         if plural != CLUSTERS:
@@ -95,6 +97,9 @@ class Resources:
     def list_all(self, plural: str) -> list[Object]:
         assert plural == CLUSTERS
         return list(self.clusters.values())
+
+    def list_member_pods(self, cluster: str) -> list[Object]:
+        return self.pods
 
     def annotate(self, plural: str, name: str, annotations: dict[str, str]) -> None:
         assert (plural, name) == (CLUSTERS, "zoo")

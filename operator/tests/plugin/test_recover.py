@@ -2,11 +2,12 @@
 
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from tests.model.run import Run
 from tests.model.world import World, first_desired, want
-from tests.plugin.test_commands import Resources, context_of
+from tests.plugin.test_commands import NOW, Resources, context_of
 
 from raftkeeper_operator.api.labels import RECOVER
 from raftkeeper_operator.decide.facts import Facts
@@ -14,7 +15,7 @@ from raftkeeper_operator.decide.recovery_requests import answer_to_request
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.plugin.commands import TimedOut
 from raftkeeper_operator.plugin.main import build_parser, run
-from raftkeeper_operator.plugin.resources_api import Object, RequestFailed
+from raftkeeper_operator.plugin.resources_api import Object, RequestFailed, Unavailable
 
 
 class Cluster(Resources):
@@ -28,8 +29,11 @@ class Cluster(Resources):
         self.answers: list[Object] = []
         self.prompts: list[str] = []
         self.output = ""
+        self.more_status: Object = {}
+        self.on_get: Callable[[], None] = lambda: None
 
     def get(self, plural: str, name: str) -> Object:
+        self.on_get()
         world = self.world
         if answer := answer_to_request(Facts(world.observe())):
             row = {
@@ -50,6 +54,7 @@ class Cluster(Resources):
                 "plan": {"reason": plan.reason, "message": plan.message},
                 "recovery": world.offer.model_dump(),
                 "requests": self.answers,
+                **self.more_status,
             },
         }
 
@@ -162,3 +167,80 @@ def test_command_says_why_no_recovery_is_possible_while_it_waits_for_a_majority(
         cluster.model.work(12)
     with pytest.raises(TimedOut, match=r"waiting for x-1.*quorum-lost\.md"):
         cluster.recover("--timeout", "5s")
+
+
+def test_prompts_name_the_cluster_and_warn_that_it_is_serving() -> None:
+    cluster = Cluster()
+    members = [{"id": 1, "pod": "x-0", "role": "leader", "state": "Healthy", "clients": 42}]
+    cluster.more_status = {"leader": {"id": 1, "pod": "x-0"}, "members": members}
+    with pytest.raises(RequestFailed, match="canceled"):
+        cluster.recover("--restored", typed=("",))
+    assert "Cluster x (namespace default, context production)" in cluster.output
+    assert "x is serving: x-0 is its leader, and it has 42 clients" in cluster.output
+
+
+def test_preview_shows_the_index_of_the_last_backup() -> None:
+    cluster = without_majority()
+    cluster.more_status = {"lastBackup": {"name": "nightly", "index": 77}}
+    with pytest.raises(RequestFailed, match="canceled"):
+        cluster.recover(typed=("",))
+    assert "The last backup, nightly, has the entries up to index 77" in cluster.output
+
+
+def test_outdated_status_is_not_believed() -> None:
+    cluster = Cluster()
+    cluster.more_status = {"readyReplicas": 3}
+    with pytest.raises(TimedOut, match=r"waiting for the operator\. The status is out of date"):
+        cluster.recover("--restored", "--yes", "--timeout", "20s")
+    assert "restoring-volumes" not in cluster.output
+    assert not cluster.world.recovery_requests
+
+
+def fail_once_recovering(cluster: Cluster, error: BaseException) -> None:
+    errors = [error]
+
+    def on_get() -> None:
+        if cluster.answers and cluster.world.offer.phase == "Recovering" and errors:
+            raise errors.pop()
+
+    cluster.on_get = on_get
+
+
+def test_interrupted_command_says_that_the_recovery_continues_and_follows_it_again() -> None:
+    cluster = without_majority()
+    fail_once_recovering(cluster, KeyboardInterrupt())
+    with pytest.raises(KeyboardInterrupt):
+        cluster.recover("--yes")
+    assert "The recovery continues" in cluster.output
+    cluster.recover()
+    assert "A recovery from x-2 was already requested" in cluster.output
+    assert "x is recovered" in cluster.output
+    assert len(cluster.world.recovery_requests) == 1
+
+
+def test_command_outlasts_a_restart_of_the_api_server() -> None:
+    cluster = without_majority()
+    fail_once_recovering(cluster, Unavailable("cannot reach the API server"))
+    cluster.recover("--yes")
+    assert "x is recovered" in cluster.output
+
+
+def test_completed_recovery_is_reported_only_while_it_is_recent() -> None:
+    cluster = without_majority()
+    cluster.recover("--yes")
+    cluster.more_status = {"leader": {"id": 4, "pod": "x-2"}}
+    cluster.answers[0]["at"] = (NOW - timedelta(minutes=5)).isoformat()
+    cluster.recover()
+    assert "x is recovered" in cluster.output
+    cluster.answers[0]["at"] = (NOW - timedelta(days=1)).isoformat()
+    with pytest.raises(RequestFailed, match="has a leader"):
+        cluster.recover()
+
+
+def test_recovery_from_deleted_nodes_ends_with_the_command_for_their_claims() -> None:
+    cluster = Cluster()
+    for pod in ("x-0", "x-1"):
+        cluster.world.lose_node(pod)
+    cluster.model.work(8)
+    cluster.recover("--yes")
+    assert "kubectl delete pvc data-x-0 data-x-1 -n ns" in " ".join(cluster.output.split())

@@ -13,6 +13,7 @@ from rich.console import Console
 from raftkeeper_operator.api.imports import ImportStatus
 from raftkeeper_operator.api.labels import API_VERSION, RESTART, TRANSFER_LEADER
 from raftkeeper_operator.plugin import views
+from raftkeeper_operator.plugin.freshness import Freshness, check_freshness
 from raftkeeper_operator.plugin.kubectl import Kubectl
 from raftkeeper_operator.plugin.resources_api import (
     BACKUPS,
@@ -21,9 +22,12 @@ from raftkeeper_operator.plugin.resources_api import (
     Object,
     RequestFailed,
     ResourcesApi,
+    Unavailable,
 )
 
 POLL_S = 1.0
+CATCH_UP_S = 8.0
+"""How long a running operator may take to report a change of a pod. It first waits for members that do not answer."""
 TRANSFER = TRANSFER_LEADER.rpartition("/")[2]
 
 
@@ -57,16 +61,39 @@ class CommandContext:
     def wait(self, poll: Callable[[], Any], timeout_s: float, failure: str) -> Any:
         """Call `poll` until it returns a truthy value, and return that value.
 
+        The operator continues while the API server restarts, so the wait does too.
+
         Raises:
             TimedOut: No result arrived within `timeout_s`. The message starts with `failure`.
         """
         deadline = self.clock() + timeout_s
+        is_reachable = True
         while True:
-            if found := poll():
-                return found
+            try:
+                if found := poll():
+                    return found
+                is_reachable = True
+            except Unavailable:
+                if self.clock() >= deadline:
+                    raise
+                if is_reachable:
+                    self.console.print("the API server does not answer; retrying", style=views.DIM)
+                is_reachable = False
             if self.clock() >= deadline:
                 raise TimedOut(f"{failure} within {timeout_s:g}s; the operation may still complete")
             self.sleep(POLL_S)
+
+    def verify(self, body: Object) -> tuple[Object, Freshness]:
+        """Return a cluster, which is read again if its status lags behind its pods, and the age of that status."""
+        name, deadline = body["metadata"]["name"], self.clock() + CATCH_UP_S
+        shown = views.read_status(body)
+        freshness = check_freshness(self.api, name, shown, self.now())
+        while freshness.why_outdated and self.clock() < deadline:
+            self.sleep(POLL_S)
+            latest = self.api.get(CLUSTERS, name)
+            if views.read_status(latest) != shown:
+                return latest, Freshness()  # only a running operator writes the status
+        return body, freshness
 
 
 def status(context: CommandContext, name: str | None) -> None:
@@ -76,18 +103,40 @@ def status(context: CommandContext, name: str | None) -> None:
         if not clusters:
             context.console.print(f"no clusters in namespace {context.api.namespace}")
             return
-        context.console.print(views.show_clusters(clusters))
+        context.console.print(views.show_clusters(_verify_all(context, clusters)))
         return
-    context.console.print(views.show_status(context.api.get(CLUSTERS, name), context.now()))
+    body, freshness = context.verify(context.api.get(CLUSTERS, name))
+    context.console.print(views.show_status(body, freshness, context.now()))
+
+
+def _verify_all(context: CommandContext, clusters: list[Object]) -> list[tuple[Object, Freshness]]:
+    """Verify the status of each cluster. Once one has stayed out of date, do not wait for the others."""
+    found: list[tuple[Object, Freshness]] = []
+    for body in clusters:
+        if any(freshness.why_outdated for _, freshness in found):
+            name, cluster_status = body["metadata"]["name"], views.read_status(body)
+            found.append((body, check_freshness(context.api, name, cluster_status, context.now())))
+        else:
+            found.append(context.verify(body))
+    return found
+
+
+def _get_and_warn(context: CommandContext, name: str) -> Object:
+    """Return a cluster, after printing a warning if its status is out of date."""
+    body, freshness = context.verify(context.api.get(CLUSTERS, name))
+    if freshness.warning:
+        context.console.print(views.show_freshness(freshness))
+    return body
 
 
 def members(context: CommandContext, name: str) -> None:
     """Print a cluster's members."""
-    context.console.print(views.show_members(context.api.get(CLUSTERS, name)))
+    context.console.print(views.show_members(_get_and_warn(context, name)))
 
 
 def plan(context: CommandContext, name: str, *, watch: bool, timeout_s: float) -> None:
     """Print the operator's next action. With `watch`, follow the plan until the cluster is reconciled."""
+    _get_and_warn(context, name)
     shown: list[str] = []
 
     def poll() -> bool:

@@ -1,8 +1,13 @@
 """The plugin's client for the custom resources, authenticated with the user's kubeconfig."""
 
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http import HTTPStatus
 from typing import Any, Protocol
 
 from raftkeeper_operator.api.labels import GROUP, VERSION
+from raftkeeper_operator.api.names import selector
 
 REQUEST_TIMEOUT_S = 15.0
 
@@ -17,15 +22,29 @@ class RequestFailed(Exception):
     """A request failed. The message is shown to the user."""
 
 
+class Forbidden(RequestFailed):
+    """The user lacks the permission for a request."""
+
+
+class Unavailable(RequestFailed):
+    """The API server did not answer, or asked for the request to be repeated."""
+
+
 class ResourcesApi(Protocol):
     """The operations on RaftKeeper custom resources that the plugin's commands need."""
 
     @property
     def namespace(self) -> str: ...
 
+    @property
+    def context(self) -> str:
+        """The name of the kubeconfig context."""
+
     def get(self, plural: str, name: str) -> Object: ...
 
     def list_all(self, plural: str) -> list[Object]: ...
+
+    def list_member_pods(self, cluster: str) -> list[Object]: ...
 
     def annotate(self, plural: str, name: str, annotations: dict[str, str]) -> None: ...
 
@@ -53,18 +72,36 @@ class KubeconfigApi:
         except (config.ConfigException, StopIteration) as error:
             raise RequestFailed(f"cannot load the kubeconfig: {error}") from error
         self._namespace = namespace or active["context"].get("namespace") or "default"
+        self._context = str(active["name"])
         self._objects = client.CustomObjectsApi()
+        self._core = client.CoreV1Api()
         self._error = client.ApiException
 
     @property
     def namespace(self) -> str:
         return self._namespace
 
+    @property
+    def context(self) -> str:
+        return self._context
+
     def get(self, plural: str, name: str) -> Object:
         return self._call("get_namespaced_custom_object", plural, name)
 
     def list_all(self, plural: str) -> list[Object]:
         found: list[Object] = self._call("list_namespaced_custom_object", plural)["items"]
+        return found
+
+    def list_member_pods(self, cluster: str) -> list[Object]:
+        labels = ",".join(f"{key}={value}" for key, value in selector(cluster).items())
+        with self._translated_errors("pods"):
+            response = self._core.list_namespaced_pod(
+                self._namespace,
+                label_selector=labels,
+                _preload_content=False,  # plain JSON, like the custom resources
+                _request_timeout=REQUEST_TIMEOUT_S,
+            )
+            found: list[Object] = json.loads(response.data)["items"]
         return found
 
     def annotate(self, plural: str, name: str, annotations: dict[str, str]) -> None:
@@ -78,23 +115,30 @@ class KubeconfigApi:
         return self._call("create_namespaced_custom_object", plural, body)
 
     def _call(self, function: str, plural: str, *arguments: Any) -> Object:
-        from urllib3.exceptions import HTTPError
-
         call = getattr(self._objects, function)
         location = (GROUP, VERSION, self._namespace, plural)
-        try:
+        with self._translated_errors(plural):
             response: Object = call(*location, *arguments, _request_timeout=REQUEST_TIMEOUT_S)
-        except self._error as error:
-            raise RequestFailed(_error_message(error, plural, self._namespace)) from error
-        except HTTPError as error:
-            raise RequestFailed(f"cannot reach the API server: {error}") from error
         return response
+
+    @contextmanager
+    def _translated_errors(self, plural: str) -> Iterator[None]:
+        from urllib3.exceptions import HTTPError
+
+        try:
+            yield
+        except self._error as error:
+            message = _error_message(error, plural, self._namespace)
+            if error.status == HTTPStatus.FORBIDDEN:
+                raise Forbidden(message) from error
+            is_temporary = error.status == HTTPStatus.TOO_MANY_REQUESTS or error.status >= 500
+            raise (Unavailable if is_temporary else RequestFailed)(message) from error
+        except HTTPError as error:
+            raise Unavailable(f"cannot reach the API server: {error}") from error
 
 
 def _error_message(error: Any, plural: str, namespace: str) -> str:
     """Summarize an API error in one line, preferring the API server's own message."""
-    import json
-
     if error.status == 403:
         return f"permission denied for {plural} in namespace {namespace}"
     try:

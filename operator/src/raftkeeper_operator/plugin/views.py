@@ -15,6 +15,7 @@ from raftkeeper_operator.api.conditions import (
     runbook_page,
 )
 from raftkeeper_operator.api.imports import ImportStatus
+from raftkeeper_operator.api.labels import CLUSTER
 from raftkeeper_operator.api.status import (
     ClusterStatus,
     CopyStatus,
@@ -22,6 +23,7 @@ from raftkeeper_operator.api.status import (
     PlanStatus,
     RecoveryStatus,
 )
+from raftkeeper_operator.plugin.freshness import Freshness
 from raftkeeper_operator.plugin.resources_api import Object, RequestFailed
 
 GOOD, WARNING, BAD, DIM = "green", "yellow", "red", "dim"
@@ -56,11 +58,15 @@ def read_status(body: Object) -> ClusterStatus:
         ) from error
 
 
-def show_clusters(bodies: Iterable[Object]) -> RenderableType:
+def show_clusters(clusters: Iterable[tuple[Object, Freshness]]) -> RenderableType:
     """Render a table with one row per cluster."""
     table = _table("NAME", "READY", "LEADER", "VERSION", "ZONES", "PHASE", "PLAN")
-    for body in sorted(bodies, key=lambda body: str(body["metadata"]["name"])):
+    for body, freshness in sorted(clusters, key=lambda item: str(item[0]["metadata"]["name"])):
         status = read_status(body)
+        if freshness.why_outdated:
+            cells = (NONE, NONE, NONE, NONE, Text("Unknown", BAD), freshness.warning)
+            table.add_row(body["metadata"]["name"], *cells)
+            continue
         table.add_row(
             body["metadata"]["name"],
             status.ready or NONE,
@@ -73,9 +79,16 @@ def show_clusters(bodies: Iterable[Object]) -> RenderableType:
     return table
 
 
-def show_status(body: Object, now: datetime) -> RenderableType:
+def show_freshness(freshness: Freshness) -> Text:
+    """Render the warning about a status that is, or may be, out of date."""
+    return Text(freshness.warning, BAD if freshness.why_outdated else DIM)
+
+
+def show_status(body: Object, freshness: Freshness, now: datetime) -> RenderableType:
     """Render the members, conditions and plan of one cluster."""
     status = read_status(body)
+    if freshness.why_outdated:
+        return _outdated_status(body, freshness)
     phase = status.phase or "Pending"
     wanted = (body.get("spec") or {}).get("replicas", NONE)
     head = Text.assemble(
@@ -92,6 +105,8 @@ def show_status(body: Object, now: datetime) -> RenderableType:
     parts: list[RenderableType] = [head]
     if observed := _staleness_warning(body, status):
         parts.append(observed)
+    if freshness.warning:
+        parts.append(show_freshness(freshness))
     if status.endpoints and (hosts := status.endpoints.client or status.endpoints.client_tls):
         parts.append(Text(f"clients connect to {hosts}", DIM))
     if status.import_ is not None:
@@ -106,6 +121,20 @@ def show_status(body: Object, now: datetime) -> RenderableType:
         parts += ["", _recovery(status.recovery)]
     parts += ["", show_plan(status.plan, now)]
     return Group(*parts)
+
+
+def _outdated_status(body: Object, freshness: Freshness) -> RenderableType:
+    """Render a status that nobody maintains. Its members and conditions are left out, because they would mislead."""
+    status, name = read_status(body), str(body["metadata"]["name"])
+    leader = f", led by {status.leader.pod}" if status.leader else ""
+    return Group(
+        Text.assemble((name, "bold"), "  ", ("Unknown", BAD)),
+        show_freshness(freshness),
+        "",
+        Text(f"The operator last reported: {status.phase}, {status.ready} ready{leader}.", DIM),
+        Text("To see the pods as they are now, run:"),
+        Text(f"  kubectl get pods -l {CLUSTER}={name} -o wide"),
+    )
 
 
 def show_import(status: ImportStatus) -> Text:
