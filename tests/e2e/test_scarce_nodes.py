@@ -1,0 +1,132 @@
+"""Tests of scaling with the default placement, when the Kubernetes cluster has too few nodes (ADR 44)."""
+
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from e2e.framework.api import Api
+from e2e.framework.ensemble import AvailabilityWatch, Ensemble, is_ready, name_of, pod_uids
+from e2e.framework.images import NODE_IMAGE
+from e2e.framework.operator_release import Operator
+from e2e.framework.provider import Unsupported
+from e2e.load import Load
+
+
+@pytest.fixture
+def nodes(api: Api) -> list[str]:
+    """Return the names of the nodes that run pods. These tests fill them, so there must be exactly three."""
+    found = [node for node in api.list("nodes") if not node["spec"].get("taints")]
+    if len(found) != 3:
+        raise Unsupported(f"the cluster has {len(found)} schedulable nodes, expected 3")
+    return sorted(map(name_of, found))
+
+
+@pytest.fixture
+def cordon(api: Api, nodes: list[str]) -> Iterator[Callable[[str, bool], None]]:
+    """Yield a function that cordons or uncordons a node. All nodes are uncordoned after the test."""
+
+    def set_cordon(node: str, is_cordoned: bool) -> None:
+        api.patch("nodes", None, node, {"spec": {"unschedulable": is_cordoned}})
+
+    yield set_cordon
+    for node in nodes:
+        set_cordon(node, False)
+
+
+def hosts(ensemble: Ensemble) -> dict[str, str]:
+    """Return the Kubernetes node of each pod that has one."""
+    pods = ensemble.pods()
+    return {name_of(pod): pod["spec"]["nodeName"] for pod in pods if "nodeName" in pod["spec"]}
+
+
+def wait_stalled(ensemble: Ensemble, text: str) -> None:
+    ensemble.wait_for_message("Stalled", text)
+    assert ensemble.condition("Stalled")["reason"] == "PodUnschedulable"
+
+
+def wait_for_members_on(ensemble: Ensemble, wanted: dict[str, str]) -> None:
+    """Wait until the members are ready on these nodes, and no other pod has a node."""
+
+    def are_back() -> bool:
+        ready = {name_of(pod) for pod in ensemble.pods() if is_ready(pod)}
+        assert (hosts(ensemble), ready) == (wanted, wanted.keys())
+        return True
+
+    ensemble.wait("the members to run on their own nodes", are_back)
+
+
+@pytest.mark.usefixtures("nodes")
+def test_scale_up_beyond_the_nodes_costs_the_members_nothing_and_can_be_reverted(
+    ensemble: Ensemble, load: Load, operator: Operator
+) -> None:
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    load.start(ensemble.host, NODE_IMAGE)
+    before, members = hosts(ensemble), {member.id for member in ensemble.members()}
+    with AvailabilityWatch(ensemble) as watch:
+        ensemble.scale(5)
+        wait_stalled(ensemble, "Add a node")
+
+        old = set(pod_uids(ensemble).values())
+        ensemble.annotate(restart="1")
+        ensemble.wait("every pod to be replaced", lambda: not old & {*pod_uids(ensemble).values()}, 420)
+        wait_for_members_on(ensemble, before)
+
+        # Without an operator to withdraw it in time, the Pending pod takes the node.
+        ensemble.wait("zoo-3 to be Pending again", lambda: "zoo-3" in pod_uids(ensemble))
+        operator.scale(0)
+        ensemble.api.delete("pods", ensemble.namespace, "zoo-1")
+        ensemble.wait("zoo-3 to take a node", lambda: hosts(ensemble).get("zoo-3"))
+        operator.scale(2)
+        wait_for_members_on(ensemble, before)
+        assert {member.id for member in ensemble.members()} == members
+
+        ensemble.scale(3)
+        ensemble.wait_settled(3)
+    assert len(watch.most_unavailable) == 1, f"unavailable together: {watch.most_unavailable}"
+    assert {member.id for member in ensemble.members()} == members
+    assert ensemble.claims().keys() == {f"data-{pod}" for pod in before}
+    report = load.finish(ensemble.addresses())
+    assert report.counts["expired"] == 0, report
+    print(report)
+
+
+def test_scale_up_completes_when_a_node_appears(
+    ensemble: Ensemble, load: Load, nodes: list[str], cordon: Callable[[str, bool], None]
+) -> None:
+    cordon(nodes[0], True)
+    ensemble.apply(replicas=1)
+    ensemble.wait_settled(1)
+    load.start(ensemble.host, NODE_IMAGE)
+    with AvailabilityWatch(ensemble) as watch:
+        ensemble.scale(3)
+        wait_stalled(ensemble, "zoo-2 cannot run")
+        assert len(ensemble.members()) == 1, "a second voter would only add a way to fail"
+        cordon(nodes[0], False)
+        ensemble.wait_settled(3)
+    assert not watch.most_unavailable
+    assert "Stalled" not in {one["type"] for one in ensemble.status()["conditions"]}
+    report = load.finish(ensemble.addresses())
+    assert report.counts["expired"] == 0, report
+    print(report)
+
+
+def test_replacement_gives_way_although_it_cannot_be_scaled_away(
+    ensemble: Ensemble, cordon: Callable[[str, bool], None]
+) -> None:
+    """The operator relies on the scheduler trying the older of two Pending pods first."""
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    before = hosts(ensemble)
+    abandoned = before.pop("zoo-1")
+    cordon(abandoned, True)
+    ensemble.api.delete("persistentvolumeclaims", ensemble.namespace, "data-zoo-1")
+    ensemble.api.delete("pods", ensemble.namespace, "zoo-1")
+    wait_stalled(ensemble, "zoo-1 cannot run")
+
+    old = pod_uids(ensemble)["zoo-2"]
+    ensemble.api.delete("pods", ensemble.namespace, "zoo-2")
+    ensemble.wait("zoo-2 to be recreated", lambda: pod_uids(ensemble).get("zoo-2", old) != old)
+    wait_for_members_on(ensemble, before)
+    cordon(abandoned, False)
+    ensemble.wait_settled(3)
