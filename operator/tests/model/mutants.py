@@ -15,7 +15,7 @@ from pathlib import Path
 
 from tests.model.ensemble import InvariantViolation
 from tests.model.run import RECOVERY_KINDS, Decide, Move, Run, play
-from tests.model.scarcity import play_scarce_seed
+from tests.model.scarcity import play_scarce_seed, start
 from tests.model.world import World, first_desired, want
 
 PACKAGE = "raftkeeper_operator.decide"
@@ -48,7 +48,7 @@ class Mutation:
     old: str
     new: str
     seed: int | str
-    """The seed of a random scenario, or a key of `SCRIPTS`."""
+    """The seed of a random scenario, or a key of `SCRIPTS` or `SCARCE_SCRIPTS`."""
     error: str
     losses: bool = False
     """Whether to use scenarios that lose a majority of the disks."""
@@ -246,8 +246,25 @@ SCRIPTS: dict[str, Callable[[Run], None]] = {
 """Scenarios that start with three healthy members, and that too few seeds generate."""
 
 
+def _shrink_after_losing_a_node(decide: Decide) -> None:
+    run = start("abcab", decide=decide, replicas=5)
+    run.pool.nodes[run.world.kube.pods["x-3"].node].cordoned = True
+    run.move("delete pod", 3)
+    run.change(replicas=3)
+    run.settle()
+
+
+SCARCE_SCRIPTS: dict[str, Callable[[Decide], None]] = {
+    "surplus member down": _shrink_after_losing_a_node,
+}
+"""Such scenarios for a limited pool of nodes."""
+
+
 def play_seed(decide: Decide, seed: int | str, mutation: Mutation) -> None:
     """Run the scenario that a seed generates, of the kind that the mutation asks for."""
+    if isinstance(seed, str) and mutation.scarce:
+        SCARCE_SCRIPTS[seed](decide)
+        return
     if isinstance(seed, str):
         run = play(decide, World(first_desired(3, ())), [])
         SCRIPTS[seed](run)
