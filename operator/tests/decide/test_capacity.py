@@ -21,13 +21,14 @@ from tests.decide.states import (
     make_member,
     make_node,
     make_pod,
+    make_stateful_set,
     make_volume,
     make_waiting,
     want,
     without_budget,
 )
 
-from raftkeeper_operator.decide.capacity import REPORT_WAIT_MS, give_way
+from raftkeeper_operator.decide.capacity import REPORT_WAIT_MS, awaits_rollout, give_way
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     Action,
@@ -37,7 +38,7 @@ from raftkeeper_operator.decide.plan import (
     ScaleStatefulSet,
 )
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.decide.target_template import failed_start
+from raftkeeper_operator.decide.target_template import AUTOSCALER_WAIT_MS, failed_start
 from raftkeeper_operator.observe.observed_state import Crash, ObservedState, Revisions
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import with_stalled
@@ -130,7 +131,7 @@ def test_pending_pod_stays_unless_a_voter_needs_a_node() -> None:
     assert retreat(state) is None
     assert retreat(break_pod(state, "x-1")) is None
     assert retreat(change_volume(displace(state, "x-1"), "data-x-1", lost=True)) is None
-    on_failed_node = change_pod(state, "x-1", terminating=True, start_blocker="not ready")
+    on_failed_node = change_pod(state, "x-1", terminating=True, unready_since_ms=LONG_AGO)
     assert retreat(on_failed_node) is None
     for needy in (
         displace(state, "x-1"),
@@ -163,6 +164,29 @@ def test_observer_that_was_there_first_keeps_its_node() -> None:
     assert retreat(add_pod(state, observer)) is None
     deletion = DeletePod("x-observer-0", "uid-x-observer-0")
     assert retreat(add_pod(state, replace(observer, scheduled_ms=NOW))) == deletion
+
+
+def test_observer_that_votes_does_not_give_way() -> None:
+    state = add_member(displace(placed(), "x-2", "n2"), make_member(4, "x-observer-0"))
+    promoted = make_pod("x-observer-0", make_node(4), node_name="n2", scheduled_ms=NOW)
+    assert retreat(add_pod(state, promoted)) is None
+
+
+def test_successor_in_another_zone_is_added_although_the_nodes_are_unknown() -> None:
+    state = want(without_budget(healthy_cluster(zones=("a", "b", "c"))), zones=("a", "b", "d"))
+    state = change_pod(break_pod(state, "x-c-0"), "x-c-0", **PENDING)
+    state = replace(state, stateful_sets=(*state.stateful_sets, make_stateful_set("x-d", 1)))
+    state = add_pod(state, make_pod("x-d-0", make_waiting("new"), ready=False, node_name="n"))
+    assert decide(add_volume(state, make_volume("x-d-0", 0))).name == "AddLearner"
+
+
+def test_scale_up_waits_for_new_requirements_only_if_a_pod_can_prove_them() -> None:
+    state = want(placed(), replicas=5, revision="v2")
+    state = replace(state, revisions=Revisions("v1", "", ("v1",), frozenset({"v2"})))
+    assert state.ensemble is not None
+    assert awaits_rollout(Facts(state), state.ensemble)
+    elsewhere = tuple(replace(member, is_foreign=True) for member in state.ensemble.members)
+    assert not awaits_rollout(Facts(state), replace(state.ensemble, members=elsewhere))
 
 
 # Scaling down
@@ -240,7 +264,7 @@ def on_new_revision(**pod: Any) -> ObservedState:
 def test_revision_that_cannot_start_is_rolled_back_at_once_without_a_leader(
     pod: dict[str, Any],
 ) -> None:
-    state = on_new_revision(**pod)
+    state = replace(on_new_revision(**pod), now_ms=NOW + AUTOSCALER_WAIT_MS)
     assert decide(state).name != "RejectRevision"
     assert decide(leaderless(state)).name == "RejectRevision"
 
@@ -249,8 +273,18 @@ def test_revision_is_not_blamed_for_an_outage_while_it_may_still_start() -> None
     loading = on_new_revision(running=True, node=replace(make_node(3), state="starting"))
     rebooted = on_new_revision(problem="exit code 255")
     cordoned = change_volume(on_new_revision(**PENDING), "data-x-2", node_names=frozenset({"n9"}))
-    for state in (loading, rebooted, cordoned):
-        assert failed_start(Facts(leaderless(state))) is None
+    promised = on_new_revision(**PENDING, is_node_promised=True)
+    pool_is_gone = break_pod(break_pod(on_new_revision(**PENDING), "x-0"), "x-1")
+    for state in (loading, rebooted, cordoned, promised, pool_is_gone):
+        later = replace(leaderless(state), now_ms=NOW + AUTOSCALER_WAIT_MS)
+        assert failed_start(Facts(later)) is None
+    assert failed_start(Facts(leaderless(on_new_revision(**PENDING)))) is None
+
+
+def test_rollback_says_how_to_restore_the_pods_if_the_operator_may_not() -> None:
+    state = want(on_new_revision(), strategy="OnDelete")
+    state = replace(state, revisions=replace(state.revisions, rejected="v2"))
+    assert stall(state, 0).endswith("set upgrade.strategy to Auto to restore x-2")
 
 
 def test_rollback_names_the_last_crash_of_a_container_that_is_running_again() -> None:

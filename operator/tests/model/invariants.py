@@ -81,8 +81,11 @@ def check_observer_removal(world: "World", member: Member) -> None:
 def check_observer_restart(world: "World", pod: ModelPod) -> None:
     """Check that stopping a serving observer is safe.
 
-    All other observers required by the spec must be serving.
+    All other observers required by the spec must be serving, unless a voter is waiting for a node.
     """
+    voters = (world.kube.pods.get(one.pod) for one in world.ensemble.members if one.votes)
+    if any(voter is not None and voter.scheduler_message for voter in voters):
+        return
     if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or world.ensemble.view() is None:
         return
     wanted = {slot.pod for slot in world.spec_facts().observer_slots}

@@ -1,6 +1,7 @@
 """Tests for reading an autoscaler's Events."""
 
 import pytest
+from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
 
 from raftkeeper_operator.clients.kube import Kube
@@ -24,3 +25,8 @@ async def test_node_is_promised_by_an_event_about_this_pod(
     event = {"apiVersion": "events.k8s.io/v1", "kind": "Event", "type": "Normal", "reason": reason}
     api.put(event | {"metadata": {"namespace": "ns", "name": "e"}, "regarding": {"uid": uid}})
     assert await is_node_promised(kube, POD) is is_promised
+
+
+async def test_unreadable_events_do_not_deny_a_promise(api: FakeApi, kube: Kube) -> None:
+    api.faults.append(lambda _method, _path: ApiError(503, "Down", "etcd is down"))
+    assert await is_node_promised(kube, POD)

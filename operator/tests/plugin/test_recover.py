@@ -244,3 +244,15 @@ def test_recovery_from_deleted_nodes_ends_with_the_command_for_their_claims() ->
     cluster.model.work(8)
     cluster.recover("--yes")
     assert "kubectl delete pvc data-x-0 data-x-1 -n ns" in " ".join(cluster.output.split())
+
+
+def test_heartbeat_that_advances_outweighs_the_local_clock() -> None:
+    cluster = without_majority()
+    beats = ((NOW - timedelta(hours=1, minutes=-beat // 5)).isoformat() for beat in range(1_000))
+
+    def on_get() -> None:
+        cluster.more_status = {"readyReplicas": 0, "observedAt": next(beats)}
+
+    cluster.on_get = on_get
+    cluster.recover("--yes", "--timeout", "100s")
+    assert "x is recovered" in cluster.output

@@ -42,6 +42,8 @@ REPORT_WAIT_MS: Final = 20_000
 """How long a newcomer may keep a claimant's node, so that it can start and report that its disk is empty."""
 CONTEST_MS: Final = 30_000
 """A pod that was scheduled within this time of the creation of a claimant's pod may have taken its place."""
+STOPPING_MS: Final = 60_000
+"""How long a terminating pod may be unready, and still be expected to make room for its successor."""
 REASON: Final = "GivingWay"
 
 
@@ -65,20 +67,27 @@ def _is_restarting(facts: Facts, slot: Slot) -> bool:
         return False
     if _has_lost_volume(facts, slot):
         return False
-    # A pod on a failed node stays terminating until someone intervenes.
-    return pod is None or (pod.terminating and not pod.start_blocker)
+    if pod is None:
+        return True
+    # A pod on a failed node stays terminating until someone intervenes, and has been unready for minutes.
+    unready_ms = facts.state.now_ms - pod.unready_since_ms if pod.unready_since_ms else 0
+    return pod.terminating and unready_ms < STOPPING_MS
 
 
 def _has_lost_volume(facts: Facts, slot: Slot) -> bool:
     return any(volume.lost for volume in facts.volumes_at(slot))
 
 
-def claimants(facts: Facts) -> list[Slot]:
-    """Return the slots that need room, and to which newcomers give way."""
+def _voter_slots(facts: Facts) -> list[Slot]:
     ensemble = facts.state.ensemble
     voters = ensemble.voters if ensemble is not None else known_voters(facts)
-    slots = [Slot.of(voter.pod) for voter in voters if facts.is_ours(voter)]
-    if ensemble is not None and len(voters) % 2 == 0 and set(slots) < set(facts.wanted_slots):
+    return [Slot.of(voter.pod) for voter in voters if facts.is_ours(voter)]
+
+
+def claimants(facts: Facts) -> list[Slot]:
+    """Return the slots that need room, and to which newcomers give way."""
+    ensemble, slots = facts.state.ensemble, _voter_slots(facts)
+    if ensemble and len(ensemble.voters) % 2 == 0 and set(slots) < set(facts.wanted_slots):
         # A voter has been removed, and the next member restores the fault tolerance.
         slots.append(next(slot for slot in facts.wanted_slots if slot not in slots))
     return [slot for slot in slots if waits_for_room(facts, slot) or _is_restarting(facts, slot)]
@@ -104,6 +113,8 @@ def awaits_rollout(facts: Facts, ensemble: Ensemble) -> bool:
     """
     if len(ensemble.voters) < 3 or pods_needed(facts, ensemble) == 1:
         return False  # the rollout may need these members
+    if not facts.own_voters(ensemble):
+        return False  # this site has no pod that could prove the revision
     revisions = facts.state.revisions
     is_moving = revisions.target(facts.desired.revision) in revisions.other_requirements
     return is_moving and facts.desired.strategy == "Auto"
@@ -149,7 +160,9 @@ def is_in_the_way(facts: Facts, pod: Pod, claimant: Slot) -> bool:
         return False
     if facts.pod_at(claimant) is None:
         return True  # every pod counts toward a quota, even one that is Pending
-    if not pod.node_name or not _could_use(facts, claimant, pod.node_name, pod.zone):
+    # An operator that cannot list nodes knows a pod's zone only from its StatefulSet.
+    zone = pod.zone or facts.pinned_zone(Slot.of(pod.name))
+    if not pod.node_name or not _could_use(facts, claimant, pod.node_name, zone):
         return False
     # A cordoned node would not take the claimant either. The cached state of the node may be outdated, though, and
     # a pod that was scheduled after the claimant's creation shows that the node was open.
@@ -221,7 +234,8 @@ def give_way(facts: Facts) -> Plan | None:
 def _retreats(facts: Facts) -> Iterator[Plan]:
     for pod in facts.state.pods:
         slot = Slot.of(pod.name)
-        is_observer = pod.stateful_set == facts.observer_set
+        # An observer that was promoted by hand is a voter.
+        is_observer = pod.stateful_set == facts.observer_set and slot not in _voter_slots(facts)
         if pod.terminating or not (is_observer or _is_newcomer(facts, slot)):
             continue  # invariant 1
         for claimant in _claimants_ahead_of(facts, slot):

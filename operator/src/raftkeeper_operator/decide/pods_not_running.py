@@ -114,6 +114,7 @@ def _remedies(facts: Facts, slot: Slot) -> Iterator[str]:
     is_new = ensemble is not None and slot not in facts.occupied_slots
     # The rollout that applies this setting restarts the voters, so it needs all of them, and never has just two.
     can_restart = ensemble is not None and len(ensemble.voters) != 2 and is_new
+    can_restart = can_restart and facts.desired.strategy == "Auto"
     is_crowded = pod is not None and ANTI_AFFINITY_HINT in facts.obstacle(pod)
     if is_crowded and can_restart:
         yield "set placement.nodeAntiAffinity to Preferred"
@@ -194,6 +195,8 @@ def retry_unscheduled(facts: Facts) -> Plan | None:
         for pod in facts.state.pods
         if pod.unschedulable
         and not pod.terminating
+        # An autoscaler does not repeat its announcement for a new pod.
+        and not pod.is_node_promised
         # Timestamps have one-second resolution. Use >= to cover the case where another pod was scheduled in the
         # same second in which this pod was created.
         and (

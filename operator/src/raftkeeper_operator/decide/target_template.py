@@ -26,6 +26,8 @@ from raftkeeper_operator.decide.version_skew import (
 from raftkeeper_operator.observe.observed_state import Pod
 
 ROLLOUT_RESTART_IGNORED = "RolloutRestartIgnored"
+AUTOSCALER_WAIT_MS = 20_000
+"""The time that an autoscaler gets to announce a node. The cluster autoscaler looks for Pending pods every 10 s."""
 
 
 def target_revision(facts: Facts) -> str:
@@ -114,10 +116,21 @@ def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
         new = (pod for pod in facts.state.pods if pod not in facts.member_pods)
         if any(is_in_the_way(facts, pod, slot) for pod in new):
             continue  # `capacity.py` frees its place first
-        # The restart of a sole voter is an outage by design, and may have to wait for an autoscaler.
-        if is_overdue(facts, slot) or (_is_outage(facts) and len(slots) > 1):
+        if is_overdue(facts, slot) or _rollback_ends_outage(facts, slot):
             return slot
     return None
+
+
+def _rollback_ends_outage(facts: Facts, slot: Slot) -> bool:
+    """Return whether there is no leader, and a voter without room would probably run on the last good revision."""
+    good = facts.state.revisions.good
+    # If no pod runs on that revision, its nodes may be gone, and the new requirements may be the repair.
+    if not _is_outage(facts) or not any(p.running and p.revision == good for p in facts.voter_pods):
+        return False
+    pod = facts.pod_at(slot)
+    if pod is None:
+        return True
+    return not pod.is_node_promised and facts.state.now_ms - pod.created_ms >= AUTOSCALER_WAIT_MS
 
 
 def stalled_pod(facts: Facts) -> Pod | None:

@@ -34,23 +34,28 @@ async def creation_error(
 
 
 async def is_node_promised(kube: Kube, pod: Mapping[str, Any]) -> bool:
-    """Return whether an autoscaler has announced a node for the pod."""
+    """Return whether an autoscaler has announced a node for the pod, or the scheduler is preempting pods for it.
+
+    If the Events cannot be read, the result is True, because False can start a rollback.
+    """
+    if get_field(pod, "status", "nominatedNodeName"):
+        return True
     events = await _events_of(kube, pod, "Normal")
-    return any(event.get("reason") in SCALE_UP_REASONS for event in events)
+    return events is None or any(event.get("reason") in SCALE_UP_REASONS for event in events)
 
 
 async def latest_warning(
     kube: Kube, body: Mapping[str, Any], reasons: Sequence[str], since_ms: int = 0
 ) -> str:
     """Return the message of an object's latest Event with one of these reasons, or '' if there is none."""
-    events = await _events_of(kube, body, "Warning")
+    events = await _events_of(kube, body, "Warning") or []
     recent = [e for e in events if e.get("reason") in reasons and _last_seen_ms(e) >= since_ms]
     note = str(max(recent, key=_last_seen_ms, default={}).get("note") or "")
     return _PREAMBLE.sub("", note)[:MESSAGE_LENGTH_MAX]
 
 
-async def _events_of(kube: Kube, body: Mapping[str, Any], kind: str) -> list[Object]:
-    """Return an object's Events of one type. Kubernetes may drop Events, so a failure to list them is no error."""
+async def _events_of(kube: Kube, body: Mapping[str, Any], kind: str) -> list[Object] | None:
+    """Return an object's Events of one type, or None if they cannot be listed. No reconcile fails for that."""
     namespace = str(get_field(body, "metadata", "namespace"))
     try:
         return await kube.list_objects(
@@ -58,7 +63,7 @@ async def _events_of(kube: Kube, body: Mapping[str, Any], kind: str) -> list[Obj
         )
     except KubeError as error:
         log.warning("events.unreadable", namespace=namespace, name=name_of(body), error=str(error))
-        return []
+        return None
 
 
 def _last_seen_ms(event: Mapping[str, Any]) -> int:

@@ -85,6 +85,7 @@ class _Recovery:
         self._name = name
         self._options = options
         self._last_progress = ""
+        self._heartbeats: set[str] = set()
         self._lost: list[str] = []
         """The pods whose volumes were shown as lost."""
         self._consequence = ""
@@ -209,7 +210,7 @@ class _Recovery:
             if recovery is None or (status.observed_generation or 0) < metadata["generation"]:
                 self._show_progress("waiting for the operator to observe the cluster")
                 return None
-            freshness = check_freshness(self._context.api, self._name, status, self._context.now())
+            freshness = check_freshness(self._context.api, self._name, status, self._now(status))
             if freshness.why_outdated:
                 # Neither a leader nor a refusal in this status can be believed, and no request would be answered.
                 self._show_progress(f"waiting for the operator. {freshness.warning}")
@@ -238,6 +239,14 @@ class _Recovery:
                 f"still {self._last_progress or 'waiting for the operator'}"
             ) from None
         return offer
+
+    def _now(self, status: ClusterStatus) -> datetime:
+        """Return the time by which to judge the operator's heartbeat. A wrong local clock must not block a recovery."""
+        if status.observed_at:
+            self._heartbeats.add(status.observed_at)
+            if len(self._heartbeats) > 1:
+                return datetime.fromisoformat(status.observed_at)  # it has been seen to advance
+        return self._context.now()
 
     def _is_survivor_known(self, recovery: RecoveryStatus) -> bool:
         """Return whether the user has named a survivor, and its pod has nothing more to report."""

@@ -293,11 +293,10 @@ def _upgraded(facts: Facts) -> Verdict:
     target = target_revision(facts)
     old = [pod.name for pod in facts.state.pods if pod.revision != target]
     if target != facts.desired.revision:
-        return no(
-            C.UPGRADED,
-            R.ROLLED_BACK,
-            f"revision {facts.desired.revision} failed{rejection_reason(facts)}; rolled back to {target}",
-        )
+        why = f"revision {facts.desired.revision} failed{rejection_reason(facts)}; rolled back to {target}"
+        if old and facts.desired.strategy != "Auto":
+            why += f"; set upgrade.strategy to Auto to restore {', '.join(old)}"
+        return no(C.UPGRADED, R.ROLLED_BACK, why)
     if rejection := reject_incompatible_version(facts, target):
         return no(C.UPGRADED, R.VERSION_SKEW, rejection.message)
     if queued := wait_in_upgrade_queue(facts, target):
