@@ -299,6 +299,11 @@ sim: engine ## Run the deterministic simulator
 #: SEEDS=10000
 	cd node && $(abspath $(BIN))/python -m harness.sim --jobs 2 $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
 
+.PHONY: scarcity
+scarcity: engine ## Run the operator's model with too few nodes
+#: SEEDS=10000, at about a second each
+	cd operator && PYTHONPATH=. $(abspath $(BIN))/python -P -m tests.model.scarcity $(if $(SEED),$(SEED) 1,0 $(SEEDS))
+
 .PHONY: faults
 faults: engine ## Inject faults into real nodes, and check what clients saw
 #: NAME=ensemble (requires root) or soak, with MINUTES=;

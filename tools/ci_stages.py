@@ -133,6 +133,12 @@ LONG = (
         BASIC,
     ),
     Stage(
+        "scarcity",
+        "1,000 seeds of the operator's model with too few nodes",
+        (f"{WHEEL} scarcity SEEDS=1000",),
+        BASIC,
+    ),
+    Stage(
         "faults-full",
         "20 minutes of faults, power failures and small volumes",
         (

@@ -49,7 +49,7 @@ def wait_for_members_on(ensemble: Ensemble, wanted: dict[str, str]) -> None:
 
     def are_back() -> bool:
         ready = {name_of(pod) for pod in ensemble.pods() if is_ready(pod)}
-        assert (hosts(ensemble), ready) == (wanted, wanted.keys())
+        assert (hosts(ensemble), ready) == (wanted, set(wanted))
         return True
 
     ensemble.wait("the members to run on their own nodes", are_back)

@@ -4,7 +4,7 @@
 2.  Reverting the spec undoes an unfinished change.
 3.  The operator never waits for itself. If only a human can help, Stalled is set, and names a step that works.
 
-To run a range of seeds, use `PYTHONPATH=. python -P -m tests.model.scarcity FIRST COUNT`.
+`make scarcity SEEDS=1000` runs a range of seeds, and `make scarcity SEED=7` prints the last events of one that fails.
 """
 
 import itertools
