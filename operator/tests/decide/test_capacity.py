@@ -11,9 +11,11 @@ from tests.decide.states import (
     add_pod,
     add_volume,
     break_pod,
+    change_ensemble,
     change_pod,
     change_stateful_set,
     change_volume,
+    disown,
     drop_pod,
     grant,
     healthy_cluster,
@@ -28,8 +30,15 @@ from tests.decide.states import (
     without_budget,
 )
 
-from raftkeeper_operator.decide.capacity import REPORT_WAIT_MS, awaits_rollout, give_way
-from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.capacity import (
+    REPORT_WAIT_MS,
+    awaits_rollout,
+    give_way,
+    pods_needed,
+    why_held,
+)
+from raftkeeper_operator.decide.disruptions import reconcile_budget
+from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     Action,
     DeleteEmptyVolume,
@@ -166,6 +175,14 @@ def test_observer_that_was_there_first_keeps_its_node() -> None:
     assert retreat(add_pod(state, replace(observer, scheduled_ms=NOW))) == deletion
 
 
+def test_observer_that_has_just_been_added_keeps_its_claim() -> None:
+    state = want(displace(placed(), "x-2", "n2"), observers=1)
+    state = add_member(state, make_member(4, "x-observer-0", "learner", incarnation="new"))
+    observer = make_pod("x-observer-0", make_waiting("new"), node_name="n2", scheduled_ms=NOW)
+    state = add_volume(add_pod(state, observer), make_volume("x-observer-0", 0))
+    assert retreat(state) == DeletePod("x-observer-0", "uid-x-observer-0")
+
+
 def test_observer_that_votes_does_not_give_way() -> None:
     state = add_member(displace(placed(), "x-2", "n2"), make_member(4, "x-observer-0"))
     promoted = make_pod("x-observer-0", make_node(4), node_name="n2", scheduled_ms=NOW)
@@ -187,6 +204,75 @@ def test_scale_up_waits_for_new_requirements_only_if_a_pod_can_prove_them() -> N
     assert awaits_rollout(Facts(state), state.ensemble)
     elsewhere = tuple(replace(member, is_foreign=True) for member in state.ensemble.members)
     assert not awaits_rollout(Facts(state), replace(state.ensemble, members=elsewhere))
+
+
+def test_pod_on_a_claim_that_is_not_the_clusters_own_is_kept_while_there_is_no_leader() -> None:
+    assert retreat(leaderless(disown(stolen(node=None), "data-x-3"))) is None
+
+
+def test_scaling_away_never_removes_a_pod_that_may_be_a_voter() -> None:
+    state = change_volume(leaderless(stolen()), "data-x-3", terminating=True)
+    state = add_volume(change_stateful_set(state, "x", replicas=5), make_volume("x-4", 0))
+    assert retreat(state) == DeletePod("x-3", "uid-x-3")
+
+
+def test_voter_with_a_new_disk_is_not_scaled_away() -> None:
+    state = break_pod(displace(placed(), "x-1", "n1"), "x-2", problem="")
+    state = change_pod(state, "x-2", node=make_waiting("new"), node_name="n1")
+    assert retreat(state) == DeletePod("x-2", "uid-x-2")
+
+
+def test_last_pod_of_a_stateful_set_is_not_scaled_away_only_to_be_woken() -> None:
+    state = leaderless(displace(placed(), "x-2", "n2"))
+    state = replace(state, stateful_sets=(*state.stateful_sets, make_stateful_set("x-a", 1)))
+    state = add_pod(state, make_pod("x-a-0", make_waiting("new"), ready=False, node_name="n2"))
+    state = add_volume(state, make_volume("x-a-0", 9))
+    assert retreat(state) == DeletePod("x-a-0", "uid-x-a-0")
+
+
+def test_pod_keeps_a_node_that_would_not_help_the_voter() -> None:
+    beside_a_voter = change_volume(stolen(node_name="n1"), "data-x-2", node_names=None)
+    cordoned = change_pod(stolen(cordoned=True), "x-2", created_ms=NOW)
+    refused = change_stateful_set(drop_pod(replacement_on_n2(), "x-2"), "x", creation_error="quota")
+    for state in (beside_a_voter, cordoned, refused):
+        assert retreat(state) is None
+
+
+def test_replacement_is_not_added_on_the_node_of_another_voter() -> None:
+    facts = Facts(replacement_on_n2())
+    assert why_held(facts, Slot("x", 1)) == "x-2 needs its place"
+    assert not why_held(Facts(change_pod(facts.state, "x-1", node_name="n1")), Slot("x", 1))
+
+
+def test_replacements_do_not_give_way_to_each_other() -> None:
+    assert retreat(change_volume(replacement_on_n2(), "data-x-2", unbound=True)) is None
+
+
+def test_pod_with_a_promised_node_is_not_recreated() -> None:
+    state = change_pod(with_new_pod(placed(), **PENDING), "x-1", scheduled_ms=NOW)
+    assert decide(state).action == DeletePod("x-3", "uid-x-3")
+    assert decide(change_pod(state, "x-3", is_node_promised=True)).action is None
+
+
+# Scaling up
+
+
+@pytest.mark.parametrize(
+    ("voters", "epoch", "needed"), [(1, 0, 4), (1, 9, 1), (2, 0, 1), (3, 9, 2)]
+)
+def test_only_a_repair_begins_before_all_pods_run(voters: int, epoch: int, needed: int) -> None:
+    state = change_ensemble(want(placed(voters), replicas=5), recovery_epoch=epoch)
+    assert state.ensemble is not None
+    assert pods_needed(Facts(state), state.ensemble) == needed
+
+
+def test_pods_of_a_scale_up_that_cannot_begin_do_not_use_up_the_budget() -> None:
+    state = with_new_pod(healthy_cluster(), node=make_waiting("a"), node_name="n3")
+    assert reconcile_budget(Facts(state)) is None
+    state = want(add_pod(state, make_pod("x-4", make_waiting("b"), ready=False)), revision="v2")
+    assert reconcile_budget(Facts(state)) is not None
+    state = replace(state, revisions=Revisions("v1", "", ("v1",), frozenset({"v2"})))
+    assert reconcile_budget(Facts(state)) is None
 
 
 # Scaling down
@@ -244,6 +330,12 @@ def test_lost_volume_that_will_be_replaced_stalls_nothing() -> None:
     assert "volume-lost.md" in stall(want(state, replace_after_ms=None), 600_000)
 
 
+def test_cluster_is_not_stalled_while_a_learner_catches_up() -> None:
+    state = change_stateful_set(with_new_pod(placed(), **PENDING), "x", replicas=5)
+    state = add_pod(state, make_pod("x-4", make_node(4), ready=False))
+    assert not stall(add_member(state, make_member(4, "x-4", "learner", caught_up=False)), 600_000)
+
+
 def test_retained_volume_stalls_the_cluster() -> None:
     state = add_volume(placed(), make_volume("x-3", 4, retired_ms=LONG_AGO))
     assert stall(want(state, replicas=5, when_scaled="Retain"), 0).startswith("VolumeRetained")
@@ -279,6 +371,21 @@ def test_revision_is_not_blamed_for_an_outage_while_it_may_still_start() -> None
         later = replace(leaderless(state), now_ms=NOW + AUTOSCALER_WAIT_MS)
         assert failed_start(Facts(later)) is None
     assert failed_start(Facts(leaderless(on_new_revision(**PENDING)))) is None
+
+
+def test_revision_is_not_blamed_for_a_new_pod_or_for_the_place_that_it_took() -> None:
+    later = NOW + 600_000
+    state = with_new_pod(on_new_revision(ready=True), **PENDING, revision="v2")
+    assert failed_start(Facts(replace(state, now_ms=later))) is None
+    state = with_new_pod(on_new_revision(**PENDING), node=make_waiting("new"), node_name="n2")
+    state = replace(leaderless(state), now_ms=NOW + AUTOSCALER_WAIT_MS)
+    assert failed_start(Facts(state)) is None
+
+
+def test_leader_that_the_operator_cannot_reach_is_no_outage() -> None:
+    state = leaderless(on_new_revision(cannot_start=True))
+    state = change_pod(change_pod(state, "x-0", node=None), "x-1", node=None)
+    assert failed_start(Facts(state)) is None
 
 
 def test_rollback_says_how_to_restore_the_pods_if_the_operator_may_not() -> None:
