@@ -92,7 +92,7 @@ class CommandContext:
             self.sleep(POLL_S)
             latest = self.api.get(CLUSTERS, name)
             if views.read_status(latest) != shown:
-                return latest, Freshness()  # only a running operator writes the status
+                return latest, Freshness()  # the operator is running, whatever the local clock says
         return body, freshness
 
 

@@ -16,7 +16,6 @@ from raftkeeper_operator.api.recovery_request import REQUEST_NAME, RecoveryReque
 from raftkeeper_operator.api.status import ClusterStatus, CopyStatus, RecoveryStatus, RequestStatus
 from raftkeeper_operator.plugin import views
 from raftkeeper_operator.plugin.commands import CommandContext, TimedOut
-from raftkeeper_operator.plugin.freshness import check_freshness
 from raftkeeper_operator.plugin.resources_api import (
     CLUSTERS,
     Forbidden,
@@ -85,7 +84,6 @@ class _Recovery:
         self._name = name
         self._options = options
         self._last_progress = ""
-        self._heartbeats: set[str] = set()
         self._lost: list[str] = []
         """The pods whose volumes were shown as lost."""
         self._consequence = ""
@@ -204,13 +202,12 @@ class _Recovery:
         """Return the cluster's UID, its current status, and the status.recovery on which to decide."""
 
         def poll() -> _Offer | None:
-            body = self._get()
+            body, freshness = self._context.verify(self._get())
             status, metadata = views.read_status(body), body["metadata"]
             recovery = status.recovery
             if recovery is None or (status.observed_generation or 0) < metadata["generation"]:
                 self._show_progress("waiting for the operator to observe the cluster")
                 return None
-            freshness = check_freshness(self._context.api, self._name, status, self._now(status))
             if freshness.why_outdated:
                 # Neither a leader nor a refusal in this status can be believed, and no request would be answered.
                 self._show_progress(f"waiting for the operator. {freshness.warning}")
@@ -239,14 +236,6 @@ class _Recovery:
                 f"still {self._last_progress or 'waiting for the operator'}"
             ) from None
         return offer
-
-    def _now(self, status: ClusterStatus) -> datetime:
-        """Return the time by which to judge the operator's heartbeat. A wrong local clock must not block a recovery."""
-        if status.observed_at:
-            self._heartbeats.add(status.observed_at)
-            if len(self._heartbeats) > 1:
-                return datetime.fromisoformat(status.observed_at)  # it has been seen to advance
-        return self._context.now()
 
     def _is_survivor_known(self, recovery: RecoveryStatus) -> bool:
         """Return whether the user has named a survivor, and its pod has nothing more to report."""
