@@ -165,8 +165,20 @@ class ScarceRun(Run):
             or any(claim.disk.incarnation in voting for claim in self._claims_at(pod.name))
         ]
         for name in self._waiting_voters():
-            if self._can_place([name], [pod for pod in kept if pod.name != name]):
+            others = [pod for pod in kept if pod.name != name]
+            if name not in world.kube.pods:
+                # A StatefulSet cannot leave out an ordinal, so the pods below a voter always use the quota.
+                others += [pod for pod in self._pods_below_voters() if pod not in others]
+            if self._can_place([name], others):
                 raise InvariantViolation(f"a voter is down, although there is room for it: {name}")
+
+    def _pods_below_voters(self) -> list[ModelPod]:
+        voters = [Slot.of(member.pod) for member in self.world.ensemble.members if member.votes]
+        return [
+            pod
+            for pod in self.world.kube.pods.values()
+            if any(v.stateful_set == pod.stateful_set and v.ordinal > pod.ordinal for v in voters)
+        ]
 
     # Rule 3
 
