@@ -69,7 +69,9 @@ def test_scale_up_beyond_the_nodes_costs_the_members_nothing_and_can_be_reverted
 
         old = set(pod_uids(ensemble).values())
         ensemble.annotate(restart="1")
-        ensemble.wait("every pod to be replaced", lambda: not old & {*pod_uids(ensemble).values()}, 420)
+        ensemble.wait(
+            "every pod to be replaced", lambda: not old & {*pod_uids(ensemble).values()}, 420
+        )
         wait_for_members_on(ensemble, before)
 
         # Without an operator to withdraw it in time, the Pending pod takes the node.
