@@ -91,6 +91,8 @@ def test_client_that_never_reads_is_dropped_before_memory_use_grows(
         wait_until(lambda: bool(node.events("client.closed")))
         assert witness.get("/witness").error == 0
     assert "client.unsent_" in node.events("client.closed")[0]["reason"]
+    (line, *_) = wait_until(lambda: node.events("client.limit_reached"))
+    assert line["setting"] in node.events("client.closed")[0]["reason"]
     after = int(dict(read_monitor(node))["zk_resident_memory_bytes"])
     assert after - before < 100 * 1024 * 1024
 

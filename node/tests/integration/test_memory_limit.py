@@ -50,6 +50,9 @@ def test_memory_limit_rejects_writes_until_data_is_deleted(
             with pytest.raises(SystemZookeeperError):
                 fill(client)
             full_bytes = metric(leader, "resident_memory_bytes")
+            (line,) = wait_until(lambda: leader.events("client.limit_reached"))
+            assert (line["cause"], line["setting"]) == ("state_memory", "memory.limit_bytes")
+            assert not follower.events("client.limit_reached"), "only the client's member logs it"
             assert 0 < full_bytes < LIMIT_BYTES
             follower.kill()
             follower.launch()

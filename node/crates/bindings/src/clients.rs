@@ -20,6 +20,9 @@ use crate::engine::Engine;
 /// An event reported by the I/O threads, as passed to Python: (kind, command ID, peer address, detail).
 type NoticeRow = (&'static str, u64, String, String);
 
+/// The occurrences of one cause of rejections, as passed to Python: (cause, count, limit, client address).
+type RejectionRow = (&'static str, u64, u64, String);
+
 #[pyclass(frozen, module = "raftkeeper._engine")]
 pub struct TlsConfig(raftkeeper_client_io::TlsConfig);
 
@@ -129,6 +132,13 @@ impl ClientServer {
 
     fn take_notices(&self) -> Vec<NoticeRow> {
         self.server.take_notices().into_iter().map(to_row).collect()
+    }
+
+    fn take_rejections(&self, py: Python<'_>) -> Vec<RejectionRow> {
+        let mut all =
+            self.engine.borrow_mut(py).with_routes(|routed| routed.front.take_rejections());
+        all.extend(self.server.take_rejections());
+        all.into_iter().map(|r| (r.cause.name(), r.count, r.limit, r.address)).collect()
     }
 
     fn send_command_output(&self, command: u64, chunk: Vec<u8>) {

@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
+use raftkeeper_engine::front::Cause;
 use raftkeeper_engine::front::limits::LOGIN_BACKLOG_US;
 use socket2::SockRef;
 
@@ -135,15 +136,21 @@ fn admit(
     let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
     let loads = common.open.iter().map(|open| open.load(Relaxed)).enumerate();
     let thread = loads.min_by_key(|(_, open)| *open).map_or(0, |(thread, _)| thread);
-    let admitted = common.limits().admit(peer.ip(), thread, common.now_us());
+    let mut limits = common.limits();
+    let cause =
+        if limits.is_full(peer.ip()) { Cause::ConnectionsPerAddress } else { Cause::Connections };
+    let admitted = limits.admit(peer.ip(), thread, common.now_us());
+    drop(limits);
     let Admitted { ticket, must_reconnect, evicted } = match admitted {
         Ok(admitted) => admitted,
         Err(reason) => {
             common.metrics.rejected.fetch_add(1, Relaxed);
+            common.record_rejection(cause, peer.ip());
             return common.notify(Notice::Rejected { address: peer.ip().to_string(), reason });
         }
     };
     if let Some((thread, ticket)) = evicted {
+        common.record_rejection(cause, peer.ip());
         dispatch(thread, Mail::Evict { ticket });
     }
     let options = SockRef::from(&socket);

@@ -251,3 +251,9 @@ impl Connection {
 pub fn is_command(word: &[u8]) -> bool {
     word.iter().all(u8::is_ascii_lowercase)
 }
+
+/// Returns whether the first bytes on a socket are a four-letter command or the length of a `ConnectRequest`, which is
+/// a few dozen bytes. No TLS record starts with a zero or a letter.
+pub fn is_zookeeper_protocol(first: [u8; FIRST_BYTES]) -> bool {
+    is_command(&first) || matches!(first, [0, 0, ..])
+}

@@ -70,7 +70,7 @@ impl ConnectionLimits {
         now_us: i64,
     ) -> Result<Admitted, String> {
         let (open, from_address) = (self.slots.len(), self.all.total_of(address));
-        let victim = if self.per_address_max > 0 && from_address >= self.per_address_max {
+        let victim = if self.is_full(address) {
             Some(self.stale_of(address, now_us).ok_or_else(|| {
                 format!(
                     "too many connections from {address} ({from_address} open): reached \
@@ -104,6 +104,11 @@ impl ConnectionLimits {
         self.all.update(address, ticket, 0, 1);
         self.sessionless.update(address, ticket, 0, 1);
         Ok(Admitted { ticket, must_reconnect, evicted })
+    }
+
+    /// Returns whether `address` has reached the limit for one client address.
+    pub fn is_full(&self, address: IpAddr) -> bool {
+        self.per_address_max > 0 && self.all.total_of(address) >= self.per_address_max
     }
 
     /// Records that a connection has opened a session or presented a valid session password.

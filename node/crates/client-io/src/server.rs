@@ -1,7 +1,7 @@
 //! Starts and stops the I/O threads, and holds their shared state.
 
 use std::io;
-use std::net::TcpListener;
+use std::net::{IpAddr, TcpListener};
 use std::process::abort;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle, available_parallelism, panicking};
 use std::time::Instant;
 
 use mio::{Poll, Token, Waker};
+use raftkeeper_engine::front::{Cause, Rejection, Rejections};
 use rustls::ServerConnection;
 
 use crate::accept::Acceptor;
@@ -59,6 +60,8 @@ pub struct Common {
     limits: Mutex<ConnectionLimits>,
     tls: Mutex<Option<TlsConfig>>,
     notices: Notices,
+    /// The rejections that the I/O threads decide. The engine keeps its own.
+    rejections: Mutex<Rejections>,
     pub notice_wakeup: Wakeup,
     /// An `Instant` paired with the event loop's clock reading at that moment. I/O threads use it to compute the
     /// current time on the event loop's clock.
@@ -83,6 +86,7 @@ impl Common {
             limits: Mutex::new(limits),
             tls: Mutex::new(tls),
             notices: Notices::default(),
+            rejections: Mutex::default(),
             notice_wakeup,
             clock,
         }
@@ -101,6 +105,22 @@ impl Common {
     /// Starts a server-side TLS session with the current certificate. `hello` is the unread input of the socket.
     pub fn accept_tls(&self, hello: &[u8]) -> Option<ServerConnection> {
         self.tls.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.accept(hello).ok()
+    }
+
+    /// Records that the client at `address` was not served, with the current value of the limit that `cause` names.
+    pub fn record_rejection(&self, cause: Cause, address: IpAddr) {
+        let limit = match cause {
+            Cause::Connections => self.settings.connections_max as u64,
+            Cause::ConnectionsPerAddress => self.settings.connections_per_address_max as u64,
+            Cause::UnsentResponses => self.settings.unsent_bytes_max as u64,
+            Cause::UnreadResponses => self.settings.unsent_stall_us.unsigned_abs() / 1000,
+            _ => 0,
+        };
+        self.rejections().record(cause, limit, &address.to_string());
+    }
+
+    fn rejections(&self) -> MutexGuard<'_, Rejections> {
+        self.rejections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends a notice to the event loop.
@@ -182,6 +202,11 @@ impl Server {
     /// Returns the log events and four-letter command requests that the I/O threads have queued since the last call.
     pub fn take_notices(&self) -> Vec<Notice> {
         self.common.notices.take()
+    }
+
+    /// Returns the rejections that the I/O threads have recorded since the last call.
+    pub fn take_rejections(&self) -> Vec<Rejection> {
+        self.common.rejections().take()
     }
 
     /// Sends a chunk of a four-letter command's output to its client. An empty chunk marks the end of the output.

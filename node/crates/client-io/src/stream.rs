@@ -77,6 +77,11 @@ impl Output {
     }
 }
 
+/// Returns whether the first bytes on a socket start a TLS handshake. Every TLS version has the major number 3.
+pub const fn starts_tls_handshake(first: &[u8]) -> bool {
+    matches!(first, [HANDSHAKE_RECORD, 3, ..])
+}
+
 /// A connected, non-blocking socket, with its TLS state if it uses TLS.
 #[derive(Debug)]
 pub struct Stream {

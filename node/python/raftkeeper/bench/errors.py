@@ -5,12 +5,11 @@ from typing import Final
 from raftkeeper.client.errors import ClientError
 from raftkeeper.protocol import wire
 
-_THROTTLED: Final = -127
 _EXPLANATIONS: Final = {
     wire.NO_AUTH: "permission denied by the ACL (NOAUTH)",
     wire.NODE_EXISTS: "the znode already exists",
     wire.NOT_READ_ONLY: "the server is read-only",
-    _THROTTLED: "the server throttled the request (THROTTLEDOP); reduce the load",
+    wire.THROTTLED: "the server throttled the request (THROTTLEDOP); reduce the load",
 }
 
 

@@ -20,6 +20,14 @@ class ZnodeError(ClientError):
         self.path = path
 
 
+class ListError(ZnodeError):
+    """The server rejected a request for the children of a znode."""
+
+    def __init__(self, error: int, path: str) -> None:
+        super().__init__(error, path, f"{path}: {wire.describe_list_error(error)}")
+        self.is_too_large = error == wire.BAD_ARGUMENTS
+
+
 class ConnectionLost(ClientError):
     """The connection closed while requests were in flight. They may or may not have been applied."""
 

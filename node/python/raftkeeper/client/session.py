@@ -311,7 +311,10 @@ class Session(asyncio.Protocol):
         if self._pings is not None:
             self._pings.cancel()
         if self._handshake is not None:
-            reason = "it may have no quorum, or require TLS or a client certificate"
+            reason = (
+                "it may have no quorum, require TLS or a client certificate, or be at a connection "
+                "limit; see `raftkeeper events`"
+            )
             _fail(self._handshake, ConnectionLost(f"the server closed the connection; {reason}"))
         while self._batches:
             _fail(self._batches.popleft()[-1], ConnectionLost())

@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from raftkeeper.client.errors import ClientError, ConnectionLost, ZnodeError
+from raftkeeper.client.errors import ClientError, ConnectionLost, ListError, ZnodeError
 from raftkeeper.client.session import Reply, Server, Session, connected
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import describe_missing_parent
@@ -159,6 +159,8 @@ class Znodes:
                 if error == wire.OK:
                     found.append((path, wire.parse_stat(body)))
                     walk.enter(path, wire.parse_names(body), is_new=False)
+                elif error == wire.BAD_ARGUMENTS:
+                    raise ListError(error, path)
                 elif error != wire.NO_NODE or path == root:
                     raise _rejection(error)
         return found

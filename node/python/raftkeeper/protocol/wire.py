@@ -28,6 +28,7 @@ PERSISTENT_RECURSIVE = 1
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
 SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, BAD_ARGUMENTS, NOT_READ_ONLY = -1, -4, -7, -8, -119
 RUNTIME_INCONSISTENCY, UNIMPLEMENTED, AUTH_FAILED, AUTHENTICATION_REQUIRED = -2, -6, -115, -124
+THROTTLED = -127
 ERRORS: Final = {
     SYSTEM_ERROR: "the server rejected the write: check its log for a memory alarm or a full disk",
     CONNECTION_LOSS: "the connection was lost",
@@ -45,6 +46,7 @@ ERRORS: Final = {
     -114: "the ACL is empty or larger than 64 KiB",
     AUTHENTICATION_REQUIRED: "the server requires authentication with one of its auth.required_schemes",
     -125: "a quota is exceeded",
+    THROTTLED: "the server has no memory for more watches; raise its client.memory_bytes_max",
 }
 
 OPEN_ACL: Final = struct.pack(">iii5si6s", 1, 31, 5, b"world", 6, b"anyone")
@@ -392,6 +394,16 @@ def format_hex(number: int) -> str:
 def describe_error(error: int) -> str:
     """Return a description of an error code for the user."""
     return ERRORS.get(error, f"error {error}")
+
+
+def describe_list_error(error: int) -> str:
+    """Return a description of the error in a getChildren response.
+
+    Such a request has no argument that could be invalid, so BADARGUMENTS means that the list is too large.
+    """
+    if error == BAD_ARGUMENTS:
+        return "the znode has too many children to list; the list exceeds the server's client.unsent_bytes_max"
+    return describe_error(error)
 
 
 def parse_multi_data(body: bytes) -> list[bytes | int]:

@@ -472,6 +472,7 @@ class Node:
         while not await stop.wait(wait_s):
             counter_warning.check()
             parts.clients.reload_certificate()
+            parts.clients.log_rejections()
             if self._clock.now_us() >= collect_at_us and not parts.driver.propose_collection():
                 collect_at_us = self._clock.now_us() + collect_us
 

@@ -19,6 +19,7 @@ from raftkeeper.server.clock import Clock
 from raftkeeper.server.connection_limit import ConnectionLimit
 from raftkeeper.server.listening import bind, close_all
 from raftkeeper.server.logs import get_logger
+from raftkeeper.server.rejection_log import RejectionLog
 from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.startup_responder import StartupResponder
@@ -75,6 +76,7 @@ class Clients:
         self._notices = CLOSED
         self._woken = asyncio.Event()
         self._in_progress: dict[int, _Command] = {}
+        self._rejection_log = RejectionLog()
         try:
             if settings.plaintext:
                 self._plain = bind(settings.listen, settings.port, "client")
@@ -172,6 +174,11 @@ class Clients:
         if newest is not self._tls_config:
             self._tls_config = newest
             self._server.set_tls(newest)
+
+    def log_rejections(self) -> None:
+        """Log the limits that clients have run into. Call it about once a second."""
+        if self._server is not None:
+            self._rejection_log.add(self._server.take_rejections(), self._clock.now_us())
 
     def stop_accepting(self) -> None:
         """Stop accepting connections. Existing ones stay open."""

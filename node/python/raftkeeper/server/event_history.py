@@ -49,6 +49,11 @@ MESSAGES: dict[str, dict[str, str]] = {
         "peer.disconnected": "lost the connection to member {member}: {reason}",
         "lease.expired": "stopped accepting clients: {reason}",
         "lease.renewed": "the leader renewed the lease, so clients are accepted again",
+        "client.login_backlog": "{reason}",
+        "client.wrong_port": "{reason} (count {count}, first from {address})",
+    },
+    "limit": {
+        "client.limit_reached": "{reason} (count {count}, first from {address})",
     },
     "health": {
         "loop.stalled": "the process was stalled for {late_ms} ms",

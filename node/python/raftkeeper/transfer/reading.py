@@ -1,7 +1,7 @@
 """Bulk reads of znodes, from the source or the target."""
 
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Final
@@ -89,10 +89,9 @@ class TreeReader:
     async def names(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, list[str]]:
         """Return the children of each znode that still exists."""
         found = await self._read([wire.read_request(wire.GET_CHILDREN, path) for path in paths])
+        lists = _readable(paths, found, unreadable, wire.describe_list_error)
         with _parsing("a list of children"):
-            return {
-                path: wire.parse_names(body) for path, body in _readable(paths, found, unreadable)
-            }
+            return {path: wire.parse_names(body) for path, body in lists}
 
     def _parse_head(self, body: bytes) -> ZnodeMetadata:
         start = COUNTER_BYTES if self.dialect.reveals_types else 0
@@ -138,7 +137,10 @@ def _check_served(found: Sequence[bytes | int]) -> None:
 
 
 def _readable(
-    paths: Sequence[str], found: Sequence[bytes | int], unreadable: PathReport
+    paths: Sequence[str],
+    found: Sequence[bytes | int],
+    unreadable: PathReport,
+    describe: Callable[[int], str] = wire.describe_error,
 ) -> Iterator[tuple[str, bytes]]:
     """Yield the successful reads and report the znodes that could not be read.
 
@@ -149,9 +151,7 @@ def _readable(
         if not isinstance(body, int):
             yield path, body
         elif body != wire.NO_NODE:
-            unreadable.add(
-                path, PERMISSION_DENIED if body == wire.NO_AUTH else wire.describe_error(body)
-            )
+            unreadable.add(path, PERMISSION_DENIED if body == wire.NO_AUTH else describe(body))
 
 
 def select_for_copy(

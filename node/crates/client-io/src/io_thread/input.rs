@@ -3,16 +3,20 @@
 use std::mem;
 use std::sync::atomic::Ordering::Relaxed;
 
+use raftkeeper_engine::front::Cause;
+
 use super::IoThread;
-use crate::connection::{Connection, FIRST_BYTES, Stage, is_command};
+use crate::connection::{Connection, FIRST_BYTES, Stage, is_command, is_zookeeper_protocol};
 use crate::handshake_slots::Grant;
 use crate::limits::{EVENTS_MAX, READ_BYTES_MAX};
 use crate::notices::{CommandId, Notice};
 use crate::routed::{Identity, Reason, Request};
-use crate::stream::Input;
+use crate::stream::{Input, starts_tls_handshake};
 use crate::tls::subject_of_client;
 
 const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
+const TLS_ON_PLAINTEXT_PORT: &str = "the client uses TLS, but this is the plaintext port";
+const PLAINTEXT_ON_TLS_PORT: &str = "the client does not use TLS, but this is the TLS port";
 
 impl IoThread {
     /// Reads once from each readable socket, until the input buffer is full.
@@ -92,6 +96,14 @@ impl IoThread {
     /// Queues a socket for its TLS handshake once its first TLS record has arrived.
     fn check_client_hello(&mut self, socket: u32) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
+        // Check this before the EOF, because `echo ruok | nc` closes its end at once.
+        if connection.stage == (Stage::Hello { is_queued: false })
+            && let Some(first) = connection.stream.peek(&mut self.encrypted).first_chunk()
+            && is_zookeeper_protocol(*first)
+        {
+            self.common.record_rejection(Cause::PlaintextOnTlsPort, connection.peer.ip());
+            return self.remove(socket, PLAINTEXT_ON_TLS_PORT.into());
+        }
         if connection.has_eof {
             return self.end_input(socket);
         }
@@ -158,6 +170,10 @@ impl IoThread {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
         self.handshakes.release(connection.ticket);
         let word: [u8; FIRST_BYTES] = data.first_chunk().copied().unwrap_or_default();
+        if starts_tls_handshake(&word) && connection.stream.tls().is_none() {
+            self.common.record_rejection(Cause::TlsOnPlaintextPort, connection.peer.ip());
+            return self.remove(socket, TLS_ON_PLAINTEXT_PORT.into());
+        }
         if !is_command(&word) {
             let (peer, identity) = (connection.peer, connection.identity.take());
             connection.stage = Stage::Connecting;

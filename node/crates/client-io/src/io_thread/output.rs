@@ -5,8 +5,8 @@ use std::mem;
 use std::sync::atomic::Ordering::Relaxed;
 
 use mio::{Interest, Token};
-use raftkeeper_engine::front::Action;
 use raftkeeper_engine::front::limits::{POOLED_BUFFER_BYTES_MAX, POOLED_BUFFERS_MAX};
+use raftkeeper_engine::front::{Action, Cause};
 
 use super::{FIRST_SOCKET, IoThread};
 use crate::accept::Accepted;
@@ -91,6 +91,7 @@ impl IoThread {
         let unsent = connection.output.unsent() + bytes.len();
         let is_slow = connection.is_slow || connection.is_closing;
         if is_slow && unsent > self.common.settings.unsent_bytes_max {
+            self.common.record_rejection(Cause::UnsentResponses, connection.peer.ip());
             return self.remove(socket, "unsent responses exceed client.unsent_bytes_max".into());
         }
         if let Stage::Command { is_chunk_requested, .. } = &mut connection.stage {
@@ -269,6 +270,9 @@ impl IoThread {
                     }
                     return;
                 }
+                if !reason.is_empty() {
+                    common.record_rejection(Cause::Connections, peer.ip());
+                }
             }
             Stage::Hello { .. } | Stage::Handshake => {
                 common.metrics.handshakes_failed.fetch_add(1, Relaxed);
@@ -322,6 +326,8 @@ impl IoThread {
             if let Some(reason) = connection.overdue(self.now_us, stall_us) {
                 if reason.is_empty() {
                     self.common.metrics.idle_timeouts.fetch_add(1, Relaxed);
+                } else if connection.is_closing || connection.is_slow {
+                    self.common.record_rejection(Cause::UnreadResponses, connection.peer.ip());
                 }
                 self.remove(socket, reason.into());
                 continue;

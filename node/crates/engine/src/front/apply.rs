@@ -19,8 +19,9 @@ use super::connection::output::EVENT_HEADER_BYTES;
 use super::error::FatalError;
 use super::limits::{
     APPLY_STEPS_MAX, EVENTS_PER_WATCHER_MIN, HISTORY_SHARE, OVERDUE_STEPS_MAX, STEPS_MAX,
+    WRITE_EVENTS_MAX,
 };
-use super::{Action, Front};
+use super::{Action, Cause, Front};
 use crate::auth::AuthId;
 use crate::entry::{Batch, BatchId, Entry, Request};
 use crate::jute::Malformed;
@@ -229,9 +230,18 @@ impl Front {
             self.serve_before_write(request.conn, now_us);
         }
         let (before, turn) = (self.machine.steps(), self.machine.turn(*left as u64));
+        let memory_rejections = self.machine.memory_rejections();
         if !progress.is_publishing && self.machine.apply(request, auth, &mut effects, turn) {
             progress.is_publishing = true;
             self.record_session_changes(request, member, auth, &effects);
+        }
+        // Every member rejects the write, but only the client's member logs it. A rejected session has its own cause.
+        if self.machine.memory_rejections() != memory_rejections
+            && ours
+            && request.op != ops::CREATE_SESSION
+        {
+            let limit = self.machine.state_limit_bytes().unwrap_or(0);
+            self.record_rejection(request.conn, Cause::StateMemory, limit);
         }
         let is_finished = progress.is_publishing && self.publish(request, auth, &mut effects, turn);
         // Reads and writes are metered by the same step counter. Exclude the steps of this write, so that they do
@@ -342,6 +352,7 @@ impl Front {
             let Some(connection) = self.connections.get_mut(id) else { continue };
             if connection.write_events.add(zxid, 0) >= EVENTS_PER_WATCHER_MIN {
                 self.metrics.connections_shed += 1;
+                self.record_rejection(id, Cause::WatchEvents, WRITE_EVENTS_MAX as u64);
                 self.close(id, Action::Abort, "a single write triggered too many watch events");
                 self.watches.disconnect(id);
             }
@@ -384,11 +395,16 @@ impl Front {
         };
         if let Some(namespace) = &effects.over_quota {
             self.metrics.count_quota_exceeded(namespace);
+            self.record_rejection(id, Cause::Quota, 0);
+        }
+        if effects.too_large {
+            self.record_rejection(id, Cause::WriteSize, 0);
         }
         match request.op {
             // The session could not be created. A client would interpret an error response as "session expired", so
             // close the connection without responding. The client then retries.
             ops::CREATE_SESSION if effects.session_opened.is_none() => {
+                self.record_rejection(id, Cause::Sessions, self.machine.sessions_max());
                 self.close(
                     id,
                     Action::Close,
@@ -494,6 +510,7 @@ impl Front {
             }
         } else {
             self.metrics.reads_aborted += 1;
+            self.record_rejection(id, Cause::LongRead, self.config.memory_bytes_max as u64);
             self.close(
                 id,
                 Action::Abort,

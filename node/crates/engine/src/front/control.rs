@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 
 use super::auth::superuser::SuperuserToken;
 use super::connection::{Connection, State};
-use super::limits::{LEASE_CHECKS_MAX, LOGIN_BACKLOG_US, SASL_WAIT_US_MAX};
+use super::limits::{LEASE_CHECKS_MAX, LOGIN_BACKLOG_US, POSTPONED_US_MAX, SASL_WAIT_US_MAX};
 use super::proposal::forwarding::BatchBytes;
 use super::proposal::queue::{BatchError, Proposal};
 use super::session::lease::{LeaseCheck, LeaseTiming};
-use super::{Action, Front};
+use super::{Action, Cause, Front};
 use crate::entry::{BatchBuilder, BatchId, Rules, begin_entry};
 use crate::jute::{Malformed, Writer};
 use crate::machine::{CONFIG_PATH, Capacity, EventKind};
@@ -70,6 +70,7 @@ impl Front {
     pub fn note_login_backlog(&mut self, now_us: i64) {
         self.observe(now_us);
         self.metrics.login_backlogs += 1;
+        self.rejections.record(Cause::LoginBacklog, POSTPONED_US_MAX as u64 / 1000, "");
         self.sessions.note_login_backlog(now_us, self.proposals.is_leading());
     }
 

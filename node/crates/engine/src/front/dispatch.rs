@@ -19,7 +19,7 @@ use super::read::Header;
 use super::read::clickhouse::{can_be_large, is_extension};
 use super::session::abandoned::Resumption;
 use super::session::is_local;
-use super::{Action, Front};
+use super::{Action, Cause, Front};
 use crate::error::ErrorCode;
 use crate::jute::{Reader, Writer};
 use crate::machine::{CONFIG_PATH, zookeeper_password};
@@ -77,6 +77,7 @@ impl Front {
             })
         {
             self.metrics.handshakes_rejected += 1;
+            self.record_rejection(id, Cause::Sessions, self.machine.sessions_max());
             let reason = "the ensemble is near its session limit, and this client address has too many sessions";
             return self.close(id, Action::Close, reason);
         }
@@ -198,7 +199,7 @@ impl Front {
         request.timeout_ms.clamp(min_session_timeout_ms, max_session_timeout_ms)
     }
 
-    fn rejection_reason(&self, id: u64, request: &ConnectRequest<'_>) -> Option<String> {
+    fn rejection_reason(&mut self, id: u64, request: &ConnectRequest<'_>) -> Option<String> {
         if !self.machine.bootstrapped() {
             return Some("the cluster is not bootstrapped".into());
         }
@@ -220,6 +221,7 @@ impl Front {
         // trigger this.
         let quarters = if request.session == 0 { 3 } else { 4 };
         if self.proposals.bytes() >= self.config.memory_bytes_max / 4 * quarters {
+            self.record_rejection(id, Cause::ClientMemory, self.config.memory_bytes_max as u64);
             return Some("too many requests are waiting to be committed".into());
         }
         if let Some(reason) = self.proposals.rejection() {
@@ -283,6 +285,7 @@ impl Front {
         }
         if frame.length > self.config.frame_bytes_max && !(may_be_large && can_be_large(op)) {
             self.metrics.large_requests_rejected += 1;
+            self.record_large_request(id, self.config.frame_bytes_max);
             if !may_be_large {
                 // A superuser's frame was read in case it is an import. ZooKeeper disconnects superusers too.
                 let (length, max) = (frame.length, self.config.frame_bytes_max);

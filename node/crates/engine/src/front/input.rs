@@ -11,7 +11,7 @@ use super::connection::handshake::uncounted_bytes;
 use super::connection::{Pause, State};
 use super::limits::{STOPPED_CHECKED_MAX, THROTTLED_BYTES_MAX};
 use super::session::abandoned::Resumption;
-use super::{Action, Front};
+use super::{Action, Cause, Front};
 use crate::ops;
 
 impl Front {
@@ -149,6 +149,7 @@ impl Front {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if connection.input.len() + data.len() > connection.receiving_bytes + THROTTLED_BYTES_MAX {
             self.metrics.connections_shed += 1;
+            self.record_rejection(id, Cause::Throttle, THROTTLED_BYTES_MAX as u64);
             let reason = format!(
                 "the client is throttled, and its waiting requests exceed {THROTTLED_BYTES_MAX} bytes"
             );
@@ -203,6 +204,10 @@ impl Front {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break (None, 0),
                 Err(BadLength(length)) => {
+                    // Without a session or with a negative length, this is another protocol, not a large request.
+                    if connection.state != State::Handshake && length > 0 {
+                        self.record_large_request(id, max);
+                    }
                     self.metrics.large_requests_rejected += 1;
                     let reason =
                         format!("invalid frame length {length}: must be between 0 and {max} bytes");
@@ -251,6 +256,13 @@ impl Front {
             _ => {}
         }
         self.enforce_budget();
+    }
+
+    /// Records that a request exceeded `bytes_max`, which is the general limit or that of ClickHouse and imports.
+    pub(super) fn record_large_request(&mut self, id: u64, bytes_max: usize) {
+        let is_general = bytes_max == self.config.frame_bytes_max;
+        let cause = if is_general { Cause::RequestSize } else { Cause::LargeRequestSize };
+        self.record_rejection(id, cause, bytes_max as u64);
     }
 
     #[cold]

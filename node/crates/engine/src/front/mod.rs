@@ -55,6 +55,7 @@ mod opcode;
 mod proposal;
 mod read;
 mod record;
+mod rejections;
 mod respond;
 mod session;
 mod status;
@@ -76,6 +77,7 @@ pub use inspect::{
 };
 pub use metrics::{ConnectionMetrics, LATENCY_BOUNDS_US};
 pub use proposal::queue::{BatchError, Proposal};
+pub use rejections::{Cause, Rejection, Rejections};
 pub use session::lease::LeaseTiming;
 pub use status::{ConnectionView, Cursor, Value};
 pub use throttle::{ThrottleInfo, ThrottleTarget, TooManyThrottles};
@@ -128,6 +130,7 @@ pub struct Front {
     applying: ApplyState,
     turn: CurrentTurn,
     metrics: Metrics,
+    rejections: Rejections,
     activity: Activity,
     throttles: Throttles,
 }
@@ -156,6 +159,7 @@ impl Front {
             applying: ApplyState::default(),
             turn: CurrentTurn::default(),
             metrics: Metrics::default(),
+            rejections: Rejections::default(),
             activity: Activity::new(hash),
             throttles: Throttles::default(),
             config,
@@ -184,10 +188,10 @@ impl Front {
     }
 
     fn read_executor(&mut self, id: u64) -> Option<ReadExecutor<'_>> {
-        let Self { config, machine, connections, watches, auth, metrics, .. } = self;
+        let Self { config, machine, connections, watches, auth, metrics, rejections, .. } = self;
         let connection = connections.get_mut(id)?;
         let auth = auth.ids(connection.auth);
-        Some(ReadExecutor { config, machine, watches, metrics, connection, auth })
+        Some(ReadExecutor { config, machine, watches, metrics, rejections, connection, auth })
     }
 }
 

@@ -13,7 +13,7 @@ use super::read::Header;
 use super::read::streaming::Delivery;
 use super::read::suspended::{Suspended, SuspendedRead};
 use super::read::task::{Task, is_set_watches};
-use super::{Action, Front};
+use super::{Action, Cause, Front};
 use crate::error::ErrorCode;
 use crate::machine::Turn;
 use crate::ops;
@@ -27,7 +27,7 @@ impl Front {
         let out = connection.suspended.take_sendable(&mut connection.out);
         connection.traffic.sent_bytes += out.len() as u64;
         if out.len() > self.config.unsent_bytes_max {
-            self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
+            self.close_for_unsent_limit(id);
             return Vec::new();
         }
         if !out.is_empty() {
@@ -286,7 +286,7 @@ impl Front {
     ) {
         self.record_if_slow(id, header.op, body, now_us - header.start_us);
         if self.connections.get(id).is_some_and(|c| c.out.len() > self.config.unsent_bytes_max) {
-            self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
+            self.close_for_unsent_limit(id);
         } else if error == ErrorCode::THROTTLED_OP && is_set_watches(header.op) {
             // There was not enough memory to restore the client's watches. Clients ignore an error response to
             // setWatches and would wait forever for events, so close the connection instead.
@@ -297,6 +297,11 @@ impl Front {
             );
         }
         self.record_response(id, header.xid, header.op, now_us - header.start_us, now_us);
+    }
+
+    fn close_for_unsent_limit(&mut self, id: u64) {
+        self.record_rejection(id, Cause::UnsentResponses, self.config.unsent_bytes_max as u64);
+        self.close(id, Action::Abort, UNSENT_LIMIT_EXCEEDED);
     }
 
     /// Records a response in the metrics and counts it against the memory budget. If the budget is then exceeded, this
@@ -366,23 +371,24 @@ impl Front {
     /// exceeded.
     pub(super) fn enforce_budget(&mut self) {
         while let Some(id) = self.watches.next_evicted() {
-            self.evict(id, EVICTED_FOR_WATCHES);
+            self.evict(id, Cause::Watches, EVICTED_FOR_WATCHES);
         }
         self.measure_changed();
         while self.admission().used_bytes() > self.config.memory_bytes_max
             && let Some(id) = self.budget.largest_consumer()
         {
-            self.evict(id, EVICTED);
+            self.evict(id, Cause::ClientMemory, EVICTED);
             self.measure_changed();
         }
     }
 
-    fn evict(&mut self, id: u64, reason: &'static str) {
+    fn evict(&mut self, id: u64, cause: Cause, reason: &'static str) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         if !connection.charge.release() {
             return;
         }
         self.metrics.connections_shed += 1;
+        self.record_rejection(id, cause, self.config.memory_bytes_max as u64);
         self.connections.abort_if_closed(id, reason);
         self.close(id, Action::Abort, reason);
     }

@@ -52,7 +52,7 @@ def events(
         TimelineKind | None,
         typer.Option(
             metavar="NAME",
-            help="Show only events of this kind: election, membership, disk, restart, network, "
+            help="Show only events of this kind: election, membership, disk, restart, network, limit, "
             "health, snapshot, admin or session.",
         ),
     ] = None,

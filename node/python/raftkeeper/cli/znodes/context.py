@@ -12,7 +12,7 @@ from typing import Any
 from raftkeeper.cli.output import print_json, print_text, terminal_safe
 from raftkeeper.cli.znodes import formats, zkcli_formats
 from raftkeeper.cli.znodes.paths import resolve_path
-from raftkeeper.client.errors import ClientError, ZnodeError
+from raftkeeper.client.errors import ClientError, ListError, ZnodeError
 from raftkeeper.client.session import Server
 from raftkeeper.client.znodes.client import Client, Event
 from raftkeeper.client.znodes.session import State
@@ -151,6 +151,9 @@ class Context:
         message = str(error)
         if isinstance(error, ZnodeError):
             message = (zkcli_formats if self.in_shell else formats).describe_error(error)
+        # ZooKeeper has no such limit, so its wording would only hide the cause.
+        if isinstance(error, ListError) and error.is_too_large:
+            message = str(error)
         self.notify(message if self.in_shell else f"raftkeeper: {message}")
 
     @property

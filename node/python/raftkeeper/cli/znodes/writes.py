@@ -14,7 +14,7 @@ from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, ask, forma
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.formats import parse_acl
 from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption, ZnodeCommands
-from raftkeeper.client.errors import ClientError, ZnodeError
+from raftkeeper.client.errors import ClientError, ListError, ZnodeError
 from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import ANY_VERSION, OPEN_ACL, CreateMode
 from raftkeeper.protocol import wire
@@ -249,15 +249,15 @@ def _delete_subtree(
 
     try:
         plan = make_plan()
-    except ZnodeError as error:
-        # This is the response to a list of children that exceeds `client.unsent_bytes_max`.
-        if error.error != wire.BAD_ARGUMENTS:
+    except ListError as error:
+        if not error.is_too_large:
             raise
         if not yes or dry_run or digest:
             children = client.stat(error.path).children
             raise ClientError(
-                f"nothing was deleted, because {error.path} has too many children to list ({children:,}); "
-                f"to delete {path} without a plan, pass --yes, and neither --dry-run nor --plan"
+                f"nothing was deleted, because {error.path} has too many children to list ({children:,}) within "
+                f"the server's client.unsent_bytes_max; to delete {path} without a plan, pass --yes, "
+                "and neither --dry-run nor --plan"
             ) from error
         _delete_without_plan(context, path, version, batch)
         return

@@ -6,7 +6,7 @@ from contextlib import suppress
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from raftkeeper.client.errors import ConnectionLost, ZnodeError
+from raftkeeper.client.errors import ConnectionLost, ListError, ZnodeError
 from raftkeeper.client.session import Reply, Server
 from raftkeeper.client.znodes.session import BlockingSession, State
 from raftkeeper.client.znodes.watch_registry import EventType, WatchType
@@ -101,7 +101,10 @@ class Client:
 
     def children(self, path: str, *, watch: bool = False) -> tuple[list[str], wire.Stat]:
         """Return the sorted names of a znode's children, and the znode's Stat."""
-        body = self._read(wire.GET_CHILDREN2, path, bytes([watch]))
+        try:
+            body = self._read(wire.GET_CHILDREN2, path, bytes([watch]))
+        except ZnodeError as error:
+            raise ListError(error.error, path) from None
         return sorted(wire.parse_names(body)), wire.parse_stat(body)
 
     def count_descendants(self, path: str) -> int:

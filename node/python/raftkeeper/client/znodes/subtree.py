@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
-from raftkeeper.client.errors import ZnodeError
+from raftkeeper.client.errors import ListError, ZnodeError
 from raftkeeper.client.session import Reply
 from raftkeeper.client.znodes.client import ANY_VERSION, Client
 from raftkeeper.protocol import wire
@@ -98,7 +98,7 @@ def walk(
                 )
                 expanded += with_children(Visited(path, item.depth, item.is_last, names, stat))
             elif response.error != wire.NO_NODE:
-                on_error(ZnodeError(response.error, path))
+                on_error(ListError(response.error, path))
         stack += reversed(expanded)
 
 

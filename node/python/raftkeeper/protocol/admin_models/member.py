@@ -16,7 +16,7 @@ SERIES_MS = 600_000
 LogLevelName = Literal["debug", "info", "warning", "error"]
 
 EventKind = Literal[
-    "election", "membership", "disk", "restart", "network", "health", "snapshot", "admin"
+    "election", "membership", "disk", "restart", "network", "limit", "health", "snapshot", "admin"
 ]
 
 

@@ -13,6 +13,7 @@ use super::auth::sets::put_who_am_i;
 use super::config::Config;
 use super::connection::Connection;
 use super::metrics::Metrics;
+use super::rejections::{Cause, Rejections};
 use super::watch::{CHILD, DATA, PERSISTENT, RECURSIVE, Watches};
 use crate::auth::AuthId;
 use crate::error::ErrorCode;
@@ -52,6 +53,7 @@ pub struct ReadExecutor<'a> {
     pub machine: &'a Machine,
     pub watches: &'a mut Watches,
     pub metrics: &'a mut Metrics,
+    pub rejections: &'a mut Rejections,
     pub connection: &'a mut Connection,
     pub auth: &'a [AuthId],
 }
@@ -100,6 +102,8 @@ impl ReadExecutor<'_> {
             return outcome;
         }
         self.metrics.throttled += 1;
+        let limit = self.config.memory_bytes_max as u64;
+        self.rejections.record(Cause::Watches, limit, &self.connection.address);
         Err(ErrorCode::THROTTLED_OP)
     }
 }

@@ -12,6 +12,7 @@ use super::suspended::SuspendedRead;
 use crate::error::ErrorCode;
 use crate::front::connection::framing::LENGTH_BYTES;
 use crate::front::limits::{BUFFERED_SHARE, OUTPUT_BYTES_MAX};
+use crate::front::rejections::Cause;
 use crate::jute::patch_i32;
 
 /// How the response of a long-running read is delivered to the client.
@@ -93,9 +94,11 @@ impl ReadExecutor<'_> {
         Ok(())
     }
 
-    /// Records in the metrics that a response was too large, and returns the error to send instead.
-    const fn abort_read(&mut self) -> ErrorCode {
+    /// Records that a response was too large, and returns the error to send instead.
+    fn abort_read(&mut self) -> ErrorCode {
         self.metrics.reads_aborted += 1;
+        let limit = self.config.unsent_bytes_max as u64;
+        self.rejections.record(Cause::ResponseSize, limit, &self.connection.address);
         ErrorCode::BAD_ARGUMENTS
     }
 }

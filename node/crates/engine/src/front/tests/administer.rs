@@ -137,6 +137,7 @@ fn throttled_client_with_too_many_waiting_requests_is_disconnected_but_keeps_its
     assert_eq!(node.actions(), []);
     node.feed(client.conn, &frames);
     assert_eq!(node.actions(), [(client.conn, Action::Close)]);
+    assert_eq!(node.causes(), [Cause::Throttle]);
     node.front.disconnect(client.conn);
     run(&mut node, 50);
     let conn = node.front.connect("127.0.0.1", node.now_us);

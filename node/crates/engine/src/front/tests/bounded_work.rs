@@ -220,6 +220,7 @@ fn exceeding_the_watch_event_limit_aborts_only_watchers_with_many_events() {
         let received =
             |client: Client| written.get(&client.conn).map_or(0, |out| replies(out).len());
         assert_eq!((received(client), received(single)), (1, 1));
+        assert_eq!(node.causes().contains(&Cause::WatchEvents), is_closed);
         assert!(if is_closed {
             received(recursive) <= EVENTS_PER_WATCHER_MIN
         } else {

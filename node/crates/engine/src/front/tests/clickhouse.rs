@@ -143,7 +143,9 @@ fn only_clickhouse_clients_may_exceed_the_frame_limit() {
         assert_eq!(bench.node.feed(plain.conn, &request(1, op, &body)), []);
         assert_eq!(bench.node.actions(), [(plain.conn, Action::Close)]);
     }
+    assert_eq!(bench.node.causes(), [Cause::RequestSize]);
     bench.node.feed(bench.client.conn, &too_long);
+    assert_eq!(bench.node.causes(), [Cause::LargeRequestSize]);
     assert_eq!(bench.node.actions(), [(bench.client.conn, Action::Close)]);
 }
 

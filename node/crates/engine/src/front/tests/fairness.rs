@@ -293,6 +293,7 @@ fn abandoned_sessions_from_one_address_do_not_lock_out_other_addresses() {
         node.commit_raw().contains_key(&conn)
     };
     assert!(!gets_session(&mut node, "10.0.0.9"));
+    assert!(node.causes().contains(&Cause::Sessions));
     assert!(gets_session(&mut node, "10.0.0.1"));
     while node.front.machine.sessions().count() > 10_000 {
         node.tick(1);

@@ -65,6 +65,7 @@ fn leader_decides_whether_quotas_are_enforced() {
     assert_eq!(responses.last().map(|last| last.error), Some(ErrorCode::QUOTA_EXCEEDED.0));
     assert_eq!(lenient.front.metrics.quota_exceeded, 1);
     assert_eq!(strict.front.metrics.quota_exceeded, 0, "only the client's own node counts it");
+    assert_eq!((lenient.causes(), strict.causes()), (vec![Cause::Quota], vec![]));
     lenient.feed(client.conn, &create(6, "/a/b", b""));
     let batch = batch_of(&mut lenient);
     let entry = entry_of(&mut lenient, &[&batch]);

@@ -137,6 +137,7 @@ fn concurrent_long_reads_cannot_delay_writes_indefinitely() {
     assert_eq!(bench.node.call(other, &request(1, op, &body)).error, OK);
     assert!(bench.node.front.machine.steps() - before < 2 * OVERDUE_STEPS_MAX);
     assert_eq!(bench.node.front.metrics.reads_aborted, 3);
+    assert_eq!(bench.node.causes(), [Cause::LongRead]);
     assert_eq!(statuses(&replies(&bench.finish())), [(1, OK)], "the short read survives");
 }
 

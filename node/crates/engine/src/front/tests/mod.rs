@@ -40,7 +40,7 @@ use std::collections::BTreeMap;
 
 use super::connection::handshake::PASSWORD_BYTES;
 use super::limits::APPLY_STEPS_MAX;
-use super::{Action, Config, Cursor, DigestAlgorithm, Front, LeaseTiming};
+use super::{Action, Cause, Config, Cursor, DigestAlgorithm, Front, LeaseTiming};
 use crate::error::ErrorCode;
 use crate::jute::{Reader, Writer};
 use crate::ops;
@@ -229,6 +229,11 @@ impl Node {
         responses.extend(self.commit().remove(&client.conn).unwrap_or_default());
         assert_eq!(responses.len(), 1, "{responses:?}");
         responses.remove(0)
+    }
+
+    /// Takes the recorded rejections, and returns their causes.
+    fn causes(&mut self) -> Vec<Cause> {
+        self.front.take_rejections().iter().map(|rejection| rejection.cause).collect()
     }
 
     fn actions(&mut self) -> Vec<(u64, Action)> {

@@ -225,6 +225,7 @@ fn only_a_token_that_waits_for_its_turn_is_a_login_backlog() {
     assert_eq!(node.front.metrics.login_backlogs, 0);
     node.tick(1);
     assert_eq!(node.front.metrics.login_backlogs, 1);
+    assert_eq!(node.causes(), [Cause::LoginBacklog]);
 }
 
 #[test]

@@ -105,6 +105,7 @@ fn unread_streamed_response_does_not_block_writes() {
     bench.run(ops::REMOVE_RECURSIVE, &bench.part(ops::REMOVE_RECURSIVE, "/t").1);
     assert!(bench.node.front.machine.zxids("/t").is_none());
     assert_eq!(bench.node.front.metrics.connections_shed, 1);
+    assert_eq!(bench.node.causes(), [Cause::ClientMemory]);
     assert!(bench.node.feed_raw(conn, &[]).is_empty());
 }
 
