@@ -37,7 +37,7 @@ from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.node_settings import build_settings, build_transport
 from raftkeeper.server.settings.public import public_settings
 from raftkeeper.server.settings.reloading import ConfigReloader
-from raftkeeper.server.shutdown import StopRequest, drain
+from raftkeeper.server.shutdown import StopRequest, drain, waiting_for
 from raftkeeper.server.startup import (
     OpenData,
     build_first_entry,
@@ -61,6 +61,8 @@ from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 
 log = get_logger(__name__)
 
+DISK = "the disk to finish its writes; if it hangs, see docs/runbook/storage-stall.md"
+"""What the last steps of a shutdown wait for."""
 
 ReconfigCommand = Callable[[bytes, Callable[[int], None]], None]
 """Executes a client's reconfig request, given its body and a callback for the error code."""
@@ -248,10 +250,11 @@ class Node:
                 await surface.stop()
             if view.superuser_token is not None:
                 view.superuser_token.close()
-            remove_token(config.storage.data_dir)
-            saving.cancel()
-            await asyncio.wait([saving])
-            directory.close()
+            with waiting_for(DISK):
+                remove_token(config.storage.data_dir)
+                saving.cancel()
+                await asyncio.wait([saving])
+                directory.close()
 
     async def _run_task(self, task: Callable[[NodeView], Awaitable[None]]) -> None:
         try:
@@ -483,6 +486,11 @@ class Node:
         self._view.stopping = "stopping"
         if self._fatal is None:
             await drain(parts, snapshot=self._config.snapshot.on_exit)
+        with waiting_for(DISK):
+            return await self._close_storage(parts)
+
+    async def _close_storage(self, parts: NodeParts) -> int:
+        """Finish the work on the data directory, log how the node has ended, and return the exit code."""
         failure = self._fatal  # a failure may have occurred during the drain
         if failure is not None:
             self._view.stopping = str(failure)

@@ -42,6 +42,7 @@ MESSAGES: dict[str, dict[str, str]] = {
     "restart": {
         "node.serving": "started version {version} in {start_ms} ms",
         "node.stopping": "stopping because of {reason}",
+        "node.stop_waiting": "the shutdown is waiting for {waiting_for}",
         "peer.restarted": "member {member} has restarted",
     },
     "network": {

@@ -111,6 +111,9 @@ This is several times the number of event types that exist.
 LOG_REPORT_INTERVAL_S: Final = 5.0
 """Interval between reports of suppressed log lines, long enough that the reports themselves add little volume."""
 
+SHUTDOWN_WAIT_LOGGED_S: Final = 1.0
+"""How long one step of a shutdown may take before the node logs what it is waiting for."""
+
 REJECTION_LOG_INTERVAL_US: Final = 60_000_000
 """Minimum interval between log lines about one cause of rejections. EVENTS_KEPT then covers over an hour of them."""
 

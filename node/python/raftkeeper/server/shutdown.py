@@ -2,12 +2,14 @@
 
 Safety does not depend on this module, since SIGKILL loses no acknowledged write. A graceful
 shutdown only reduces disruption for clients. Every wait has a deadline, except that the final snapshot may take as
-long as it advances.
+long as it advances, and that a write to a hung disk cannot be abandoned. A long wait is logged.
 """
 
 import asyncio
 import signal
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from raftkeeper.raft import NO_MEMBER, Role
@@ -67,20 +69,41 @@ class StopRequest:
         return not self._event.is_set()
 
 
+@contextmanager
+def waiting_for(what: str) -> Iterator[None]:
+    """Log that the shutdown is waiting for `what`, if the block takes longer than `SHUTDOWN_WAIT_LOGGED_S`.
+
+    A thread logs it, because a wait for the disk can block the event loop.
+    """
+    timer = threading.Timer(
+        limits.SHUTDOWN_WAIT_LOGGED_S, lambda: log.info("node.stop_waiting", waiting_for=what)
+    )
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+
+
 async def drain(parts: NodeParts, *, snapshot: bool) -> None:
     """Prepare the node for shutdown.
 
     Transfer leadership, finish the requests in flight, close client connections and the sessions that
     will not be resumed, and optionally take a snapshot.
     """
-    await _transfer_leadership(parts)
+    with waiting_for("another member to take over leadership"):
+        await _transfer_leadership(parts)
     parts.clients.stop_reading()
     driver = parts.driver
-    await _wait(parts, lambda: driver.is_idle, limits.DRAIN_TIMEOUT_S)
+    with waiting_for("the writes in flight to be committed"):
+        await _wait(parts, lambda: driver.is_idle, limits.DRAIN_TIMEOUT_S)
     if not driver.is_idle:
         log.warning("node.drain_timeout", effect="unfinished writes were not acknowledged")
-    await _release_clients(parts)
-    if snapshot and not await _take_final_snapshot(parts):
+    with waiting_for("clients to receive their last responses"):
+        await _release_clients(parts)
+    with waiting_for("the final snapshot, because snapshot.on_exit is set"):
+        is_skipped = snapshot and not await _take_final_snapshot(parts)
+    if is_skipped:
         log.warning("snapshot.skipped", effect="the next start replays the log")
 
 
