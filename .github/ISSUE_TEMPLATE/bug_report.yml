@@ -30,5 +30,7 @@ body:
     id: logs
     attributes:
       label: Status and logs
-      description: The output of `raftkeeper status` or `kubectl raftkeeper status`, and the logs of all members.
+      description: >-
+        The output of `raftkeeper status` or `kubectl raftkeeper status`, and the logs of all members. If a process
+        hangs or is slow, first send it SIGQUIT (`kill -3 PID`), which adds the stacks of its threads to its log.
       render: text

@@ -1,11 +1,13 @@
 """Entry point of the `raftkeeper` command and of `python -m raftkeeper`.
 
-Imports are deferred to `main`, so that Ctrl-C is handled cleanly while libraries are loading.
+Slow imports are deferred to `main`, so that Ctrl-C is handled cleanly while libraries are loading.
 """
 
 import gc
 import signal
 import sys
+
+from raftkeeper.signals import dump_stacks_on_signals, interrupt_on_termination
 
 EXIT_INTERRUPTED = 130
 """The shell's conventional exit code for SIGINT (128 + 2)."""
@@ -14,10 +16,14 @@ EXIT_INTERRUPTED = 130
 def main() -> int:
     """Run the command and return the process exit code."""
     try:
-        if sys.argv[1:2] == ["server"]:
-            # SIGHUP would kill the node until its reload handler is installed, so block the signal for now. The
-            # web console's process inherits the signal mask, so a SIGHUP to the whole process group does not
-            # kill the console either.
+        dump_stacks_on_signals()
+        is_node = sys.argv[1:2] == ["server"]
+        # Until a node installs its own handler, SIGTERM must end it even in a lookup that hangs. Only `--dev` has a
+        # temporary directory to remove.
+        if not is_node or "--dev" in sys.argv:
+            interrupt_on_termination()
+        if is_node:
+            # SIGHUP would kill the node until its reload handler is installed, so block the signal for now.
             signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
         from raftkeeper.cli.main import main as run
 

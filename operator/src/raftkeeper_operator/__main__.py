@@ -6,6 +6,7 @@ SIGINT it finishes in-flight reconciles and releases the Lease.
 """
 
 import asyncio
+import faulthandler
 import os
 import signal
 import sys
@@ -38,6 +39,10 @@ THREAD_STACK_BYTES = 16 << 20
 
 def main() -> None:
     """Run the `raftkeeper-operator` command."""
+    # Print every thread's stack after a native crash, and on SIGQUIT, which does not end the process.
+    if sys.__stderr__ is not None:
+        faulthandler.enable(sys.__stderr__)
+        faulthandler.register(signal.SIGQUIT, sys.__stderr__)
     sys.setrecursionlimit(RECURSION_MAX)
     threading.stack_size(THREAD_STACK_BYTES)
     settings = read_settings(sys.argv[1:], os.environ)

@@ -189,7 +189,7 @@ def test_process_exits_when_the_lease_is_lost(api: FakeApi, start: Callable[...,
 
 
 @pytest.mark.slow
-def test_standby_exits_on_sigterm_without_touching_the_lease(
+def test_standby_survives_sigquit_and_exits_on_sigterm_without_touching_the_lease(
     api: FakeApi, start: Callable[..., Operator]
 ) -> None:
     meta = {"namespace": "operators", "name": "raftkeeper-operator"}
@@ -197,6 +197,8 @@ def test_standby_exits_on_sigterm_without_touching_the_lease(
     api.put({"kind": "Lease", "metadata": meta, "spec": spec})
     operator = start("--identity=one")
     operator.wait_for(lambda: b"lease.waiting" in operator.log.read_bytes())
+    operator.process.send_signal(signal.SIGQUIT)
+    operator.wait_for(lambda: b"most recent call first" in operator.log.read_bytes())
     operator.process.send_signal(signal.SIGTERM)
     assert operator.wait_for_exit() == 0
     assert holder(api) == "two"

@@ -178,7 +178,6 @@ def bench(
             "This development build is slow. To measure, make with PROFILE=release.",
             file=sys.stderr,
         )
-    _interrupt_on_termination()
     if disk is not None:
         _bench_disk(disk, load.measured_s, as_json=as_json)
         return
@@ -227,21 +226,6 @@ def _bench_disk(directory: Path, seconds: float, *, as_json: bool) -> None:
     ]
     table = format_table([("QUEUE DEPTH", "P50", "P99", "FSYNCS PER SECOND"), *rows])
     print_result({"fsync": results}, table, as_json=as_json)
-
-
-def _interrupt_on_termination() -> None:
-    """Treat a stopped container or a closed terminal like Ctrl-C, so that the cleanup runs."""
-
-    def on_hangup(_number: int, _frame: object) -> None:
-        # When the terminal closes, both the shell and the kernel may send SIGHUP. Ignore the second signal, so that
-        # it cannot interrupt the cleanup.
-        signal.signal(signal.SIGHUP, signal.SIG_IGN)
-        raise KeyboardInterrupt
-
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    # If SIGHUP is already ignored, as under nohup, leave it ignored so that the benchmark outlives the terminal.
-    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
-        signal.signal(signal.SIGHUP, on_hangup)
 
 
 def _follow(running: "Run", load: Load) -> tuple[Result, bool]:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from raftkeeper.migration.container.variants import VARIANTS, Variant
 from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, NodeError
+from raftkeeper.signals import dump_stacks_on_signals
 
 VARIANT_VARIABLE = "RAFTKEEPER_IMAGE_VARIANT"
 """The environment variable that names the ZooKeeper image to emulate.
@@ -94,4 +95,5 @@ if __name__ == "__main__":
     # SIGHUP asks the node to reload, but the node has not installed its handler yet. Block the signal, or it would
     # kill this process, possibly in the middle of converting ZooKeeper's data.
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
+    dump_stacks_on_signals()
     sys.exit(main(sys.argv[1:]))

@@ -15,6 +15,7 @@ from raftkeeper.cli.output import terminal_safe
 from raftkeeper.cli.shell.completion import ShellCompleter
 from raftkeeper.cli.shell.history import may_contain_credential
 from raftkeeper.cli.shell.interpreter import HISTORY_LINES_MAX, Interpreter
+from raftkeeper.signals import exit_on_termination
 
 HISTORY_VARIABLE: Final = "RAFTKEEPER_SHELL_HISTORY"
 DIRECTORY_CHARACTERS_MAX: Final = 40
@@ -53,6 +54,7 @@ def run_prompt(interpreter: Interpreter) -> int:
         complete_while_typing=False,
         complete_in_thread=True,
     )
+    exit_on_termination()
     context.notify("Type `help` for the commands, Tab to complete, and Ctrl-D to leave.")
     while not interpreter.has_quit:
         try:

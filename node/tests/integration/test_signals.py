@@ -1,0 +1,74 @@
+"""Tests of what signals do to a node and to a command."""
+
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from harness.cluster import Node
+from harness.polling import wait_until
+from harness.raw_client import RawClient
+from harness.sync_delay import SyncDelay
+from raftkeeper.protocol import wire
+
+TIMEOUT_S = 100
+STACK = "most recent call first"
+
+CLEANUP = """
+import os, signal
+from raftkeeper.signals import interrupt_on_termination
+
+interrupt_on_termination()
+try:
+    signal.raise_signal(signal.SIGTERM)
+except KeyboardInterrupt:
+    signal.raise_signal(signal.SIGTERM)
+    signal.raise_signal(signal.SIGHUP)
+    print("cleaned up")
+"""
+
+
+@pytest.mark.real_command
+def test_node_prints_its_stacks_on_sigquit_and_in_a_native_crash(tmp_path: Path) -> None:
+    with Node(tmp_path) as node, RawClient(node.port).handshake(40_000) as client:
+        node.process.send_signal(signal.SIGQUIT)
+        wait_until(lambda: node.log_path.read_text().count(STACK) > 1, "every thread is listed")
+        assert client.create("/after").error == wire.OK
+
+        node.process.send_signal(signal.SIGABRT)
+        assert node.wait() == -signal.SIGABRT
+        assert STACK in node.log_path.read_text().partition("Fatal Python error")[2]
+
+
+def test_shutdown_logs_that_it_waits_for_a_hung_disk(tmp_path: Path) -> None:
+    delay, node = SyncDelay(tmp_path / "delay"), Node(tmp_path / "node")
+    delay.set(0)
+    node.environment |= delay.environment
+    with node:
+        delay.set(TIMEOUT_S * 1000)
+        node.process.terminate()
+        wait_until(
+            lambda: any("disk" in line["waiting_for"] for line in node.events("node.stop_waiting"))
+        )
+        delay.set(0)
+        assert node.wait() == 0
+
+
+def test_terminated_command_removes_its_temporary_files(tmp_path: Path) -> None:
+    # A script's background job ignores SIGINT.
+    command = ["env", "--ignore-signal=INT", sys.executable, "-m", "raftkeeper"]
+    with subprocess.Popen([*command, "bench", "--disk", tmp_path, "--duration", "600"]) as process:
+        try:
+            wait_until(lambda: any(tmp_path.glob("*/*")))
+            process.terminate()
+            assert process.wait(TIMEOUT_S) == 130
+        finally:
+            process.kill()
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_second_signal_does_not_interrupt_the_cleanup() -> None:
+    command = ["env", "--default-signal", sys.executable, "-c", CLEANUP]
+    assert subprocess.check_output(command, text=True, timeout=TIMEOUT_S) == "cleaned up\n"
