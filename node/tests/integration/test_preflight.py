@@ -146,7 +146,8 @@ def test_only_the_typed_word_requests_a_cutover_and_a_refused_one_can_be_repeate
         try:
             wait_until(lambda: "[session.max_timeout_ms]" in log.read_text())
             os.write(keyboard, b"no\n\nyes\n")
-            wait_until(lambda: log.read_text().count("input ignored") == 3)
+            wait_until(lambda: log.read_text().count("input ignored") == 2)
+            assert "following: " in log.read_text(), "Enter shows the progress"
             os.write(keyboard, b"cutover\n")
             wait_until(lambda: "the cutover was refused" in log.read_text())
             old.create("/later")

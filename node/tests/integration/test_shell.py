@@ -5,6 +5,7 @@ import os
 import pty
 import re
 import select
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -253,7 +254,8 @@ def test_subtree_deeper_than_the_recursion_limit_is_counted_and_deleted(
     depth = sys.getrecursionlimit() + 200
     fill(client, ["/d" * level for level in range(1, depth + 1)])
     assert json.loads(run(root, "du", "/d", "-d", "0", "--json").stdout)["znodes"] == depth
-    assert run(root, "delete", "-r", "/d").stderr == f"Deleting {depth:,} znodes at /d\n"
+    what = f"{depth:,} znodes at /d"
+    assert run(root, "delete", "-r", "/d").stderr == f"Deleting {what}\nDeleted {what}\n"
     assert not client.exists("/d")
 
 
@@ -291,7 +293,8 @@ def test_subtree_that_is_too_wide_to_list_is_deleted_only_with_yes(tmp_path: Pat
             assert "does not match" in run(root, "delete", "-r", "--yes", "-v", "7", "/a").stderr
             assert client.count_descendants("/") == len(paths)
 
-            assert run(root, "delete", "-r", "--yes", "/a").exit_code == 0
+            deleted = run(root, "delete", "-r", "--yes", "/a")
+            assert (deleted.exit_code, f"Deleted {len(paths) - 1:,}" in deleted.stderr) == (0, True)
             assert client.children("/")[0] == ["kept"]
 
 
@@ -325,6 +328,31 @@ def test_recursive_delete_asks_even_if_its_output_is_redirected(root: str, clien
         )
     assert (result.returncode, b"[y/N]" in result.stderr) == (1, True)
     assert client.exists("/a/b")
+
+
+def test_recursive_delete_shows_each_stage_and_its_result(
+    root: str, client: Client, tmp_path: Path
+) -> None:
+    fill(client, ["/a", *(f"/a/{number}" for number in range(subtree.BATCH))])
+    words = ("delete", "-r", "/a", "--server", root)
+    with in_terminal(*words, history=tmp_path / "history") as (terminal, process):
+        terminal.expect("Listing znodes (1,000)")
+        terminal.expect("[y/N]")
+        terminal.type("y\n")
+        for text in ("Checking for changes", "100%", "Deleted 1,001 znodes at /a"):
+            terminal.expect(text)
+        assert process.wait(TIMEOUT_S) == 0
+
+
+@pytest.mark.slow
+def test_sigterm_ends_the_prompt_although_ctrl_c_does_not(root: str, tmp_path: Path) -> None:
+    with in_terminal("shell", "--server", root, history=tmp_path / "history") as (
+        terminal,
+        process,
+    ):
+        terminal.enter("")
+        process.terminate()
+        assert process.wait(TIMEOUT_S) == -signal.SIGTERM
 
 
 def test_acls_and_quotas_can_be_managed_with_cli_subcommands(node: Node) -> None:

@@ -1,5 +1,6 @@
 """The `backup` commands. The operator runs them in Jobs, and reads their --result-file output."""
 
+import re
 import sys
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -131,7 +132,7 @@ def list_backups(location: RepositoryArgument, *, as_json: JsonOption = False) -
     rows = [
         (
             item.name,
-            item.taken_at,
+            re.sub(r":\d\dZ$", "Z", item.taken_at),  # without the seconds
             item.cluster_id[:SHORT_ID],
             f"{item.znodes:,}",
             format_size(item.file_bytes),
@@ -139,7 +140,10 @@ def list_backups(location: RepositoryArgument, *, as_json: JsonOption = False) -
         )
         for item in records
     ]
-    table = format_table([("NAME", "CREATED", "CLUSTER", "ZNODES", "SIZE", "PATH"), *rows])
+    heading = ("NAME", "CREATED", "CLUSTER", "ZNODES", "SIZE", "PATH")
+    # Without subtree backups, the table fits in 80 columns.
+    columns = len(heading) - all(item.path == "/" for item in records)
+    table = format_table(row[:columns] for row in (heading, *rows))
     text = table if rows else f"No backups in {repository.url}"
     print_result([record.as_json() for record in records], text, as_json=as_json)
 

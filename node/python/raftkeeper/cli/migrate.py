@@ -19,6 +19,8 @@ from raftkeeper.cli.connection import AdminFilesGroup, Credentials, parse_creden
 from raftkeeper.cli.durations import duration_option
 from raftkeeper.cli.output import (
     PROGRESS_INTERVAL_S,
+    fit_terminal,
+    print_message,
     print_result,
     terminal_safe,
     write_result_file,
@@ -55,6 +57,7 @@ EXIT_CLIENTS_MISSING = 4
 
 POLL_S = 0.1
 """Interval between reads of --cutover-file. It is short because any delay lengthens the write pause."""
+SPINNER_INTERVAL_S = 0.2
 
 ZNODE_COPY_LOSSES = (
     "Sessions, ephemeral znodes, locks, watches and quotas will be lost. Container and TTL znodes"
@@ -396,7 +399,9 @@ def _run_takeover(
         is_done = is_released and not code
         clients = takeover.arrivals and takeover.arrivals.as_json()
         result = {"done": is_done, "message": message, "pause_s": takeover.pause_s}
-        print_result({**result, "clients": clients}, message, as_json=as_json)
+        print_result(
+            {**result, "clients": clients}, fit_terminal(message, sys.stdout), as_json=as_json
+        )
         _finish(result_file, code, message)
 
     unverified = "the target serves, so do not start ZooKeeper. Check that the clients have arrived"
@@ -510,6 +515,8 @@ def _read_line(migration: AnyMigration) -> None:
         asyncio.get_running_loop().remove_reader(0)
     elif migration.is_following and line.strip() == CONFIRMATION.encode():
         migration.cut_over()
+    elif not line.strip():
+        log(migration.state())
     else:
         log(f"input ignored. To cut over after the initial copy, type {CONFIRMATION}")
 
@@ -523,13 +530,22 @@ async def _show_progress(migration: AnyMigration) -> None:
         while True:
             await asyncio.sleep(PROGRESS_INTERVAL_S)
             log(migration.state())
-    with console.status(terminal_safe(migration.state(), markup=True)) as status:
-        while True:
-            await asyncio.sleep(0.5)
-            status.update(terminal_safe(migration.state(), markup=True))
+
+    def expects_input() -> bool:
+        return migration.awaits_request and os.isatty(0)
+
+    while True:
+        with console.status(terminal_safe(migration.state(), markup=True)) as status:
+            while not expects_input():
+                await asyncio.sleep(SPINNER_INTERVAL_S)
+                status.update(terminal_safe(migration.state(), markup=True))
+        # The status line would overwrite what the user types.
+        log("Press Enter to see the progress.")
+        while expects_input():  # noqa: ASYNC110  the migration has no event for it
+            await asyncio.sleep(SPINNER_INTERVAL_S)
 
 
 def log(line: str) -> None:
     """Print a progress message to standard error."""
     with suppress(OSError):  # an abort must continue without a terminal
-        print(terminal_safe(line, multiline=True), file=sys.stderr)
+        print_message(line)

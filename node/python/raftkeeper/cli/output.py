@@ -1,6 +1,7 @@
 """Terminal output. Results go to standard output; errors and progress go to standard error."""
 
 import json
+import re
 import shutil
 import sys
 import textwrap
@@ -19,6 +20,8 @@ from raftkeeper.server.node_error import EXIT_FAILED
 
 WIDTH_MAX = 100
 """Maximum width of wrapped text. Longer lines are hard to read."""
+
+NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
 PROGRESS_INTERVAL_S = 30.0
 """Interval between progress lines when standard error is not a terminal."""
@@ -51,13 +54,35 @@ def print_text(text: str, *, file: TextIO | None = None, multiline: bool = True)
     print(terminal_safe(text, multiline=multiline) if file.isatty() else text, file=file)
 
 
+def fit_terminal(text: str, file: TextIO) -> str:
+    """Escape a message and, if `file` is a terminal, wrap it between words. A log keeps each line whole.
+
+    Indented lines and text in backticks are commands to copy, so they are not broken.
+    """
+    text = terminal_safe(text, multiline=True)
+    if not file.isatty():
+        return text
+
+    def fit(line: str) -> str:
+        # Escaping has removed any no-break space that the text had.
+        joined = re.sub(r"`[^`]*`", lambda found: found[0].replace(" ", NO_BREAK_SPACE), line)
+        return line if line.startswith(" ") else _wrap(joined).replace(NO_BREAK_SPACE, " ")
+
+    return "\n".join(map(fit, text.split("\n")))
+
+
+def print_message(text: str) -> None:
+    """Print an error or a notice to standard error."""
+    print(fit_terminal(text, sys.stderr), file=sys.stderr)
+
+
 def fail(
     message: str, *, hint: str = "", exit_code: int = EXIT_FAILED, result_file: Path | None = None
 ) -> NoReturn:
     """Report an error and exit."""
-    print(terminal_safe(f"raftkeeper: {message}", multiline=True), file=sys.stderr)
+    print_message(f"raftkeeper: {message}")
     if hint:
-        print(terminal_safe(f"hint: {hint}", multiline=True), file=sys.stderr)
+        print_message(f"hint: {hint}")
     write_result_file(result_file, {"error": f"{message}; {hint}" if hint else message})
     raise typer.Exit(exit_code)
 
@@ -88,8 +113,12 @@ def write_result_file(file: Path | None, result: object) -> None:
 
 def paragraph(text: str, prefix: str = "") -> str:
     """Escape text and wrap it to the terminal's width. Continuation lines are aligned after `prefix`."""
+    return _wrap(terminal_safe(text), prefix)
+
+
+def _wrap(text: str, prefix: str = "") -> str:
     return textwrap.fill(
-        terminal_safe(text),
+        text,
         min(shutil.get_terminal_size().columns, WIDTH_MAX),
         initial_indent=prefix,
         subsequent_indent=" " * len(prefix),

@@ -1,11 +1,11 @@
-"""Tests for the escaping of untrusted text in terminal output."""
+"""Tests for the escaping and wrapping of text in terminal output."""
 
 import io
 
 import pytest
 from rich.text import Text
 
-from raftkeeper.cli.output import format_table, print_text, terminal_safe
+from raftkeeper.cli.output import fit_terminal, format_table, print_text, terminal_safe
 
 
 class Terminal(io.StringIO):
@@ -51,3 +51,21 @@ def test_text_is_escaped_only_on_a_terminal(file: type[io.StringIO], expected: s
 def test_table_lists_the_items_of_a_sequence() -> None:
     table = format_table([("a", ("x", "y")), ("b", [1]), ("c", ())])
     assert table.splitlines() == ["a  x, y", "b  1", "c  -"]
+
+
+def test_message_is_wrapped_between_words_only_on_a_terminal_and_keeps_its_commands(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv("COLUMNS", "30")
+    command = "  runuser -u raftkeeper -- raftkeeper restore /"
+    message = (
+        f"see the page docs/runbook/storage-stall.md or run `raftkeeper member list`\n{command}"
+    )
+    assert fit_terminal(message, io.StringIO()) == message
+    assert fit_terminal(message, Terminal()).splitlines() == [
+        "see the page",
+        "docs/runbook/storage-stall.md",
+        "or run",
+        "`raftkeeper member list`",
+        command,
+    ]

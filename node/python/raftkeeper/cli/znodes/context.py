@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from typing import Any
 
-from raftkeeper.cli.output import print_json, print_text, terminal_safe
+from raftkeeper.cli.output import print_json, print_message, print_text, terminal_safe
 from raftkeeper.cli.znodes import formats, zkcli_formats
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError, ListError, ZnodeError
@@ -143,7 +143,10 @@ class Context:
         """Print a message to standard error, after all earlier output."""
         with self._output_lock:
             sys.stdout.flush()
-            print_text(message, file=sys.stderr, multiline=False)
+            if sys.stderr.isatty() and not self.is_zkcli:
+                print_message(terminal_safe(message))
+            else:
+                print_text(message, file=sys.stderr, multiline=False)
 
     def report(self, error: ClientError) -> None:
         """Print an error and make the current command fail when it finishes."""

@@ -3,7 +3,8 @@
 import asyncio
 import base64
 import sys
-from typing import Annotated, Final
+from collections.abc import Iterable, Iterator
+from typing import Annotated, Final, TypeVar
 
 import typer
 
@@ -17,6 +18,7 @@ from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption,
 from raftkeeper.client.errors import ClientError, ListError, ZnodeError
 from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import ANY_VERSION, OPEN_ACL, CreateMode
+from raftkeeper.progress import Progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import describe_missing_parent, parent_of
 from raftkeeper.protocol.plans import EnsembleRef, Plan, plan_deletion, versions_to_delete
@@ -26,9 +28,12 @@ from raftkeeper.wording import count
 TTL_MS_MAX: Final = (1 << 40) - 1
 UNDELETABLE: Final = frozenset({"/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"})
 PARTLY_DELETED: Final = "The deletion did not finish: {path} may be partly deleted"
+DELETING: Final = "Deleting znodes"
 DATA_HELP: Final = (
     "Data to store in the znode. Outside the shell, pass - to read the data from standard input."
 )
+
+T = TypeVar("T")
 
 commands = ZnodeCommands()
 
@@ -243,12 +248,14 @@ def _delete_subtree(
     asks = context.is_attended and not (yes or digest)
     cluster_id = asyncio.run(identify(context.options)) if asks or dry_run or digest else ""
 
-    def make_plan() -> Plan:
-        znodes = ((znode.path, znode.stat) for znode in subtree.walk_all(client, path))
-        return plan_deletion(path, EnsembleRef(cluster_id, context.options.addresses), znodes)
+    def make_plan(stage: str) -> Plan:
+        with progress_bar(stage) as progress:
+            found = _counted(subtree.walk_all(client, path), progress, stage)
+            znodes = ((znode.path, znode.stat) for znode in found)
+            return plan_deletion(path, EnsembleRef(cluster_id, context.options.addresses), znodes)
 
     try:
-        plan = make_plan()
+        plan = make_plan("Listing znodes")
     except ListError as error:
         if not error.is_too_large:
             raise
@@ -277,7 +284,7 @@ def _delete_subtree(
         if not ask(f"Delete {what}?"):
             raise ClientError("canceled; nothing was deleted")
         # A delete request can check only the version, which does not reveal that a znode was recreated.
-        if changed := set(make_plan().steps).difference(plan.steps):
+        if changed := set(make_plan("Checking for changes").steps).difference(plan.steps):
             raise ClientError(
                 f"nothing was deleted, because {min(changed).subject} was created or changed after the plan was made"
             )
@@ -285,8 +292,10 @@ def _delete_subtree(
     if not is_zkcli:
         context.notify(f"Deleting {what}")
     try:
-        # ZooKeeper's deleteall ignores versions, and scripts rely on it to delete subtrees that are in use.
-        subtree.delete_all(client, versions, batch, None if is_zkcli else versions)
+        with progress_bar(DELETING) as progress:
+            paths = _counted(versions, progress, DELETING, len(versions))
+            # ZooKeeper's deleteall ignores versions, and scripts rely on it to delete subtrees that are in use.
+            subtree.delete_all(client, paths, batch, None if is_zkcli else versions)
     except (ClientError, KeyboardInterrupt) as error:
         context.notify(PARTLY_DELETED.format(path=path))
         if isinstance(error, ZnodeError) and error.error in {wire.NOT_EMPTY, wire.BAD_VERSION}:
@@ -295,6 +304,8 @@ def _delete_subtree(
                 f"{error.path} {change} during the deletion; repeat the command to delete the rest"
             ) from error
         raise
+    if not is_zkcli:
+        context.notify(f"Deleted {what}")
 
 
 def _delete_without_plan(context: Context, path: str, version: int, batch: int) -> None:
@@ -303,13 +314,21 @@ def _delete_without_plan(context: Context, path: str, version: int, batch: int) 
         raise ZnodeError(wire.BAD_VERSION, path)
     context.notify(f"Deleting {path} without a plan, because it is too large to list")
     try:
-        with progress_bar() as progress:
-            for deleted, _ in enumerate(subtree.delete_unlisted(context.client, path, batch), 1):
-                if deleted % batch == 0:
-                    progress("Deleting znodes", deleted, 0)
+        with progress_bar(DELETING) as progress:
+            paths = subtree.delete_unlisted(context.client, path, batch)
+            deleted = sum(1 for _ in _counted(paths, progress, DELETING))
     except (ClientError, KeyboardInterrupt):
         context.notify(PARTLY_DELETED.format(path=path))
         raise
+    context.notify(f"Deleted {count(deleted, 'znode')} at {path}")
+
+
+def _counted(znodes: Iterable[T], progress: Progress, stage: str, total: int = 0) -> Iterator[T]:
+    """Yield the znodes, and report their number after each batch."""
+    for done, znode in enumerate(znodes, 1):
+        if done % subtree.BATCH == 0:
+            progress(stage, done, total)
+        yield znode
 
 
 def _read_data(context: Context, argument: str) -> bytes:

@@ -78,6 +78,11 @@ class Takeover:
     _clients: SourceClients | None = None
     _is_requested: bool = False
 
+    @property
+    def awaits_request(self) -> bool:
+        """Whether only the request for the cutover is missing."""
+        return self.is_following and not self._is_requested
+
     def cut_over(self) -> None:
         """Request the cutover. It starts when the target has caught up, if the preflight passes."""
         self._is_requested = True

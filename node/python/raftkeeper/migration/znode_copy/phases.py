@@ -168,6 +168,11 @@ class ZnodeCopy:
         return self._phase == "following"
 
     @property
+    def awaits_request(self) -> bool:
+        """Whether only the request for the cutover is missing."""
+        return self.is_following and not self.changes.writers_stopped
+
+    @property
     def znodes(self) -> int:
         """The number of znodes that are equal on the source and the target. Approximate before the cutover."""
         cutover = self.outcome.cutover
