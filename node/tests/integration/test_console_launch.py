@@ -3,6 +3,8 @@
 import re
 import signal
 import socket
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -52,3 +54,18 @@ def test_console_of_an_ensemble_member_requires_a_shared_token(
     assert run_server(["--console", "--peer-enabled", "true", *flags]) == 2
     assert "give all members the same file" in capsys.readouterr().err
     assert not (tmp_path / "data").exists()
+
+
+def test_node_that_cannot_start_prints_no_sign_in_link() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        flags = [
+            "--dev",
+            "--console",
+            "--console-port=0",
+            f"--client-port={taken.getsockname()[1]}",
+        ]
+        # A console would inherit the pipe, so this would also wait for it.
+        command = [sys.executable, "-m", "raftkeeper", "server", *flags]
+        failed = subprocess.run(command, capture_output=True, text=True, timeout=100, check=False)
+    assert (failed.returncode, failed.stdout) == (1, "")
+    assert "node.failed" in failed.stderr.splitlines()[-1]

@@ -10,7 +10,7 @@ from typing import Annotated, Any, TypeVar
 import typer
 
 from raftkeeper.cli.output import fail
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE, InsufficientResources
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE, InsufficientResources, WrongUser
 
 F = TypeVar("F", bound=Callable[..., None])
 
@@ -44,7 +44,8 @@ class Commands:
     """A registry of the commands that one module defines, keyed by full name (such as "member list").
 
     Args:
-        errors: Exceptions that are reported in one line, with exit code 1. InsufficientResources always is.
+        errors: Exceptions that are reported in one line, with exit code 1. InsufficientResources and WrongUser
+            always are.
         usage_errors: Exceptions that are reported in one line, with exit code 2.
     """
 
@@ -55,7 +56,12 @@ class Commands:
         usage_errors: tuple[type[Exception], ...] = (),
     ) -> None:
         self.by_name: dict[str, Command] = {}
-        self._errors: tuple[type[Exception], ...] = (*errors, *usage_errors, InsufficientResources)
+        self._errors: tuple[type[Exception], ...] = (
+            *errors,
+            *usage_errors,
+            InsufficientResources,
+            WrongUser,
+        )
         self._usage_errors = usage_errors
 
     def add(self, name: str, *examples: str) -> Callable[[F], F]:

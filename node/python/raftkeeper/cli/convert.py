@@ -13,6 +13,7 @@ from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import BackupError
 from raftkeeper.backup.stopped_ensemble import explain_missing_quorum, load_member
 from raftkeeper.cli.commands import Commands, JsonOption
+from raftkeeper.cli.directory_owner import check_new_directory, explain_root_files
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
 from raftkeeper.migration.conversion.content import ConversionError
@@ -96,6 +97,8 @@ def convert(
     if to is not None:
         if to.resolve() in {path.resolve() for path in (*sources, *(log_dir or []))}:
             raise ConversionError(f"--to {to} is a source directory; choose an empty directory")
+        if not dry_run:
+            check_new_directory(to)
         check_empty(to, *LEFTOVERS)
         # Only the log's first segment is certain. The snapshot may compress to almost nothing.
         check_disk(to, StorageOptions().segment_bytes)
@@ -124,6 +127,7 @@ def convert(
                 "Start the first member with its configuration file: "
                 f"raftkeeper server --config FILE --storage-data-dir {to}"
             )
+            next_step = f"{explain_root_files(to)}\n{next_step}".lstrip()
     print_result(result, f"{report.as_text()}\n{next_step}", as_json=as_json)
 
 
@@ -152,6 +156,7 @@ def export(
     To start a ZooKeeper ensemble, give every member a copy. Sessions that came from ZooKeeper can be
     resumed there. The others expire normally.
     """
+    check_new_directory(to)
     check_empty(to)
     with progress_bar("Reading") as progress:
         if len(sources) > 1 or not sources[0].is_file():
@@ -189,6 +194,8 @@ def export(
             "ZooKeeper's sequence numbers end at 2,147,483,647. Under these znodes, it will give new sequential"
             f" children negative or earlier numbers: {', '.join(overflowed)}"
         )
+    if owner := explain_root_files(to):
+        lines.append(owner)
     properties = {"jute.maxbuffer": maxbuffer} if maxbuffer else {}
     result = {
         "file": str(exported.path),

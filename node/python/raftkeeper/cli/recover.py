@@ -9,6 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
+from raftkeeper.cli.directory_owner import check_used_directory
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption
 from raftkeeper.cli.output import format_fields, print_result, progress_bar
 from raftkeeper.progress import Progress
@@ -91,6 +92,7 @@ def recover(
 
 def _recover(settings: Config, survivor: Survivor, progress: Progress) -> dict[str, Any]:
     path: Path = settings.storage.data_dir
+    check_used_directory(path)
     if not (path / LOCK).exists():
         raise RecoveryRejected(f"{path} is not a data directory: it has no lock file")
     directory = open_directory(settings, survivor.epoch)

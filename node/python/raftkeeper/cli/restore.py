@@ -1,6 +1,7 @@
 """The `restore` command."""
 
 import os
+import sys
 from contextlib import ExitStack
 from dataclasses import dataclass
 from dataclasses import replace as with_fields
@@ -15,11 +16,12 @@ from raftkeeper.backup.repository import BackupError, open_repository
 from raftkeeper.backup.selection import find_backup
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
 from raftkeeper.cli.connection import DEFAULT_SERVERS, Credentials, with_node_defaults
+from raftkeeper.cli.directory_owner import check_new_directory, explain_root_files
 from raftkeeper.cli.history import Sources, SourcesGroup, parse_time, parse_zxid
 from raftkeeper.cli.history_options import TIME_FORMATS
 from raftkeeper.cli.history_text import format_subtree_restore, format_whole_restore
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, check_address
-from raftkeeper.cli.output import fail, format_fields, print_result, progress_bar
+from raftkeeper.cli.output import fail, fit_terminal, format_fields, print_result, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ClientError
@@ -233,6 +235,9 @@ def restore(
         )
     if to_data_dir and path != "/":
         raise typer.BadParameter(f"--to-data-dir restores the whole tree: pass / instead of {path}")
+    # An init container runs as the node's user, whoever owns its volume.
+    if to_data_dir and not (dry_run or bootstrap_only):
+        check_new_directory(to_data_dir)
     work_dir = sources.work_dir
     with progress_bar() as progress:
         if to_data_dir:
@@ -274,6 +279,8 @@ def restore(
             )
     text = format_fields(result) if isinstance(state, str) else format_whole_restore(result)
     if result.get("restored") or result.get("applied"):
+        if to_data_dir and (owner := explain_root_files(to_data_dir)):
+            text += f"\n{fit_terminal(owner, sys.stdout)}"
         _print_with_next_step(result, text, as_json=as_json)
     else:
         print_result(result, text, as_json=as_json)
@@ -344,7 +351,9 @@ def _restore_live(
 
 
 def _print_with_next_step(result: dict[str, Any], text: str, *, as_json: bool) -> None:
-    text = "\n".join(filter(None, [text, f"Next: {APPLICATION_RECOVERY}."]))
+    text = "\n".join(
+        filter(None, [text, fit_terminal(f"Next: {APPLICATION_RECOVERY}.", sys.stdout)])
+    )
     print_result(result | {"next_step": APPLICATION_RECOVERY}, text, as_json=as_json)
 
 

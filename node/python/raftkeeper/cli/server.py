@@ -12,9 +12,10 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from raftkeeper.cli.directory_owner import ROOT, check_used_directory
 from raftkeeper.cli.settings_help import build_help
 from raftkeeper.server.memory.system import tune_allocator
-from raftkeeper.server.node_error import EXIT_OK, EXIT_USAGE
+from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, WrongUser
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config, settings_by_flag
 
@@ -39,14 +40,26 @@ def run_server(arguments: Sequence[str]) -> int:
                 from raftkeeper.cli.dev_mode import dev_flags
 
                 flags = cleanup.enter_context(dev_flags(flags))
-            if CONSOLE in arguments:
-                flags = _start_console(file, flags)
+            console_flags = _take_console_flags(flags) if CONSOLE in arguments else None
             config = load_config(file, os.environ, flags)
+            # Another user either cannot open the data, or shares it on purpose, as with a pod's fsGroup.
+            if os.geteuid() == ROOT:
+                check_used_directory(config.storage.data_dir)
+            tasks = []
+            if console_flags is not None:
+                from raftkeeper.cli.console_process import enable_admin_api, prepare_console
+
+                flags |= enable_admin_api(config)
+                config = load_config(file, os.environ, flags)
+                tasks.append(prepare_console(config, console_flags))
         except ConfigError as error:
             for problem in error.problems:
                 print(f"raftkeeper: {problem}", file=sys.stderr)
             return EXIT_USAGE
-        return serve(config, partial(_reload, file, flags))
+        except WrongUser as error:
+            print(f"raftkeeper: {error}\nhint: {error.hint}", file=sys.stderr)
+            return EXIT_FAILED
+        return serve(config, partial(_reload, file, flags), tasks=tasks)
 
 
 def serve(
@@ -96,15 +109,11 @@ def _reload(file: Path | None, flags: dict[str, str]) -> Config:
     return load_config(file, os.environ, flags)
 
 
-def _start_console(file: Path | None, flags: dict[str, str]) -> dict[str, str]:
-    """Start the console, and return the node's flags, which enable the admin API for it."""
-    from raftkeeper.cli import console_process
+def _take_console_flags(flags: dict[str, str]) -> dict[str, str]:
+    """Remove the console's own flags from `flags`, and return them."""
+    from raftkeeper.cli.console_process import FLAGS
 
-    own = {name: flags[name] for name in console_process.FLAGS if name in flags}
-    flags = {name: value for name, value in flags.items() if name not in own}
-    flags |= console_process.enable_admin_api(load_config(file, os.environ, flags))
-    console_process.start_console(load_config(file, os.environ, flags), own)
-    return flags
+    return {name: flags.pop(name) for name in FLAGS if name in flags}
 
 
 def parse_flags(arguments: Sequence[str]) -> tuple[Path | None, dict[str, str]]:

@@ -23,3 +23,11 @@ class InsufficientResources(Exception):
     def __init__(self, message: str, *, hint: str) -> None:
         super().__init__(message)
         self.hint = hint
+
+
+class WrongUser(Exception):
+    """A directory belongs to another user. `hint` has the command to run instead."""
+
+    def __init__(self, message: str, *, hint: str) -> None:
+        super().__init__(message)
+        self.hint = hint
