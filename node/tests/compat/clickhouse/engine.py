@@ -43,6 +43,7 @@ class Engine(InteractiveProcess):
     timeout_s = 1800.0
     log_level = "information"
     keeper_hosts: Sequence[str] = (HOST,)
+    session_timeout_ms = clickhouse_session_timeout_ms()
     shard = "one"
     replica = "one"
 
@@ -72,7 +73,7 @@ class Engine(InteractiveProcess):
                 log_level=self.log_level,
                 shard=self.shard,
                 replica=self.replica,
-                timeout_ms=clickhouse_session_timeout_ms(),
+                timeout_ms=self.session_timeout_ms,
             )
         )
         arguments = [self.directory / "data", configuration, free_port()]
@@ -84,6 +85,17 @@ class Engine(InteractiveProcess):
         if not succeeded:
             raise QueryError(f"{text}: {result}")
         return [line.split("\t") for line in result.splitlines()]
+
+    def run_all(self, queries: Sequence[str], clients: int) -> float:
+        """Run the queries on `clients` concurrent connections, and return the seconds that they took.
+
+        Raises:
+            QueryError: A query failed.
+        """
+        succeeded, result = json.loads(self.exchange(json.dumps([list(queries), clients])))
+        if not succeeded:
+            raise QueryError(result)
+        return float(result)
 
     def keeper_errors(self) -> list[str]:
         """Return the log lines, at any level, that report a failed Keeper request or a lost session."""

@@ -1,8 +1,8 @@
 """Runs an embedded ClickHouse: `python engine_process.py DIRECTORY CONFIGURATION PORT`.
 
 Each input line is a query as a JSON string, and each output line is [true, result] or [false,
-error]. The script runs in the environment from requirements.txt and imports nothing from this
-project.
+error]. A line can also be [queries, number of clients], whose result is the time that they took. The script runs in
+the environment from requirements.txt and imports nothing from this project.
 
 chDB supports replicated tables, but they stay read-only because chDB has no interserver address to register for a
 replica. This script patches chDB in memory to report 127.0.0.1:PORT as that address. Nothing listens there, which
@@ -14,7 +14,12 @@ import json
 import os
 import struct
 import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import cache
 from pathlib import Path
+from typing import Any
 
 # Offset and first bytes of Context::getInterserverIOAddress in chdb-core 26.11.1 for x86-64.
 OFFSET = 0x156D8E80
@@ -73,16 +78,40 @@ def _write_code(at: int, code: bytes) -> None:
     ctypes.memmove(at, code, len(code))
 
 
+def run_all(connection: Callable[[int], Any], queries: list[str], clients: int) -> float:
+    """Run the queries on the first `clients` connections, and return the seconds that they took."""
+    connections = [connection(number) for number in range(clients)]
+    remaining = iter(queries)
+
+    def work(own: Any) -> None:
+        for query in remaining:
+            own.query(query, "TSV")
+
+    started_s = time.perf_counter()
+    with ThreadPoolExecutor(clients) as pool:
+        list(pool.map(work, connections))
+    return time.perf_counter() - started_s
+
+
 def main(directory: str, configuration: str, port: str) -> None:
     from chdb import session  # The library must be loaded before it is patched.
 
     patch_interserver_address(int(port))
     if os.environ.get("CHDB_AS_SERVER"):
         patch_server_checks()
-    engine = session.Session(f"{directory}?config-file={configuration}")
+
+    @cache
+    def connection(_number: int) -> Any:
+        return session.Session(f"{directory}?config-file={configuration}")
+
+    engine = connection(0)
     for line in sys.stdin:
+        request = json.loads(line)
         try:
-            result = [True, str(engine.query(json.loads(line), "TSV"))]
+            if isinstance(request, str):
+                result = [True, str(engine.query(request, "TSV"))]
+            else:
+                result = [True, run_all(connection, *request)]
         except Exception as error:  # Report every error to the parent process.
             result = [False, str(error)]
         print(json.dumps(result), flush=True)

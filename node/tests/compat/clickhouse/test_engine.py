@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import re
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from tempfile import mkdtemp
 
 import pytest
 from tests.compat.clickhouse.engine import Engine
@@ -13,15 +16,23 @@ from tests.compat.clickhouse.server import QueryError
 
 from harness.cluster import Ensemble, Node, RaftKeeper, Server, make
 from harness.cluster.admin import AdminEnsemble
+from harness.cluster.certificates import CertificateAuthority
 from harness.command import run_command
+from harness.guides import DOCUMENTS
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.client import session
+from raftkeeper.protocol import admin_routes
+from raftkeeper.protocol.admin_models.ensemble import AddMember
 from raftkeeper.protocol.wire import ZnodeMetadata
 from raftkeeper.transfer.findings import PathReport
 from raftkeeper.transfer.import_format import encode_znode
 from raftkeeper.transfer.importer import Importer, connected_as_superuser
 from raftkeeper.transfer.reading import TreeReader
+from raftkeeper_operator.api.cluster import ClusterSpec
+from raftkeeper_operator.api.names import CLIENT_TLS_PORT
+from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
+from raftkeeper_operator.manifests.discovery import build_discovery_config
 
 pytestmark = [
     pytest.mark.compat,
@@ -30,6 +41,7 @@ pytestmark = [
 ]
 
 KEYS = 200
+GUIDE = DOCUMENTS / "applications/clickhouse.md"
 
 
 @pytest.fixture(params=[("zookeeper", 1), ("raftkeeper", 1), ("raftkeeper", 3)], ids=str)
@@ -235,3 +247,60 @@ def test_planned_stop_closes_the_session_of_clickhouse(settings: str, tmp_path: 
             assert "/t/replicas/r/is_active" in node.four_letter("dump")
             node.stop()
         assert "/t/replicas/r/is_active" not in node.start().four_letter("dump")
+
+
+def test_clickhouse_connects_with_tls_using_the_file_of_the_operator(tmp_path: Path) -> None:
+    spec = ClusterSpec.model_validate({"tls": {"client": {"mode": "Required"}}})
+    cluster = ClusterContext("zoo", "default", "", spec, OperatorContext("default", version=""))
+    published = build_discovery_config(cluster)["data"]["clickhouse.xml"]
+    (trust,) = re.findall(r"(?s)```xml\n(<clickhouse>\s*<openSSL>.*?)```", GUIDE.read_text())
+    with Node(tmp_path / "node", tls=True) as node:
+        # Only the addresses differ from a pod's. The plaintext port is not in the file.
+        local = re.sub(r"<host>.*</host>", "<host>localhost</host>", published)
+        local = local.replace(f"<port>{CLIENT_TLS_PORT}<", f"<port>{node.tls_port}<")
+
+        def engine_that_trusts(authority: CertificateAuthority) -> Engine:
+            engine = Engine(Path(mkdtemp(dir=tmp_path)), [])
+            (mounted := engine.directory / "config.d").mkdir()
+            (mounted / "keeper.xml").write_text(local)
+            (mounted / "tls.xml").write_text(re.sub(r"/etc/\S*\.crt", str(authority.file), trust))
+            return engine
+
+        distrusting = engine_that_trusts(CertificateAuthority(tmp_path / "other"))
+        with distrusting as engine, pytest.raises(QueryError, match="certificate verify failed"):
+            use_table(engine)
+        with engine_that_trusts(node.authority) as engine:
+            use_table(engine)
+            assert (engine.count("ZooKeeperInit"), engine.keeper_errors()) == (1, [])
+
+
+@pytest.mark.parametrize("fault", ["stop", "kill", "freeze"])
+def test_clickhouse_at_an_observer_keeps_its_session_when_any_voter_goes(
+    fault: str, tmp_path: Path
+) -> None:
+    with AdminEnsemble(tmp_path / "ensemble") as ensemble:
+        added = AddMember(address=ensemble.start_waiting(4))
+        ensemble.client().change(admin_routes.ADD_MEMBER, added, None)
+        observer = ensemble.nodes[4]
+        observer.wait_until_ready()
+        with Engine(tmp_path / "engine", [observer.port]) as engine, ThreadPoolExecutor() as pool:
+            engine.query(
+                "CREATE TABLE t (n UInt64) ENGINE = ReplicatedMergeTree('/t', 'r') ORDER BY n"
+            )
+            engine.query("SET async_insert = 0, insert_keeper_max_retries = 0")
+            rows = 0
+            for is_leader in (False, True):
+                voter = ensemble.nodes[
+                    ensemble.leader() if is_leader else ensemble.leader() % 3 + 1
+                ]
+                # The voter goes during an insert, and stays away for longer than the session timeout.
+                going = pool.submit(getattr(voter, fault))
+                until_s = time.monotonic() + 1.2 * engine.session_timeout_ms / 1000
+                while time.monotonic() < until_s or not going.done():
+                    rows += 1
+                    engine.query(f"INSERT INTO t VALUES ({rows})")
+                going.result()
+                (voter.thaw if voter.frozen else voter.launch)()
+                voter.wait_until_ready()
+            assert engine.query("SELECT count() FROM t") == [[str(rows)]]
+            assert (engine.count("ZooKeeperInit"), engine.keeper_errors()) == (1, [])
