@@ -348,15 +348,16 @@ e2e: engine ## Run the main end-to-end tests on Kubernetes
 BENCH_latency      := -m latency
 BENCH_failover     := -m failover
 BENCH_availability := -m failover.availability
+BENCH_clickhouse   := -m clickhouse
 BENCH_trees        := -m trees
 BENCH_clients      := many_clients.py
 BENCH_page         := -m page
-BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected latency, failover, availability, trees, clients or page))
+BENCH = $(or $(BENCH_$(or $(NAME),latency)),$(error NAME is "$(NAME)"; expected latency, failover, availability, clickhouse, trees, clients or page))
 .PHONY: bench need-benchmark
 need-benchmark:
 	@: $(BENCH)
 bench: need-benchmark need-java engine ## Run a benchmark on a release build (bench/README.md)
-#: NAME=latency, failover, availability, trees, clients or page
+#: NAME=latency, failover, availability, clickhouse, trees, clients or page
 	cd bench && $(abspath $(BIN))/python $(BENCH) $(ARGS)
 
 .PHONY: release-check

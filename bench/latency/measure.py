@@ -42,11 +42,7 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
         RuntimeError: The device latency or the network delay has no effect on one of the systems.
     """
     for system in systems:
-        if system.devices:
-            _verify_delay(system, Speed(PROBE_DELAY_MS), PROBE_DELAY_MS + part.setup.rtt_ms)
-        if system.proxy:
-            _verify_delay(system, part.setup.disk, part.setup.disk.latency_ms + part.setup.rtt_ms)
-        system.set_disk_speed(part.setup.disk)
+        verify_delays(part.setup, system)
         if part.znodes:
             system.preload(part.znodes)
     results: Results = {}
@@ -56,6 +52,15 @@ def measure(part: Part, systems: Sequence[System], log: Callable[[str], None]) -
         for line in describe(results[case]):
             log(f"  {line}")
     return results
+
+
+def verify_delays(setup: Setup, system: System) -> None:
+    """Raise RuntimeError unless writes wait for the emulated devices and the network delay of `setup`."""
+    if system.devices:
+        _verify_delay(system, Speed(PROBE_DELAY_MS), PROBE_DELAY_MS + setup.rtt_ms)
+    if system.proxy:
+        _verify_delay(system, setup.disk, setup.disk.latency_ms + setup.rtt_ms)
+    system.set_disk_speed(setup.disk)
 
 
 def _measure_case(part: Part, case: Case, systems: Sequence[System]) -> dict[str, Summary]:

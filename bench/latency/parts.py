@@ -94,9 +94,11 @@ _VOLUMES = Setup(_WRITES, file_system="ext4", disk=FAST_VOLUME)
 _AT_EACH_ROLE = (Case(_SET, 1_000, "leader"), Case(_SET, 1_000, "follower"))
 _LONG_LINKS = Timing(samples=3, warm_up_s=1.5, measured_s=10.0, drain_s=3.0)
 
+ZONES = Part("zones", replace(_VOLUMES, rtt_ms=1), _LIGHT_TO_FULL)
+"""The operator's default deployment: one member in each zone of a region, on network volumes."""
+
 PUBLISHED_PARTS = (
-    # The operator's default deployment: one member in each zone of a region, on network volumes.
-    Part("zones", replace(_VOLUMES, rtt_ms=1), _LIGHT_TO_FULL),
+    ZONES,
     Part("local", _LOCAL, (*_LIGHT_TO_FULL, Case(_MIXED))),
     Part("volume", replace(_VOLUMES, disk=SLOW_VOLUME), (Case(_SET),)),
     Part("regions", Setup(_WRITES, rtt_ms=80), _AT_EACH_ROLE, timing=_LONG_LINKS),
