@@ -40,11 +40,8 @@ impl Front {
         }
         let Ok(request) = ConnectRequest::decode(frame) else {
             self.metrics.handshakes_rejected += 1;
-            return self.close(
-                id,
-                Action::Close,
-                "the client's first frame is not a valid ConnectRequest",
-            );
+            let reason = "the client's first frame is not a valid ConnectRequest";
+            return self.close(id, Action::Close, reason);
         };
         // If the client is resuming a session and has the right password, extend the session before any further
         // checks. The client then has time to try another member if this one delays or rejects the reconnect.

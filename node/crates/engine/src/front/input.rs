@@ -204,14 +204,7 @@ impl Front {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break (None, 0),
                 Err(BadLength(length)) => {
-                    // Without a session or with a negative length, this is another protocol, not a large request.
-                    if connection.state != State::Handshake && length > 0 {
-                        self.record_large_request(id, max);
-                    }
-                    self.metrics.large_requests_rejected += 1;
-                    let reason =
-                        format!("invalid frame length {length}: must be between 0 and {max} bytes");
-                    self.close(id, Action::Close, reason);
+                    self.reject_frame(id, length, max);
                     continue;
                 }
             };
@@ -256,6 +249,18 @@ impl Front {
             _ => {}
         }
         self.enforce_budget();
+    }
+
+    /// Closes a connection whose next frame has a negative length, or is longer than `max` bytes.
+    #[cold]
+    fn reject_frame(&mut self, id: u64, length: i32, max: usize) {
+        // Without a session or with a negative length, this is another protocol, not a large request.
+        if length > 0 && self.connections.get(id).is_some_and(|c| c.state != State::Handshake) {
+            self.record_large_request(id, max);
+        }
+        self.metrics.large_requests_rejected += 1;
+        let reason = format!("invalid frame length {length}: must be between 0 and {max} bytes");
+        self.close(id, Action::Close, reason);
     }
 
     /// Records that a request exceeded `bytes_max`, which is the general limit or that of ClickHouse and imports.
