@@ -19,7 +19,7 @@ from raftkeeper.server.clock import Clock
 from raftkeeper.server.connection_limit import ConnectionLimit
 from raftkeeper.server.listening import bind, close_all
 from raftkeeper.server.logs import get_logger
-from raftkeeper.server.rejection_log import RejectionLog
+from raftkeeper.server.rejection_log import ClientRejectionLog
 from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.startup_responder import StartupResponder
@@ -76,7 +76,7 @@ class Clients:
         self._notices = CLOSED
         self._woken = asyncio.Event()
         self._in_progress: dict[int, _Command] = {}
-        self._rejection_log = RejectionLog()
+        self._rejection_log = ClientRejectionLog()
         try:
             if settings.plaintext:
                 self._plain = bind(settings.listen, settings.port, "client")

@@ -121,7 +121,7 @@ class _Unlogged:
     address: str
 
 
-class RejectionLog:
+class ClientRejectionLog:
     """Logs each cause of rejections at most once in `REJECTION_LOG_INTERVAL_US`."""
 
     def __init__(self) -> None:

@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 
 from raftkeeper.server import limits
 from raftkeeper.server.event_history import MESSAGES
-from raftkeeper.server.rejection_log import EXPLANATIONS, RejectionLog
+from raftkeeper.server.rejection_log import EXPLANATIONS, ClientRejectionLog
 from raftkeeper.server.settings.config import Config
 
 ENGINE_SOURCE = Path(__file__).parents[3] / "crates/engine/src/front/rejections.rs"
@@ -18,7 +18,7 @@ INTERVAL_US = limits.REJECTION_LOG_INTERVAL_US
 def test_every_cause_of_the_engine_is_explained_with_a_real_setting_and_a_recorded_event() -> None:
     assert set(re.findall(r'Self::\w+ => "(\w+)"', ENGINE_SOURCE.read_text())) == set(EXPLANATIONS)
     with capture_logs() as lines:
-        RejectionLog().add([(cause, 1, 4096, "10.0.0.1") for cause in EXPLANATIONS], 0)
+        ClientRejectionLog().add([(cause, 1, 4096, "10.0.0.1") for cause in EXPLANATIONS], 0)
     assert len(lines) == len(EXPLANATIONS)
     for line in lines:
         assert any(line["event"] in messages for messages in MESSAGES.values())
@@ -28,7 +28,7 @@ def test_every_cause_of_the_engine_is_explained_with_a_real_setting_and_a_record
 
 
 def test_repetitions_are_summed_up_and_do_not_delay_another_cause() -> None:
-    log = RejectionLog()
+    log = ClientRejectionLog()
     with capture_logs() as lines:
         log.add([("watches", 2, 4096, "10.0.0.1")], 5)
         log.add([("watches", 3, 4096, "10.0.0.2")], 6)
