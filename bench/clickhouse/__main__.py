@@ -15,6 +15,7 @@ from servers import REPOSITORY
 from tests.compat.clickhouse.engine import Engine, engine_python
 
 from harness import block_device
+from raftkeeper.signals import interrupt_on_termination
 
 from . import report, sides
 from .measure import Size, measure
@@ -32,6 +33,7 @@ def main() -> None:
         sys.exit("the embedded ClickHouse requires Linux on x86-64")
     if reason := block_device.why_unsupported():
         sys.exit(reason)
+    interrupt_on_termination()  # so that the servers are stopped, and their volumes unmounted
     log = partial(print, flush=True)
     setup = (ZONES.shortened() if is_quick else ZONES).setup
 
