@@ -42,6 +42,7 @@ MESSAGES: dict[str, dict[str, str]] = {
     "restart": {
         "node.serving": "started version {version} in {start_ms} ms",
         "node.stopping": "stopping because of {reason}",
+        "node.stop_waiting": "the shutdown is waiting for {waiting_for}",
         "peer.restarted": "member {member} has restarted",
     },
     "network": {
@@ -49,6 +50,11 @@ MESSAGES: dict[str, dict[str, str]] = {
         "peer.disconnected": "lost the connection to member {member}: {reason}",
         "lease.expired": "stopped accepting clients: {reason}",
         "lease.renewed": "the leader renewed the lease, so clients are accepted again",
+        "client.login_backlog": "{reason}",
+        "client.wrong_port": "{reason} (count {count}, first from {address})",
+    },
+    "limit": {
+        "client.limit_reached": "{reason} (count {count}, first from {address})",
     },
     "health": {
         "loop.stalled": "the process was stalled for {late_ms} ms",
