@@ -5,7 +5,14 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from e2e.framework.api import Api
-from e2e.framework.ensemble import AvailabilityWatch, Ensemble, is_ready, name_of, pod_uids
+from e2e.framework.ensemble import (
+    SHARED_NODES,
+    AvailabilityWatch,
+    Ensemble,
+    is_ready,
+    name_of,
+    pod_uids,
+)
 from e2e.framework.images import NODE_IMAGE
 from e2e.framework.operator_release import Operator
 from e2e.framework.provider import Unsupported
@@ -131,4 +138,28 @@ def test_replacement_gives_way_although_it_cannot_be_scaled_away(
     ensemble.wait("zoo-2 to be recreated", lambda: pod_uids(ensemble).get("zoo-2", old) != old)
     wait_for_members_on(ensemble, before)
     cordon(abandoned, False)
+    ensemble.wait_settled(3)
+
+
+def test_new_pod_gives_its_share_of_a_quota_to_a_member(ensemble: Ensemble) -> None:
+    """The StatefulSet does not delete the new pod, because it first fails to create the member's."""
+    api, namespace = ensemble.api, ensemble.namespace
+    quota = {"metadata": {"name": "pods"}, "spec": {"hard": {"pods": "4"}}}
+    api.create("resourcequotas", namespace, quota)
+    ensemble.apply(placement=SHARED_NODES)
+    ensemble.wait_settled(3)
+    before = hosts(ensemble)
+    ensemble.scale(5)
+    ensemble.wait_for_message("Reconciling", "zoo-4 cannot be created")
+
+    api.patch("resourcequotas", namespace, "pods", {"spec": {"hard": {"pods": "3"}}})
+    ensemble.wait(
+        "the lower quota to apply",
+        lambda: api.get("resourcequotas", namespace, "pods")["status"]["hard"]["pods"] == "3",
+    )
+    old = pod_uids(ensemble)["zoo-2"]
+    api.delete("pods", namespace, "zoo-2")
+    ensemble.wait("zoo-2 to be recreated", lambda: pod_uids(ensemble).get("zoo-2", old) != old)
+    wait_for_members_on(ensemble, before)
+    ensemble.scale(3)
     ensemble.wait_settled(3)

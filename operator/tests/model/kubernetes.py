@@ -194,9 +194,6 @@ class ModelKubernetes:
                 claim.owner_uids = frozenset(
                     {stateful_set.uid} if stateful_set.deletes_volumes else ()
                 )
-        for pod in self.pods.values():
-            if pod.stateful_set == stateful_set.name and pod.ordinal >= stateful_set.replicas:
-                self.stop(pod)
         for ordinal in range(stateful_set.replicas):
             name = f"{stateful_set.name}-{ordinal}"
             self._claim(stateful_set, f"data-{name}", ordinal)
@@ -223,6 +220,11 @@ class ModelKubernetes:
             if pod.is_observer and not pod.scheduled_ms and self.pool is None:
                 volume_zone = self.claims[f"data-{name}"].zone
                 pod.zone = volume_zone or (*pod.allowed_zones, OBSERVER_ZONE)[0]
+        if stateful_set.creation_error:
+            return  # the real controller gives up here too, before it deletes any surplus pod
+        for pod in self.pods.values():
+            if pod.stateful_set == stateful_set.name and pod.ordinal >= stateful_set.replicas:
+                self.stop(pod)
 
     def _claim(self, stateful_set: ModelStatefulSet, name: str, ordinal: int) -> None:
         if self.pool is not None and not self.pool.admits_claim(len(self.claims)):

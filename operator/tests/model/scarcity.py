@@ -161,7 +161,8 @@ class ScarceRun(Run):
             pod
             for pod in world.kube.pods.values()
             if pod.name in observing
-            or (pod.name in voter_pods and not pod.node)
+            # A voter that has lost only one of its two volumes is not known to be empty.
+            or (pod.name in voter_pods and not (pod.running and world.is_operational(pod)))
             or any(claim.disk.incarnation in voting for claim in self._claims_at(pod.name))
         ]
         for name in self._waiting_voters():
@@ -212,6 +213,8 @@ class ScarceRun(Run):
         A member leaves only after its successor has joined, and only while a quorum remains.
         """
         world = self.world
+        if not world.ensemble.serves():
+            return False  # no change is possible, and rule 1 says which voters must run
         facts = world.spec_facts()
         wanted = [slot.pod for slot in facts.all_wanted_slots]
         voters = {member.pod for member in world.ensemble.members if member.votes}
@@ -270,11 +273,8 @@ class ScarceRun(Run):
 
     def _follow(self, reason: str, message: str) -> None:
         """Take the first step that the message names."""
-        kube = self.world.kube
         if reason in {"RolledBack", "UpgradeStalled"}:
             self.change(revision=self.world.revisions.good)
-        elif reason == "VolumeRetained":
-            kube.claims[re.findall(r"(?:data|log)-x[\w-]*", message)[0]].terminating = True
         elif "Raise the ResourceQuota" in message:
             self.set_quota("", 0)
         elif found := re.search(r"Make room on node (\w+)", message):

@@ -108,6 +108,17 @@ def test_member_gets_its_share_of_the_quota_back() -> None:
     assert run.world.ensemble.up == {1, 2, 3}
 
 
+def test_new_pod_frees_the_quota_for_a_member_of_its_own_stateful_set() -> None:
+    run = start("abcab")
+    run.set_quota("requests", 1)
+    run.change(replicas=5)
+    assert stall_of(run).startswith("PodRejected: x-4 cannot be created")
+    run.set_quota("requests", -1)
+    run.move("delete pod", 2)
+    assert stall_of(run).startswith("PodRejected: x-3 cannot be created")
+    assert run.world.ensemble.up == {1, 2, 3}
+
+
 @pytest.mark.parametrize(("replicas", "nodes"), [(1, "ab"), (3, "abca")])
 def test_scale_up_adds_no_voter_unless_it_can_complete(replicas: int, nodes: str) -> None:
     run = start(nodes, replicas=replicas)

@@ -83,6 +83,14 @@ def test_unschedulable_pod_has_the_scheduler_message() -> None:
     assert read_pod(pod(conditions=[found]), {}, None).unschedulable == "no"
 
 
+@pytest.mark.parametrize("claims", ["", "no new claims to deallocate, "])
+def test_scheduler_message_ends_before_its_report_on_preemption(claims: str) -> None:
+    cause = "0/3 nodes are available: 3 Insufficient cpu"
+    message = f"{cause}. {claims}preemption: 0/3 nodes are available: 3 No preemption victims."
+    found = {"type": "PodScheduled", "status": "False", "message": message}
+    assert read_pod(pod(conditions=[found]), {}, None).unschedulable == cause
+
+
 def claim(**spec: Any) -> dict[str, Any]:
     meta = {
         "name": "data-zoo-a-0",

@@ -194,7 +194,7 @@ def why_held(facts: Facts, slot: Slot) -> str:
         if slot in facts.occupied_slots or (pod is not None and not is_voter):
             continue  # this pod is not in the way, and restores a voter that was lost
         if claimant in facts.wanted_slots or _compete(facts, claimant, slot):
-            return f"{claimant.pod} needs a node first"
+            return f"{claimant.pod} must run first"
     return ""
 
 
@@ -247,6 +247,11 @@ def _retreats(facts: Facts) -> Iterator[Plan]:
 def _retreat(facts: Facts, pod: Pod, claimant: Slot) -> Plan | None:
     """Return the next step by which the pod gives way to the claimant, or None if it need not or cannot."""
     slot = Slot.of(pod.name)
+    if _is_stranded(facts, slot):
+        message = (
+            f"deleting surplus pod {pod.name}, which may hold the quota that {claimant.pod} needs"
+        )
+        return act(DeletePod(pod.name, pod.uid), REASON, message, pod.name)
     is_last = _is_above_members(facts, slot, claimant)
     scaling = _scale_away(facts, slot, claimant) if is_last else None
     if not pod.node_name:
@@ -263,6 +268,17 @@ def _retreat(facts: Facts, pod: Pod, claimant: Slot) -> Plan | None:
     if not (is_last or deletion):
         return None
     return _release_claims(facts, pod, why) or scaling or deletion
+
+
+def _is_stranded(facts: Facts, slot: Slot) -> bool:
+    """Return whether a newcomer has been scaled away, but its StatefulSet does not delete it.
+
+    The controller deletes surplus pods only after it has created the missing ones, which a quota can prevent.
+    """
+    stateful_set = facts.state.stateful_set(slot.stateful_set)
+    if stateful_set is None or not stateful_set.creation_error:
+        return False
+    return slot.ordinal >= stateful_set.replicas and _is_newcomer(facts, slot)
 
 
 def _is_worth_deleting(facts: Facts, pod: Pod, claimant: Slot) -> bool:
@@ -316,7 +332,7 @@ def _scale_away(facts: Facts, slot: Slot, claimant: Slot) -> Plan | None:
     return act(
         ScaleStatefulSet(stateful_set.name, slot.ordinal, stateful_set.resource_version),
         REASON,
-        f"removing {slot.pod}, which is not a member, until {claimant.pod} has a node",
+        f"withdrawing new pod {slot.pod}, which is not a member yet, until {claimant.pod} runs",
         stateful_set.name,
     )
 

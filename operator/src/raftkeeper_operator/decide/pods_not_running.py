@@ -12,6 +12,7 @@ from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.capacity import claimants, waits_for_room
 from raftkeeper_operator.decide.facts import ANTI_AFFINITY_HINT, Facts, Slot
 from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
+from raftkeeper_operator.decide.volumes import release_command
 from raftkeeper_operator.observe.observed_state import Pod
 
 POD_START_GRACE_MS = 30_000
@@ -131,7 +132,6 @@ def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
     allowed = facts.desired.observer_zones if is_observer else (facts.pinned_zone(slot),)
     zone = next(filter(None, (*(volume.zone for volume in volumes), *allowed)), "")
     new_node = f"add a node in zone {zone}" if zone else "add a node"
-    objects = " ".join([*(f"pvc/{volume.name}" for volume in volumes), f"pod/{slot.pod}"])
     if any(volume.lost for volume in volumes):
         if zone and zone not in facts.state.live_zones:
             return new_node  # the operator replaces no volume while its whole zone is down
@@ -141,7 +141,7 @@ def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
         return new_node
     # The volume is tied to one node, so no other node helps.
     if is_observer or not (slot in facts.occupied_slots or any(v.cluster_id for v in volumes)):
-        return f"release it from node {min(nodes)} with `kubectl delete {objects}`"
+        return f"release it from node {min(nodes)} with `{release_command(facts, slot)}`"
     return f"make room on node {min(nodes)}, which has its volume, and uncordon that node"
 
 

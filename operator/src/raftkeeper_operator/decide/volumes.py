@@ -146,7 +146,7 @@ def explain_kept_volume(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | 
         why = _why_not_reusable(facts, slot, others)
         return _explain_other_ensemble(facts, ensemble, slot, others[0], why) if why else None
     retained = _retained_at(facts, ensemble, slot)
-    return _explain_retained(slot, retained) if retained is not None else None
+    return _explain_retained(facts, slot, retained) if retained is not None else None
 
 
 def _of_other_ensemble(facts: Facts, ensemble: Ensemble, slot: Slot) -> list[Volume]:
@@ -216,12 +216,21 @@ def _retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
     return None
 
 
-def _explain_retained(slot: Slot, volume: Volume) -> Plan:
+def release_command(facts: Facts, slot: Slot) -> str:
+    """Return the command that deletes all claims of a pod ordinal, and the pod that would keep them from going."""
+    objects = [f"pvc/{volume.name}" for volume in facts.volumes_at(slot)]
+    if facts.pod_at(slot) is not None:
+        objects.append(f"pod/{slot.pod}")
+    return f"kubectl delete {' '.join(objects)} -n {facts.state.namespace}"
+
+
+def _explain_retained(facts: Facts, slot: Slot, volume: Volume) -> Plan:
     return wait(
         "VolumeRetained",
         f"new member {slot.pod} needs volume {volume.name}, which holds the data of a removed "
-        "member and is retained by storage.retention.whenScaled; delete the claim if its data "
-        "is no longer needed, or set whenScaled to Quarantine",
+        "member and is retained by storage.retention.whenScaled; if its data is no longer "
+        f"needed, delete the claim with `{release_command(facts, slot)}`, or set whenScaled to "
+        "Quarantine",
         f"{volume.name} must be deleted manually",
         target=volume.name,
     )

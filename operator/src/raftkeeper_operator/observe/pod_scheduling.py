@@ -3,6 +3,7 @@
 If a pod fails to start before this setup is complete, the failure is not blamed on the pod template.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -11,6 +12,8 @@ from raftkeeper_operator.observe.fields import condition, get_field, millisecond
 
 MESSAGE_LENGTH_MAX = 300
 """Maximum length of the scheduler's message, which can be long because it lists why nodes were rejected."""
+_AFTERTHOUGHTS = re.compile(r"\.? (no new claims to deallocate, )?preemption: .*", re.DOTALL)
+"""The end of the scheduler's message, which says at length that evicting other pods would not help."""
 SANDBOX_READY = "PodReadyToStartContainers"
 """Pod condition that indicates mounted volumes and a ready network. Older kubelets do not set it."""
 
@@ -30,7 +33,7 @@ def why_unschedulable(body: Mapping[str, Any]) -> str:
     found = condition(body, "PodScheduled")
     if found.get("status") == "False":
         message = found.get("message") or found.get("reason") or "Unschedulable"
-        return str(message)[:MESSAGE_LENGTH_MAX]
+        return _AFTERTHOUGHTS.sub("", str(message))[:MESSAGE_LENGTH_MAX]
     return ""
 
 
