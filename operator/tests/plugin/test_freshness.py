@@ -31,13 +31,17 @@ def test_status_that_agrees_with_the_pods_has_no_warning() -> None:
 )
 def test_status_that_the_pods_contradict_is_out_of_date(command: tuple[str, ...]) -> None:
     text = output_of(with_pods(RUNNING, 0), *command, width=400)
-    assert f"{WARNING}: it counts 3 ready pods, but 0 are now. Is the operator running?" in text
+    assert f"{WARNING}: it counts 3 ready pods, and Kubernetes 0. Is the operator running?" in text
 
 
 def test_outdated_status_claims_no_health() -> None:
     text = output_of(with_pods(RUNNING, 0), "status", "zoo")
     assert text.startswith("zoo  Unknown\n")
     assert not {"Healthy", "QuorumAvailable", "next:"} & set(text.split())
+
+
+def test_outdated_plan_is_not_shown() -> None:
+    assert "next:" not in output_of(with_pods(RUNNING, 0), "plan", "zoo")
 
 
 def test_running_operator_is_given_time_to_notice_a_change() -> None:

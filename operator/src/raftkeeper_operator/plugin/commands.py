@@ -121,26 +121,33 @@ def _verify_all(context: CommandContext, clusters: list[Object]) -> list[tuple[O
     return found
 
 
-def _get_and_warn(context: CommandContext, name: str) -> Object:
-    """Return a cluster, after printing a warning if its status is out of date."""
+def _get_and_warn(context: CommandContext, name: str) -> tuple[Object, Freshness]:
+    """Return a cluster and the age of its status, after printing a warning if that is out of date."""
     body, freshness = context.verify(context.api.get(CLUSTERS, name))
     if freshness.warning:
         context.console.print(views.show_freshness(freshness))
-    return body
+    return body, freshness
 
 
 def members(context: CommandContext, name: str) -> None:
     """Print a cluster's members."""
-    context.console.print(views.show_members(_get_and_warn(context, name)))
+    body, _ = _get_and_warn(context, name)
+    context.console.print(views.show_members(body))
 
 
 def plan(context: CommandContext, name: str, *, watch: bool, timeout_s: float) -> None:
     """Print the operator's next action. With `watch`, follow the plan until the cluster is reconciled."""
-    _get_and_warn(context, name)
+    body, freshness = _get_and_warn(context, name)
+    outdated = body.get("status") if freshness.why_outdated else None
+    if outdated is not None and not watch:
+        return
     shown: list[str] = []
 
     def poll() -> bool:
-        found = views.read_status(context.api.get(CLUSTERS, name)).plan
+        latest = context.api.get(CLUSTERS, name)
+        if outdated is not None and latest.get("status") == outdated:
+            return False  # this plan may claim that all is well
+        found = views.read_status(latest).plan
         key = found.model_dump_json() if found else ""
         if [key] != shown:
             shown[:] = [key]

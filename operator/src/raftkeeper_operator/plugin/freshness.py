@@ -63,5 +63,5 @@ def check_freshness(
         return Freshness(why_unchecked=str(error))
     ready = sum(condition(pod, "Ready").get("status") == "True" for pod in pods)
     if ready != status.ready_replicas:
-        return Freshness(f"it counts {status.ready_replicas} ready pods, but {ready} are now")
+        return Freshness(f"it counts {status.ready_replicas} ready pods, and Kubernetes {ready}")
     return Freshness()
