@@ -12,7 +12,7 @@ from tests.unit.migration.fake_server import FakeServer, publish_settings
 from tests.unit.migration.takeover.test_mirror import mirror_to, phase, with_a_lock
 
 from harness.polling import async_wait_until, describe
-from raftkeeper.client.errors import ClientError
+from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import Reply, Server
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.supervision.ownership import ALREADY_COMPLETE, is_complete
@@ -33,7 +33,8 @@ DEADLINE_S = 60
 class QuietLink:
     """A link to a leader that commits whatever the test applies to the shadow."""
 
-    error = None
+    error: Exception | None = None
+    leader = VOTERS[0]
 
     def __init__(self, shadow: Shadow, membership: str) -> None:
         self.role = QuorumObserver(shadow, Shadow, "")
@@ -124,6 +125,43 @@ async def test_request_that_a_broken_start_command_has_refused_must_be_repeated(
         takeover.cut_over()
         with pytest.raises(FenceReached):
             await asyncio.wait_for(following, DEADLINE_S)
+
+
+async def test_cutover_does_not_begin_on_a_link_that_was_lost_during_the_last_push(
+    source: FakeServer, target: FakeServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    publish_settings(target)
+    shadow = with_a_lock().shadow
+    links: list[QuietLink] = []
+
+    class Reconnecting(ZooKeeperEnsemble):
+        async def modes(self) -> dict[str, str]:
+            return {"a:1": "leader", "b:1": "follower", "c:1": "follower"}
+
+        async def observe(self, *_: object) -> Any:
+            links.append(QuietLink(shadow, ""))
+            return links[-1]
+
+    ensemble = Reconnecting(source.server, VOTERS, ShellControl("true", "true"))
+    lines: list[str] = []
+    takeover = Takeover(
+        ensemble, Preflight(target.server, lines.append), print, new_fence=StoppingFence
+    )
+    async with mirror_to(target) as mirror:
+        following = asyncio.create_task(takeover.follow(mirror))
+        await until(lambda: "the preflight passed" in lines, following)
+        report = mirror.report
+
+        async def lose_link(phase: str, *arguments: Any) -> None:
+            if phase == "cutting over":
+                links[0].error = ConnectionLost("the leader closed the connection")
+            await report(phase, *arguments)
+
+        monkeypatch.setattr(mirror, "report", lose_link)
+        takeover.cut_over()
+        with pytest.raises(FenceReached):
+            await asyncio.wait_for(following, DEADLINE_S)
+    assert len(links) == 2, "the fence must use a new link"
 
 
 @pytest.mark.parametrize(
