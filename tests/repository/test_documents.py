@@ -161,3 +161,11 @@ def test_yaml_examples_parse() -> None:
             except yaml.YAMLError as error:
                 invalid.append((name_of(path), str(error)))
     assert invalid == []
+
+
+def test_every_decision_record_is_in_the_index() -> None:
+    directory = ROOT / "docs/adr"
+    listed = re.findall(
+        r"^- \**\[\d+\. .*?\]\((.+?)\)", (directory / "README.md").read_text(), re.MULTILINE
+    )
+    assert sorted(listed) == sorted(path.name for path in directory.glob("0*.md"))
