@@ -370,7 +370,8 @@ spec:
               multiSite:
                 type: object
                 description: Run this cluster as one site of an ensemble that spans several Kubernetes
-                  clusters. Every site has its own RaftKeeperCluster and operator. See docs/operating/multi-site.md.
+                  clusters. Every site has its own RaftKeeperCluster and operator. This is experimental.
+                  See docs/operating/multi-site.md.
                 required:
                 - credentialsSecret
                 - localSite

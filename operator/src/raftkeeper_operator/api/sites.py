@@ -22,7 +22,8 @@ class Site(ApiModel):
 class MultiSiteSpec(ApiModel):
     """Run this cluster as one site of an ensemble that spans several Kubernetes clusters.
 
-    Every site has its own RaftKeeperCluster and operator. See docs/operating/multi-site.md.
+    Every site has its own RaftKeeperCluster and operator. This is experimental. See
+    docs/operating/multi-site.md.
     """
 
     rules: ClassVar[tuple[Rule, ...]] = (
