@@ -8,7 +8,8 @@ import os
 from pathlib import Path
 
 import pytest
-from tests.scenarios.scenario_runner import replay
+
+from harness.scenarios.scenario_runner import replay
 
 SCENARIOS = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 

@@ -1,7 +1,6 @@
 """Helpers that set up an ensemble with an elected leader."""
 
-from tests.scenarios.cluster_runner import ClusterScenario
-
+from harness.scenarios.cluster_runner import ClusterScenario
 from raftkeeper.raft import RaftCore
 
 

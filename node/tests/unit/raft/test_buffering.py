@@ -1,9 +1,9 @@
 """Tests of entries that are applied and reported while the local disk is stalled (ADR 41)."""
 
 import pytest
-from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
 
+from harness.scenarios.cluster_runner import ClusterScenario
 from raftkeeper.raft import (
     Append,
     AppendReply,

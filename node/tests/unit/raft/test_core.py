@@ -1,9 +1,9 @@
 """Tests of the single-member Raft behavior that the transcripts in tests/scenarios do not cover."""
 
 import pytest
-from tests.scenarios.scenario_runner import is_empty
 
 from harness.raft_checks import check_core
+from harness.scenarios.scenario_runner import is_empty
 from raftkeeper.raft import (
     Append,
     Entry,

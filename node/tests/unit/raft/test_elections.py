@@ -1,9 +1,9 @@
 """Tests of when a member campaigns and when it grants its vote."""
 
 import pytest
-from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
 
+from harness.scenarios.cluster_runner import ClusterScenario
 from raftkeeper.raft import (
     Append,
     Entry,

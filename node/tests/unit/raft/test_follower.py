@@ -1,9 +1,9 @@
 """Tests of how a follower appends, truncates and commits entries, and installs snapshots."""
 
 import pytest
-from tests.scenarios.scenario_runner import is_empty
 from tests.unit.raft.ensemble import core_of, ensemble
 
+from harness.scenarios.scenario_runner import is_empty
 from raftkeeper.raft import (
     AcknowledgedEntryLost,
     Append,

@@ -1,8 +1,8 @@
 """Tests of linearizable reads on followers."""
 
-from tests.scenarios.scenario_runner import is_empty
 from tests.unit.raft.ensemble import core_of, ensemble
 
+from harness.scenarios.scenario_runner import is_empty
 from raftkeeper.raft import (
     AppendReply,
     HardState,

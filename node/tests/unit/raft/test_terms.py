@@ -1,9 +1,9 @@
 """Tests of how a member handles messages with a stale or future term, or with the wrong sender or receiver."""
 
 import pytest
-from tests.scenarios.scenario_runner import is_empty
 from tests.unit.raft.ensemble import core_of, ensemble
 
+from harness.scenarios.scenario_runner import is_empty
 from raftkeeper.raft import (
     Append,
     AppendReply,

@@ -1,9 +1,9 @@
 """Tests of leadership transfer and of the choice of the next leader."""
 
 import pytest
-from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
 
+from harness.scenarios.cluster_runner import ClusterScenario
 from raftkeeper.raft import (
     NO_MEMBER,
     NotLeader,

@@ -2,11 +2,11 @@
 
 from types import SimpleNamespace
 
-from tests.scenarios.cluster_runner import ClusterScenario
 from tests.unit.raft.ensemble import core_of, ensemble
 from tests.unit.server.ensemble.fakes import FakeCore
 
 from harness.memory_nodes import FakeClock
+from harness.scenarios.cluster_runner import ClusterScenario
 from raftkeeper.raft import NO_MEMBER, RaftCore
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement

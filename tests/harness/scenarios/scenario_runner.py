@@ -20,9 +20,8 @@ member's disk and state machine manually; cluster_runner.py has the commands for
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.scenarios.cluster_runner import ClusterScenario
-
 from harness.raft_checks import check_core
+from harness.scenarios.cluster_runner import ClusterScenario
 from raftkeeper.raft import (
     Entry,
     EntryKind,

@@ -37,10 +37,9 @@ only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is a
 from collections.abc import Callable
 from copy import deepcopy
 
-from tests.scenarios.fake_disk import Disk
-from tests.scenarios.transcript import show_effects, show_followers, show_message, show_state
-
 from harness.raft_checks import check_core
+from harness.scenarios.fake_disk import Disk
+from harness.scenarios.transcript import show_effects, show_followers, show_message, show_state
 from raftkeeper.raft import (
     AddLearner,
     Change,

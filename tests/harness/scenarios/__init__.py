@@ -1,0 +1,1 @@
+"""Runs Raft cores one command at a time, for the transcripts in node/tests/scenarios."""
