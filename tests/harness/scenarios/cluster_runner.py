@@ -1,7 +1,8 @@
 """Runs a multi-member scenario one command at a time, and returns a transcript for review.
 
 Nothing happens automatically: messages stay in the network until they are delivered or dropped, and writes are durable
-only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is any of from=M to=M kind=Name.
+only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is any of from=M to=M kind=Name,
+and nth=2 to select only the second of those messages.
 
     nodes 3 learners=4            create a bootstrapped ensemble
     limits name=1                 set RaftConfig fields for members created later
@@ -9,9 +10,10 @@ only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is a
     elect M                       run `forget` on others with no leader, let M campaign, and settle
     forget M                      let an election timeout pass on M without campaigning
     campaign M / tick M 3         start an election / advance by three ticks
+    force M                       start an election without a pre-vote, as for a leadership transfer
     timeout M 7                   set the election timeout
     propose M text / read M 7     propose an entry / request a linearizable read with token 7
-    forward M X text              propose an entry on leader M that the clients of X are waiting for
+    forward M X text              propose an entry on leader M that the clients of X (or of X,Y) are waiting for
     confirm M 7                   ask a quorum to confirm the leadership of M, with token 7
     change M add A | promote X | remove X | replace X Y | members V L | priority X P | raise L
                                   change the membership
@@ -22,10 +24,13 @@ only after `persist` or `settle`. Below, M and X are member IDs, and FILTER is a
     deliver FILTER                deliver pending messages in order
     repeat FILTER / drop FILTER   deliver them and keep a copy / discard them
     cut M X / heal                partition M from X, or from all members / end all partitions
-    persist M / apply M           persist pending writes / apply committed entries
+    persist M / persist M 1       persist all pending writes / only the oldest
+    stall M / resume M            buffer the pending entries, as when the disk is late / stop buffering
+    apply M                       apply committed entries
     read_disk M                   perform pending disk reads for followers
     settle                        deliver, persist, apply and read until all members are idle
     crash M / restart M           lose volatile state / recover from disk
+    crash M torn=2                crash after two records of the oldest pending write have reached the disk
     copy M / rollback M           save a copy of the disk / restart from that copy
     lose M 7                      truncate the log of crashed member M from entry 7, detectably
     snapshot M keep=2             snapshot the applied state and purge all but `keep` entries
@@ -38,7 +43,7 @@ from collections.abc import Callable
 from copy import deepcopy
 
 from harness.raft_checks import check_core
-from harness.scenarios.fake_disk import Disk
+from harness.scenarios.fake_disk import Disk, Write
 from harness.scenarios.transcript import show_effects, show_followers, show_message, show_state
 from raftkeeper.raft import (
     AddLearner,
@@ -60,11 +65,14 @@ from raftkeeper.raft import (
     SetMembers,
     SnapshotFetch,
     SnapshotMeta,
+    TimeoutNow,
     TransferRejected,
     Update,
 )
 
 SETTLE_ROUNDS_MAX = 100
+NONCE_STEP = 100
+"""The distance between the read request IDs of one start of a member and the next."""
 
 
 class Node:
@@ -76,6 +84,7 @@ class Node:
         self.disk = Disk()
         self.copy: Disk | None = None
         self.core: RaftCore | None = None
+        self.starts = 0
 
     @property
     def alive(self) -> RaftCore:
@@ -83,23 +92,22 @@ class Node:
         return self.core
 
     def start(self) -> None:
-        config = RaftConfig(self.id, **{"nonce": 0, **self.limits})
+        config = RaftConfig(self.id, **{"nonce": self.starts * NONCE_STEP, **self.limits})  # type: ignore[arg-type]
+        self.starts += 1
         self.core = RaftCore(config, self.disk.recover())
-        self.to_persist: list[Ready] = []
+        self.to_persist: list[Write] = []
         self.to_send: list[tuple[int, Message]] = []
         self.to_apply: list[Entry] = []
         self.to_read: list[DiskRead] = []
         self.fetch: SnapshotFetch | None = None
 
-    def take(self) -> tuple[list[Message], list[str]]:
-        """Take every pending `Ready`, and return the messages to send immediately and the transcript lines."""
-        messages: list[Message] = []
-        lines: list[str] = []
+    def take(self) -> list[Ready]:
+        """Take and return every pending `Ready`, and queue its work. The caller sends its `messages`."""
+        taken: list[Ready] = []
         while self.alive.may_have_ready:
             ready = self.alive.ready()
-            self.to_persist += (
-                [ready] if ready.hard_state or ready.entries or ready.snapshot else []
-            )
+            if write := Write.of(ready):
+                self.to_persist.append(write)
             self.to_send += [(ready.number, held) for held in ready.messages_after_persist]
             if ready.committed_on_disk:
                 first, last = ready.committed_on_disk
@@ -107,16 +115,18 @@ class Node:
             self.to_apply += ready.committed
             self.to_read += ready.disk_reads
             self.fetch = ready.snapshot_fetch or self.fetch
-            messages += ready.messages
-            lines += show_effects(self.id, ready)
-        return messages, lines
+            taken.append(ready)
+        return taken
 
-    def persist(self) -> list[Message]:
-        for ready in self.to_persist:
-            self.disk.write(ready)
-        sent = [message for _, message in self.to_send]
-        number = self.to_persist[-1].number if self.to_persist else 0
-        self.to_persist, self.to_send = [], []
+    def persist(self, count: int | None = None) -> list[Message]:
+        """Complete the oldest `count` pending writes, or all, and return the messages that waited for them."""
+        done = self.to_persist[:count]
+        del self.to_persist[:count]
+        for write in done:
+            self.disk.write(write)
+        number = done[-1].number if done else 0
+        sent = [message for awaited, message in self.to_send if awaited <= number]
+        self.to_send = [held for held in self.to_send if held[0] > number]
         self.alive.persisted(number)
         return sent
 
@@ -140,11 +150,14 @@ class ClusterScenario:
         self.network: list[Message] = []
         self.cuts: set[frozenset[int]] = set()
         self.limits: dict[str, int] = {}
+        self.readys: list[Ready] = []
+        """The Readys that the latest command has produced."""
 
     def do(self, line: str) -> str:
         """Run one command and return its output. If the Raft core raises an error, the error is the output."""
         name, *words = line.split()
         command: Callable[[list[str]], list[str]] = getattr(self, f"do_{name}")
+        self.readys = []
         try:
             lines = command(words)
         except (NotLeader, ChangeRejected, TransferRejected, InvariantViolation) as error:
@@ -180,6 +193,12 @@ class ClusterScenario:
         self._core(words).campaign()
         return []
 
+    def do_force(self, words: list[str]) -> list[str]:
+        core = self._core(words)
+        assert core.leader is None, "a leader does not campaign"
+        core.step(TimeoutNow(core.leader_id, core.config.member_id, core.term))
+        return []
+
     def do_forget(self, words: list[str]) -> list[str]:
         core = self._core(words)
         core.set_election_timeout(10 * core.config.election_ticks)
@@ -213,7 +232,7 @@ class ClusterScenario:
 
     def do_forward(self, words: list[str]) -> list[str]:
         payload = " ".join(words[2:]).encode()
-        return [f"index {self._core(words).propose(payload, [int(words[1])])}"]
+        return [f"index {self._core(words).propose(payload, _ids(words[1]))}"]
 
     def do_confirm(self, words: list[str]) -> list[str]:
         self._core(words).confirm_leadership(int(words[1]))
@@ -256,8 +275,17 @@ class ClusterScenario:
 
     def do_persist(self, words: list[str]) -> list[str]:
         node = self.nodes[int(words[0])]
-        self.network += node.persist()
+        self.network += node.persist(int(words[1]) if words[1:] else None)
         return [f"durable up to entry {node.alive.persisted_index}"]
+
+    def do_stall(self, words: list[str]) -> list[str]:
+        core = self._core(words)
+        core.buffer_entries()
+        return [f"buffered up to entry {core.buffered_index}"]
+
+    def do_resume(self, words: list[str]) -> list[str]:
+        self._core(words).stop_buffering()
+        return []
 
     def do_apply(self, words: list[str]) -> list[str]:
         node = self.nodes[int(words[0])]
@@ -272,6 +300,9 @@ class ClusterScenario:
     def do_crash(self, words: list[str]) -> list[str]:
         node = self.nodes[int(words[0])]
         node.core = None
+        if torn := int(_options(words).get("torn", "0")):
+            write = node.to_persist[0]
+            node.disk.write(write._replace(records=write.records[:torn]))
         log = f"{min(node.disk.log, default=0)}..{node.disk.last_index}"
         term, vote = node.disk.hard_state
         return [f"on disk: term {term}, vote {vote}, entries {log}"]
@@ -315,12 +346,14 @@ class ClusterScenario:
     def do_fetch(self, words: list[str]) -> list[str]:
         node = self.nodes[int(words[0])]
         assert node.fetch is not None, "nothing to fetch"
-        node.disk.snapshot = self.nodes[node.fetch.sender].disk.snapshot
+        snapshot = self.nodes[node.fetch.sender].disk.snapshot
+        if snapshot.index > node.disk.snapshot.index:
+            node.disk.snapshot = snapshot
         node.fetch = None
-        if not node.alive.install_snapshot(node.disk.snapshot):
+        if not node.alive.install_snapshot(snapshot):
             return ["not needed"]
         node.to_apply = []
-        return [f"restored to entry {node.disk.snapshot.index}"]
+        return [f"restored to entry {snapshot.index}"]
 
     # Scenario commands that act on the network
 
@@ -335,7 +368,8 @@ class ClusterScenario:
 
     def do_drop(self, words: list[str]) -> list[str]:
         matching = self._matching(words)
-        self.network = [message for message in self.network if message not in matching]
+        for message in matching:
+            self._remove(message)
         return [f"lost: {show_message(message)}" for message in matching]
 
     def do_cut(self, words: list[str]) -> list[str]:
@@ -389,24 +423,32 @@ class ClusterScenario:
         return self.nodes[int(words[0])].alive
 
     def _take(self, node: Node) -> list[str]:
-        messages, lines = node.take()
-        self.network += messages
+        lines: list[str] = []
+        for ready in node.take():
+            self.readys.append(ready)
+            self.network += ready.messages
+            lines += show_effects(node.id, ready)
         return lines
+
+    def _remove(self, message: Message) -> None:
+        # Messages are tuples, so `list.remove` would take a Receipt for a HeartbeatReply with the same numbers.
+        del self.network[[one is message for one in self.network].index(True)]
 
     def _matching(self, words: list[str]) -> list[Message]:
         wanted = _options(words)
-        return [
+        matching = [
             message
             for message in self.network
             if wanted.get("from", str(message.sender)) == str(message.sender)
             and wanted.get("to", str(message.to)) == str(message.to)
             and wanted.get("kind", type(message).__name__) == type(message).__name__
         ]
+        return [matching[int(wanted["nth"]) - 1]] if "nth" in wanted else matching
 
     def _deliver(self, messages: list[Message]) -> list[str]:
         lines = []
         for message in messages:
-            self.network.remove(message)
+            self._remove(message)
             node = self.nodes.get(message.to)
             if frozenset((message.sender, message.to)) in self.cuts:
                 continue

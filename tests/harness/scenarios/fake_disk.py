@@ -1,5 +1,7 @@
 """An in-memory disk for the members in a scenario."""
 
+from typing import NamedTuple
+
 from raftkeeper.raft import (
     Entry,
     EntryKind,
@@ -9,6 +11,20 @@ from raftkeeper.raft import (
     Ready,
     SnapshotMeta,
 )
+
+
+class Write(NamedTuple):
+    """What one Ready persists."""
+
+    number: int
+    records: tuple[HardState | SnapshotMeta | Entry, ...]
+    """The parts that reach the disk, in order. A crash may keep any prefix of them."""
+
+    @classmethod
+    def of(cls, ready: Ready) -> "Write | None":
+        """Return the write of a Ready, or None if it has nothing to persist."""
+        records = tuple(filter(None, (ready.hard_state, ready.snapshot, *ready.entries)))
+        return cls(ready.number, records) if records else None
 
 
 class Disk:
@@ -24,19 +40,22 @@ class Disk:
     def last_index(self) -> int:
         return max(self.log, default=self.snapshot.index)
 
-    def write(self, ready: Ready) -> None:
-        """Persist a Ready's hard state and entries, first discarding the log if the Ready installs a snapshot."""
-        if ready.snapshot is not None:
-            self.log.clear()
-        self.hard_state = ready.hard_state or self.hard_state
-        for entry in ready.entries:
-            for index in range(entry.index, self.last_index + 1):
-                self.log.pop(index, None)
-            self.log[entry.index] = entry
+    def write(self, write: Write) -> None:
+        """Persist a write. A snapshot discards the log, and an entry replaces those from its index onward."""
+        for record in write.records:
+            match record:
+                case HardState():
+                    self.hard_state = record
+                case SnapshotMeta():
+                    self.log.clear()
+                case Entry():
+                    for index in range(record.index, self.last_index + 1):
+                        self.log.pop(index, None)
+                    self.log[record.index] = record
 
     def lose_from(self, index: int) -> None:
         """Truncate the log starting at `index`, and record the log's previous end so that the loss is detectable."""
-        self.lost_tail = (self.log[self.last_index].term, self.last_index)
+        self.lost_tail = max(self.lost_tail, (self.log[self.last_index].term, self.last_index))
         self.log = {kept: entry for kept, entry in self.log.items() if kept < index}
 
     def recover(self) -> InitialState:
@@ -46,6 +65,9 @@ class Disk:
         conflicts = at_snapshot is not None and at_snapshot.term != self.snapshot.term
         if conflicts or (at_snapshot is None and first != self.snapshot.index + 1):
             self.log.clear()
+        if self.snapshot.term > self.hard_state.term:
+            # As in storage/recovery.py: a fetched snapshot is durable before the term that it brings.
+            self.hard_state = HardState(self.snapshot.term, 0)
         runs: list[tuple[int, int]] = []
         for index in sorted(self.log):
             if not runs or runs[-1][1] != self.log[index].term:
