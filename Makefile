@@ -299,6 +299,11 @@ sim: engine ## Run the deterministic simulator
 #: SEEDS=10000
 	cd node && $(abspath $(BIN))/python -m harness.sim --jobs 2 $(if $(SEED),--seed $(SEED),--seeds $(SEEDS)) $(ARGS)
 
+.PHONY: explore
+explore: engine ## Visit every state of small ensembles of Raft cores
+#: NAME= selects searches; ARGS=--large runs the larger ones
+	$(BIN)/python -P -m harness.explorer $(NAME) $(ARGS)
+
 .PHONY: scarcity
 scarcity: engine ## Run the operator's model with too few nodes
 #: SEEDS=10000, at about a second each

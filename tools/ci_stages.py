@@ -133,6 +133,12 @@ LONG = (
         BASIC,
     ),
     Stage(
+        "explore",
+        "The larger exhaustive searches of the Raft core",
+        (f"{WHEEL} explore ARGS=--large",),
+        BASIC,
+    ),
+    Stage(
         "scarcity",
         "1,000 seeds of the operator's model with too few nodes",
         (f"{WHEEL} scarcity SEEDS=1000",),

@@ -15,6 +15,7 @@ REST = "rest"
 PARTS = {
     # The suites that run real processes, simulations or models, and their samples.
     "node/tests/compat": REST,
+    "node/tests/explorer": REST,
     "node/tests/faults": REST,
     "node/tests/faults/test_storage_crashes.py::test_durable_data_survives_an_error_in_any_io_operation": QUICK,
     "node/tests/integration": REST,

@@ -6,6 +6,7 @@ from itertools import chain, islice
 import pytest
 from tests.sim.reseed import MUTATIONS_FILE, SEEDS_TRIED, candidates, search
 
+from harness.explorer.catalog import BUGS
 from harness.sim.checkers import CHECKERS
 from harness.sim.mutations.core import MUTATIONS
 from harness.sim.run import run_seed
@@ -15,8 +16,8 @@ SIMULATIONS_MAX = {"core": 2_000, "node": 500}
 """The length of the search at each level, if the recorded seed misses its bug. Either takes about five minutes."""
 
 
-def test_every_mutation_has_a_seed_that_detects_it() -> None:
-    assert sorted(CAUGHT) == sorted(MUTATIONS)
+def test_every_mutation_has_a_seed_or_an_exhaustive_search_that_detects_it() -> None:
+    assert sorted({*CAUGHT, *BUGS}) == sorted(MUTATIONS)
     assert len(MUTATIONS) >= 10
 
 

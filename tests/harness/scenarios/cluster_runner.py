@@ -155,13 +155,23 @@ class ClusterScenario:
 
     def do(self, line: str) -> str:
         """Run one command and return its output. If the Raft core raises an error, the error is the output."""
+        try:
+            lines = self._start(line)
+        except (NotLeader, ChangeRejected, TransferRejected, InvariantViolation) as error:
+            lines = [f"{type(error).__name__}: {error}"]
+        return self._finish(lines)
+
+    def run(self, line: str) -> str:
+        """Run one command and return its output. Errors of the Raft core are raised."""
+        return self._finish(self._start(line))
+
+    def _start(self, line: str) -> list[str]:
         name, *words = line.split()
         command: Callable[[list[str]], list[str]] = getattr(self, f"do_{name}")
         self.readys = []
-        try:
-            lines = command(words)
-        except (NotLeader, ChangeRejected, TransferRejected, InvariantViolation) as error:
-            lines = [f"{type(error).__name__}: {error}"]
+        return command(words)
+
+    def _finish(self, lines: list[str]) -> str:
         for node in self.nodes.values():
             if node.core is not None:
                 lines += self._take(node)
@@ -384,7 +394,7 @@ class ClusterScenario:
         self.cuts.clear()
         return []
 
-    def do_settle(self, _: list[str]) -> list[str]:
+    def do_settle(self, words: list[str]) -> list[str]:
         lines: list[str] = []
         for _ in range(SETTLE_ROUNDS_MAX):
             for node in self.nodes.values():

@@ -1,6 +1,6 @@
 """An in-memory disk for the members in a scenario."""
 
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from raftkeeper.raft import (
     Entry,
@@ -12,18 +12,21 @@ from raftkeeper.raft import (
     SnapshotMeta,
 )
 
+Record: TypeAlias = HardState | SnapshotMeta | Entry
+
 
 class Write(NamedTuple):
     """What one Ready persists."""
 
     number: int
-    records: tuple[HardState | SnapshotMeta | Entry, ...]
+    records: tuple[Record, ...]
     """The parts that reach the disk, in order. A crash may keep any prefix of them."""
 
     @classmethod
     def of(cls, ready: Ready) -> "Write | None":
         """Return the write of a Ready, or None if it has nothing to persist."""
-        records = tuple(filter(None, (ready.hard_state, ready.snapshot, *ready.entries)))
+        parts: list[Record | None] = [ready.hard_state, ready.snapshot, *ready.entries]
+        records = tuple(part for part in parts if part is not None)
         return cls(ready.number, records) if records else None
 
 

@@ -14,7 +14,14 @@ import structlog
 from harness.sim import core_node, full_node  # noqa: F401 - registers the mutations
 from harness.sim.event_loop import SimEventLoop
 from harness.sim.failure import SimFailure
-from harness.sim.mutations import commit_offers, late_writes, node, responses, restores  # noqa: F401 - registers the mutations
+from harness.sim.mutations import (  # noqa: F401 - registers the mutations
+    commit_offers,
+    disk_stalls,
+    late_writes,
+    node,
+    responses,
+    restores,
+)
 from harness.sim.mutations.core import MUTATIONS, injected
 from harness.sim.options import draw_options
 from harness.sim.world import World

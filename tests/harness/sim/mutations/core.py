@@ -1,7 +1,7 @@
 """The mutation registry, and injected bugs for simulations of the Raft core and storage.
 
 A mutation temporarily replaces functions in the real code. node/tests/sim/mutations.toml records a
-seed that catches each one.
+seed that catches each one, unless only the exhaustive search does (harness.explorer.catalog).
 """
 
 import dataclasses

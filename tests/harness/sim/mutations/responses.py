@@ -128,6 +128,19 @@ def unknown_session_reported_expired(replace: Replace) -> None:
     replace(ObservedEngine, "feed", feed)
 
 
+@mutation("a member ignores the watches that a client sets again after a reconnect", level="node")
+def watches_lost_on_reconnect(replace: Replace) -> None:
+    def feed(self: ObservedEngine, conn: int, data: bytes, now_us: int) -> bytes:
+        if not _is_connect_request(self, conn, data):
+            requests = wire.take_frames(bytearray(data))
+            data = _join(
+                [one for one in requests if _REQUEST.unpack_from(one)[1] != wire.SET_WATCHES]
+            )
+        return self._engine.feed(conn, data, now_us)
+
+    replace(ObservedEngine, "feed", feed)
+
+
 def _report_arrival_zxid(replace: Replace, operations: tuple[int, ...]) -> None:
     def feed(self: ObservedEngine, conn: int, data: bytes, now_us: int) -> bytes:
         if not _is_connect_request(self, conn, data):
