@@ -204,6 +204,41 @@ def test_stall_of_all_disks_causes_no_restarts_or_session_expiries() -> None:
         ) is is_alive
 
 
+@pytest.mark.parametrize(("hung", "expected"), [(1, [0, 0, 0]), (2, [1, 1, 1])])
+def test_members_count_a_write_stall_only_if_a_majority_of_the_disks_hangs(
+    hung: int, expected: list[int]
+) -> None:
+    contest = LockContest("follower", log_stall_ms=int(limits.LOG_STALL_S * 1000))
+    machines = contest.world.machines
+    for machine in machines[:hung]:
+        contest.faults.hang_disk(machine, 8 * SECOND_US)
+    contest.run(12)
+    assert [driver_of(machine).write_stalls.count for machine in machines] == expected
+
+
+def test_followers_count_as_in_sync_soon_after_a_transfer_unless_they_store_nothing() -> None:
+    contest = LockContest("follower")
+    (stalled,) = (
+        one for one in contest.world.machines if one not in {contest.leader, contest.faulty}
+    )
+    successor = driver_of(contest.faulty)
+    contest.faults.hang_disk(stalled, 10 * SECOND_US)
+    driver_of(contest.leader).core.transfer(contest.faulty.member)
+    while not any(
+        one.match_index for one in successor.members() if one.id == contest.leader.member
+    ):
+        contest.run(0.001)
+    members = {one.id: (one.caught_up, one.in_sync) for one in successor.members()}
+    assert members[contest.leader.member] == (False, True)
+    # It receives entries, but acknowledges none.
+    while not any(
+        one.state == "replicate" for one in successor.members() if one.id == stalled.member
+    ):
+        contest.run(0.001)
+    assert successor.status().is_leader_new
+    assert not next(one for one in successor.members() if one.id == stalled.member).in_sync
+
+
 def test_dead_session_expires_even_when_commits_are_slow() -> None:
     """Very slow commits look like a storage stall, but sessions must still expire while the log advances."""
     contest = LockContest("follower", log_stall_ms=int(limits.LOG_STALL_S * 1000))

@@ -149,6 +149,12 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
     known |= {family.name for family in Metrics("0").registry.collect()}
     known |= {"up", "kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
     known |= {
+        "and",
+        "count",
+        "increase",
+        "last_over_time",
+        "min",
+        "quantile",
         "max",
         "sum",
         "rate",

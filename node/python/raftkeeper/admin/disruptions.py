@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from raftkeeper.protocol.disruption import Disruption, GrantStatus, Standing, check_disruption
+from raftkeeper.protocol.problems import NOT_IN_SYNC
 from raftkeeper.server.ensemble.leader_placement import DRAINED, SLOW_DISK, UNLINKED
 from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
 
@@ -17,10 +18,12 @@ def describe_grant(status: EnsembleStatus) -> GrantStatus | None:
 def standing_of(member: MemberStatus, config_index: int = 0) -> Standing:
     """Return a member's health, and whether it has stored `config_index`. This is meaningful only on the leader."""
     fault = ""
-    if not (member.link_up and member.active and member.caught_up):
-        fault = "is not in sync with the leader"
-    elif member.ineligible not in {"", DRAINED, SLOW_DISK, UNLINKED}:
+    in_contact = member.link_up and member.active
+    # The member's own report comes first, because it is the cause if the member also lags.
+    if in_contact and member.ineligible not in {"", DRAINED, SLOW_DISK, UNLINKED}:
         fault = f"reports a fault ({member.ineligible})"
+    elif not (in_contact and member.caught_up):
+        fault = NOT_IN_SYNC
     votes = member.role != "learner"
     is_drained, has_stored = member.ineligible == DRAINED, (member.match_index or 0) >= config_index
     return Standing(

@@ -150,10 +150,9 @@ class MemberApi:
             admin_address=admin_address,
             link_up=member.link_up,
             active=member.active,
-            caught_up=member.caught_up,
-            lag_entries=None
-            if member.match_index is None
-            else max(0, commit_index - member.match_index),
+            caught_up=member.in_sync,
+            # A new leader's match index is 0 until the member acknowledges an entry, whatever its log has.
+            lag_entries=max(0, commit_index - member.match_index) if member.match_index else None,
             last_contact_ms=member.last_contact_ms,
             ineligible=member.ineligible,
             stop=judge_disruption(member, self._node.members(), self._node.status()),

@@ -161,6 +161,7 @@ _OWN = (
     _own("log_lines_dropped", COUNTER, "Log lines that standard error did not accept"),
     _own("log_lines_suppressed", COUNTER, "Log lines dropped by the rate limit"),
     _own("log_stalled", GAUGE, "1 while this member's disk or the whole log is stalled"),
+    _own("log_stalls", COUNTER, "Times that this member's disk or the whole log has stalled"),
     _own(
         "log_write_depth",
         GAUGE,
@@ -288,6 +289,17 @@ _OWN = (
         "State size that triggers the memory alarm (the lowest capacity of any voter)",
     ),
     _own("volume_too_small", GAUGE, "1 while the state is about to outgrow its volume"),
+    _own(
+        "write_outage_end_timestamp_seconds",
+        GAUGE,
+        "Until when this member could not write, in an outage or a start of the last 2 minutes; otherwise 0",
+    ),
+    _own(
+        "write_outage_start_timestamp_seconds",
+        GAUGE,
+        "Since when this member could not write, in an outage of the last 2 minutes; otherwise 0",
+    ),
+    _own("write_stalls", COUNTER, "Times that this member could not write for 3 s or more"),
     _own("writes_rejected", GAUGE, "1 while writes are rejected because the log cannot grow"),
     _own("writes_too_large", COUNTER, "Writes that exceeded the size limit of an atomic write"),
 )

@@ -105,6 +105,8 @@ def process_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | float]:
         "snapshot_error_count": snapshots.failed,
         "latest_snapshot_size": parts.retention.snapshot_bytes,  # ClickHouse Keeper's name
         "log_stalled": int(bool(parts.driver.storage_health.reported)),
+        "log_stalls": parts.driver.storage_health.reported_count,
+        "write_stalls": parts.driver.write_stalls.count,
         "memory_limit_bytes": view.memory.limit.limit_bytes,
         "memory_used_bytes": view.memory.used_bytes,
         "memory_pressure": int(view.memory.under_pressure),
@@ -164,9 +166,9 @@ def ensemble_metrics(view: NodeView, parts: NodeParts) -> dict[str, int | str]:
     metrics |= {
         "followers": sum(bool(member.active) for member in voters),
         "learners": sum(bool(member.active) for member in others),
-        "synced_followers": sum(bool(member.caught_up) for member in voters),
+        "synced_followers": sum(bool(member.in_sync) for member in voters),
         "synced_non_voting_followers": 0,
-        "synced_observers": sum(bool(member.caught_up) for member in learners),
+        "synced_observers": sum(bool(member.in_sync) for member in learners),
         "pending_syncs": 0,
     }
     return metrics

@@ -8,11 +8,13 @@ from typing import Final
 from raftkeeper._engine import Engine, certificate_dates
 from raftkeeper.protocol.disruption import GRANT_STUCK_MS
 from raftkeeper.protocol.problems import (
-    CHILD_LIST_LIMIT_BYTES,
     CHILD_LIST_WARNING_FRACTION,
+    HAS_STALLED_DISK,
+    NOT_IN_SYNC,
     Problem,
     Runbook,
 )
+from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server import limits
 from raftkeeper.server.memory import budget
@@ -31,16 +33,23 @@ DISK_AMPLE_BYTES: Final = 8 << 30
 EXPIRY_WARNING_S: Final = limits.CERTIFICATE_EXPIRY_WARNING_DAYS * 86_400
 LIFETIME_DIVISOR: Final = 5
 """A certificate must also be in the last fifth of its lifetime, because a short-lived one is always near expiry."""
+CONNECTIONS_WARNING_PERCENT: Final = 90
 
 
 def find_problems(view: NodeView) -> list[Problem]:
-    """Return the current problems of this member and of its copy of the state."""
+    """Return the current problems of this member, of its copy of the state, and of its followers if it leads."""
     member_id = view.identity.member_id if view.identity else view.member_id
+    findings = (*_truncation(view), *_links(view), *_disk(view), *_resources(view), *_files(view))
     own = [
         Problem(runbook=runbook, message=f"member {member_id} {phrase}", member_id=member_id)
-        for runbook, phrase in (*_truncation(view), *_links(view), *_resources(view), *_files(view))
+        for runbook, phrase in findings
     ]
-    return [*own, *_grant(view), *(_state(view.parts.engine) if view.parts else ())]
+    return [
+        *own,
+        *_followers(view),
+        *_grant(view),
+        *(_state(view, view.parts.engine) if view.parts else ()),
+    ]
 
 
 def grant_age_ms(view: NodeView) -> int:
@@ -91,12 +100,46 @@ def _links(view: NodeView) -> Iterator[tuple[Runbook, str]]:
         yield Runbook.NO_LEADER, f"has no link to member {voter}, which an election may need"
 
 
+def _followers(view: NodeView) -> Iterator[Problem]:
+    """Yield why the members that follow this leader are behind. Their own client ports may be closed."""
+    for member in view.parts.driver.members() if view.parts else ():
+        # Only the leader knows who is active. It knows no more than the tools about a member that is not.
+        if member.role == "leader" or not (member.active and member.link_up):
+            continue
+        runbook, reason = Runbook.MEMBER_LAGGING, member.ineligible or ""
+        if reason == STALLED_DISK:
+            runbook, phrase = Runbook.STORAGE_STALL, HAS_STALLED_DISK
+        elif reason.startswith(IS_CATCHING_UP):
+            phrase = reason.removeprefix("it ")
+        elif not member.in_sync:
+            phrase = NOT_IN_SYNC
+        else:
+            continue
+        yield Problem(runbook=runbook, message=f"member {member.id} {phrase}", member_id=member.id)
+
+
+def _disk(view: NodeView) -> Iterator[tuple[Runbook, str]]:
+    # If most disks hang, the state of every member shows only the effect: its log is stalled, or it has no leader.
+    health = view.parts.driver.storage_health if view.parts else None
+    if health and health.hung_write:
+        yield Runbook.STORAGE_STALL, HAS_STALLED_DISK
+    elif health and health.is_disk_late:
+        yield Runbook.STORAGE_STALL, "has a disk that takes several seconds to store an entry"
+
+
 def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
     for phrase in disk_warnings(view):
         yield Runbook.VOLUME_NEARLY_FULL, phrase
     used, limit = view.memory.used_bytes, view.memory.limit.limit_bytes
     if limit and used * 100 > limit * budget.WARNING_PERCENT:
         yield Runbook.MEMORY_NEARLY_FULL, f"uses {used / limit:.0%} of its memory limit"
+    connected, limit = (
+        view.parts.clients.connected if view.parts else 0,
+        view.connection_limit.total,
+    )
+    if limit and connected * 100 >= limit * CONNECTIONS_WARNING_PERCENT:
+        phrase = f"has {connected:,} client connections, and rejects new clients at {limit:,}"
+        yield Runbook.CONNECTION_LIMIT, phrase
 
 
 def _files(view: NodeView) -> Iterator[tuple[Runbook, str]]:
@@ -133,7 +176,7 @@ def _grant(view: NodeView) -> Iterator[Problem]:
         yield Problem(runbook=Runbook.GRANT_HELD, message=f"{message} for {duration(age_ms)}")
 
 
-def _state(engine: Engine) -> Iterator[Problem]:
+def _state(view: NodeView, engine: Engine) -> Iterator[Problem]:
     alarm = read_alarm(engine)
     if alarm.level == "alarm":
         message = f"writes that add data are rejected, because {alarm.reason}"
@@ -141,8 +184,10 @@ def _state(engine: Engine) -> Iterator[Problem]:
     elif alarm.level == "warning":
         yield Problem(runbook=Runbook.MEMORY_NEARLY_FULL, message=alarm.reason)
     path, size = engine.longest_child_list() or ("", 0)
-    if (share := size / CHILD_LIST_LIMIT_BYTES) >= CHILD_LIST_WARNING_FRACTION:
-        message = f"a child list is at about {share:.0%} of the size that Java clients accept"
+    bytes_max, setting = budget.response_limit(view.config, view.memory.budget)
+    if (share := size / bytes_max) >= CHILD_LIST_WARNING_FRACTION:
+        allowed = f"the {format_size(bytes_max)} that {setting} allows in a response"
+        message = f"a child list is at about {share:.0%} of {allowed}"
         yield Problem(runbook=Runbook.CHILD_LIST_NEAR_LIMIT, message=message, path=path)
     path, counter, limit = engine.fullest_counter() or ("", 0, 1)
     if counter * 100 >= limit * sequence_counters.WARNING_PERCENT:

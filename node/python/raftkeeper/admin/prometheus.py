@@ -26,6 +26,7 @@ from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.state.sequence_counters import read_counter_usage
 from raftkeeper.server.tls import LoadedTls
 from raftkeeper.server.view import NodeParts, NodeView
+from raftkeeper.server.write_path.write_stalls import WriteStalls
 
 DURATIONS = {
     "fsynctime": "log_fsync_seconds",
@@ -91,6 +92,7 @@ def _collect(view: NodeView) -> Iterator[Metric]:
         if source in numbers:
             yield _scalar(name, numbers[source])
     yield from progress
+    yield from _write_outage(view, parts.driver.write_stalls)
     yield from _quotas(parts)
     for name, summary in summaries.items():
         yield _summary(name, *summary)
@@ -158,6 +160,21 @@ def _credential_files(view: NodeView) -> list[Metric]:
             for position, _, until in validity(loaded.trusted):
                 ca_expiry.add_metric([setting, position], until)
     return [_labeled("reload_failed", "setting", failed), start, expiry, ca_expiry]
+
+
+def _write_outage(view: NodeView, stalls: WriteStalls) -> Iterator[Metric]:
+    """Yield the Unix times between which the member could not write. They are absent until it first can."""
+    if not stalls.has_been_writable:
+        return
+    now_us, now_s = view.clock.now_us(), view.clock.wall_ms() / 1000
+    start_us, end_us = stalls.recent_outage(now_us) or (None, None)
+    for key, time_us in {
+        "write_outage_start_timestamp_seconds": start_us,
+        "write_outage_end_timestamp_seconds": end_us,
+    }.items():
+        yield _scalar(
+            key, 0 if time_us is None else round(now_s - (now_us - time_us) / US_PER_S, 1)
+        )
 
 
 def _quotas(parts: NodeParts) -> Iterator[Metric]:

@@ -2,10 +2,11 @@
 
 from collections.abc import Sequence
 
-from raftkeeper.cli.output import format_table, format_value
+from raftkeeper.cli.output import format_table, format_value, paragraph
 from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol.admin_models.ensemble import MemberProgress, Members, Status
 from raftkeeper.protocol.disruption import explain_grant
+from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
 
 STATUS_COLUMNS = "ENDPOINT ID ROLE LEADER TERM COMMIT APPLIED CLIENTS LEVEL".split()
 MEMBER_COLUMNS = "ID ROLE STATE MATCH LAG CONTACT ADDRESS ZONE".split()
@@ -34,7 +35,7 @@ def format_statuses(statuses: dict[str, Status | AdminError]) -> str:
             notes.append(f"{endpoint}: {warning}")
         if (memory := status.get("memory")) and memory["level"] in {"warning", "alarm"}:
             notes.append(f"{endpoint}: memory {memory['level']}: {memory['reason']}")
-    return "\n".join([format_table(rows), *notes])
+    return "\n".join([format_table(rows), *map(paragraph, notes)])
 
 
 def format_members(endpoint: str, membership: Members) -> str:
@@ -48,7 +49,8 @@ def format_members(endpoint: str, membership: Members) -> str:
     rows: list[Sequence[object]] = [MEMBER_COLUMNS]
     notes = []
     for member in membership["members"]:
-        match, contact_ms = member["match_index"], member["last_contact_ms"]
+        # A new leader's match index is 0 until the member acknowledges an entry, whatever its log has.
+        match, contact_ms = member["match_index"] or None, member["last_contact_ms"]
         rows.append(
             [
                 member["id"],
@@ -65,7 +67,7 @@ def format_members(endpoint: str, membership: Members) -> str:
             notes.append(f"member {member['id']} is not eligible to lead: {member['ineligible']}")
     if grant := membership["grant"]:
         notes.append(explain_grant(grant.member_id, grant.holder))
-    return "\n".join([title, "", format_table(rows), *notes])
+    return "\n".join([paragraph(title), "", format_table(rows), *map(paragraph, notes)])
 
 
 def _replication_state(member: MemberProgress) -> str:
@@ -73,7 +75,13 @@ def _replication_state(member: MemberProgress) -> str:
         return "connected" if member["link_up"] else "disconnected"
     if not member["active"]:
         return "unreachable"
-    return "in-sync" if member["caught_up"] else member["state"] or "lagging"
+    if member["ineligible"] == STALLED_DISK:
+        return "stalled"
+    if member["state"] == "snapshot":
+        return "snapshot"
+    if (member["ineligible"] or "").startswith(IS_CATCHING_UP):
+        return "catching-up"
+    return "in-sync" if member["caught_up"] else "lagging"
 
 
 def _feature_level(status: Status) -> str:

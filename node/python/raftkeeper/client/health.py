@@ -11,14 +11,14 @@ import ssl
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import NamedTuple
 
 from raftkeeper.client.dial import open_socket
 from raftkeeper.daemon_threads import start_in_daemon_thread
 from raftkeeper.protocol.addresses import CLIENT_PORT, split_address
-from raftkeeper.protocol.problems import Problem, Runbook
+from raftkeeper.protocol.problems import HAS_STALLED_DISK, NOT_IN_SYNC, Problem, Runbook
 from raftkeeper.protocol.serving_state import NO_LEADER, ServingState
 from raftkeeper.wording import count
 
@@ -33,6 +33,8 @@ DRAINED = "is drained, so it accepts no clients"
 _URGENCY: dict[str, int] = {runbook: rank for rank, runbook in enumerate(Runbook)}
 _STATE_RUNBOOKS = {
     ServingState.READ_ONLY: Runbook.QUORUM_LOST,
+    ServingState.LINKING: Runbook.NO_LEADER,
+    ServingState.NO_LEASE: Runbook.NO_LEADER,
     ServingState.DRAINING: Runbook.MEMBER_DRAINED,
     ServingState.ELECTING: Runbook.NO_LEADER,
     ServingState.NO_QUORUM: Runbook.NO_LEADER,
@@ -45,6 +47,8 @@ _STATE_RUNBOOKS = {
     ServingState.DIVERGED: Runbook.STATE_DIVERGED,
     ServingState.CORRUPT: Runbook.DATA_CORRUPTION,
 }
+_STATES_WITH_PROGRESS = frozenset({ServingState.STARTING, ServingState.CATCHING_UP})
+"""The states whose reason says what the member is doing, such as "catching up: replaying the log (42%)"."""
 
 _SERVER_ID = re.compile(r"\bserverId=(\d+)")
 _MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;(\S*))?")
@@ -59,6 +63,10 @@ class ProbeError(Exception):
 
 class NotServing(ProbeError):
     """A server responded, but accepts no sessions."""
+
+
+class Refused(ProbeError):
+    """A server's host refused the connection, or the server closed it without a response."""
 
 
 class CommandNotAllowed(ProbeError):
@@ -85,13 +93,17 @@ class MemberCondition:
     responded: bool
     error: str = ""
     """Why the member did not respond. Empty if no request was sent, because its address is unknown."""
+    refused: bool = False
+    """Whether its client port refused the request. Unlike a timeout, that is no fault of the caller's network."""
     state: ServingState | None = None
     """None if the member did not respond, or is not serving and does not say why."""
+    reason: str = ""
+    """Why the member is in that state."""
     in_sync: bool | None = None
     """Whether the leader reports the member in sync, or None if that is unknown."""
     standalone: bool = False
     problems: tuple[Problem, ...] = ()
-    """The problems that the member reports."""
+    """The problems that the member reports. The leader's include those of the members that are behind."""
     replication: tuple[int, int] | None = None
     """The number of voters in sync and the total number of voters. Only the leader reports these."""
 
@@ -115,8 +127,10 @@ class MemberReport:
     role: str = "unknown"
     """The server's mode, or its state if it is not serving."""
     responded: bool = False
+    refused: bool = False
     state: ServingState | None = None
     """None if the server did not respond, or is not serving and does not say why."""
+    reason: str = ""
     error: str = ""
     metrics: dict[str, str] = field(default_factory=dict)
     """The output of `mntr`, without the `zk_` prefix."""
@@ -192,7 +206,8 @@ def send_command(
         ) from error
     except OSError as error:
         reason = error.strerror or str(error) or "it closed the connection"
-        raise ProbeError(f"cannot reach {address}: {reason}") from error
+        kind = Refused if isinstance(error, ConnectionError) else ProbeError
+        raise kind(f"cannot reach {address}: {reason}") from error
 
 
 def fetch_metrics(
@@ -206,8 +221,10 @@ def fetch_metrics(
         )
     if NOT_SERVING in text:
         raise NotServing(f"{address} is not serving clients")
+    if not text:
+        raise Refused(f"{address} returned no metrics: empty response")
     if "\t" not in text:
-        raise ProbeError(f"{address} returned no metrics: {text.strip() or 'empty response'}")
+        raise ProbeError(f"{address} returned no metrics: {text.strip()}")
     pairs = (line.partition("\t") for line in text.splitlines())
     return {name.removeprefix("zk_"): value for name, _, value in pairs}
 
@@ -247,6 +264,7 @@ def _probe(
         return report
     except ProbeError as error:
         report.role, report.error = "unreachable", str(error)
+        report.refused = isinstance(error, Refused)
         return report
     report.responded = True
     # The health report is still useful without these commands, which the server may not allow.
@@ -276,6 +294,7 @@ def _read_details(report: MemberReport, details: str) -> None:
         if match and report.state is None:
             report.error += f": {match[2]}" if match[2] else ""
             report.role = report.state = ServingState(match[1])
+            report.reason = match[2]
         elif match and report.state is ServingState.SERVING and ServingState(match[1]).is_serving:
             # `mntr` shows only that the member accepts sessions. It may do so despite a fault.
             report.state = ServingState(match[1])
@@ -319,7 +338,9 @@ def assess_reports(reports: Sequence[MemberReport]) -> Assessment:
                 voter=report.id in peers - observers or not peers,
                 responded=report.responded,
                 error="" if report.responded else report.error,
+                refused=report.refused,
                 state=report.state,
+                reason=report.reason,
                 in_sync=True if leader and in_sync[report.id not in observers] else None,
                 standalone=report.role == "standalone",
                 problems=report.problems,
@@ -333,14 +354,20 @@ def assess_reports(reports: Sequence[MemberReport]) -> Assessment:
 
 
 def assess_health(members: Sequence[MemberCondition]) -> Assessment:
-    """Return the ensemble's health and problems. Every tool that reports health uses this rule."""
+    """Return the ensemble's health and problems. Every tool that reports health uses this rule.
+
+    The first problem is the headline, so a cause comes before its symptoms (ADR 45).
+    """
     is_serving = any(member.state and member.state.is_serving for member in members)
-    problems = [problem for member in members if (problem := _find_member_problem(member))]
+    problems = [problem for member in members for problem in _list_problems(member, members)]
+    stalled = [member for member in members if has_stalled_disk(member.id, problems)]
+    if stalled:
+        # Every member reports a stalled log if most disks hang. The stalled disks are the cause.
+        symptom = ServingState.LOG_STALLED.fault
+        problems = [one for one in problems if not one.message.endswith(symptom)]
     # Members report a problem of the shared state separately, with slightly different figures.
     shared = {one.runbook: one for m in members for one in m.problems if one.member_id is None}
-    problems += [one for m in members for one in m.problems if one.member_id is not None]
-    problems = list(dict.fromkeys([*problems, *shared.values()]))
-    problems.sort(key=lambda problem: _URGENCY.get(problem.runbook, len(_URGENCY)))
+    problems = sorted(dict.fromkeys([*problems, *shared.values()]), key=_rank)
     summary = (
         "standalone node" if all(m.standalone for m in members) else "the ensemble has a leader"
     )
@@ -349,38 +376,75 @@ def assess_health(members: Sequence[MemberCondition]) -> Assessment:
     if voters:
         summary = f"{in_sync} of {voters} voters in sync"
     if not is_serving:
+        outage = _explain_outage(members, stalled, problems)
         others = [one for one in problems if one.runbook != Runbook.NO_LEADER]
-        problems = [_explain_outage(members, problems), *others]
+        problems = [outage, *(one for one in others if not outage.message.endswith(one.message))]
     elif in_sync < voters:
         is_down = any(member.voter and not member.responded for member in members)
         runbook = Runbook.MEMBER_DOWN if is_down else Runbook.MEMBER_LAGGING
-        problems.insert(0, Problem(runbook=runbook, message=f"{summary}, {voters // 2 + 1} needed"))
+        # The count is a symptom. It follows the problems that can cause it, and shares the page of the first.
+        causes = [one for one in problems if _rank(one) <= _URGENCY[Runbook.MEMBER_LAGGING]]
+        runbook_name = next((one.runbook for one in causes if one.member_id), runbook)
+        tally = Problem(runbook=runbook_name, message=f"{summary}, {voters // 2 + 1} needed")
+        problems.insert(len(causes), tally)
     if not problems:
         return Assessment(Health.HEALTHY, summary, ())
     health = Health.DEGRADED if is_serving else Health.UNAVAILABLE
     return Assessment(health, problems[0].message, tuple(problems))
 
 
+def has_stalled_disk(member_id: int | None, problems: Sequence[Problem]) -> bool:
+    """Return whether an ensemble's problems say that this member's own disk is stalled."""
+    return any(one.member_id == member_id and HAS_STALLED_DISK in one.message for one in problems)
+
+
+def _rank(problem: Problem) -> int:
+    return _URGENCY.get(problem.runbook, len(_URGENCY))
+
+
+def _list_problems(member: MemberCondition, members: Sequence[MemberCondition]) -> list[Problem]:
+    """Return one member's problems: why it does not serve or follow the leader, and those that it reports."""
+    others = [other for other in members if other.id != member.id]
+    not_own = {None, *(other.id for other in others)}
+    own = [one for one in member.problems if one.member_id not in not_own]
+    of_state = _find_member_problem(member)
+    # A member says best what is wrong with it. If it does not respond, the leader may still be in contact with it.
+    if of_state is None or not member.responded:
+        relayed = (one for other in others for one in other.problems if one.member_id is not None)
+        of_state = next((one for one in relayed if one.member_id == member.id), of_state)
+    if of_state is None:
+        return own
+    # The state may begin with the words of a reported problem, and then says more.
+    return [of_state, *(one for one in own if not of_state.message.startswith(one.message))]
+
+
 def _find_member_problem(member: MemberCondition) -> Problem | None:
     """Return why a member does not serve clients or follow the leader, or None if it does."""
     state, runbook = member.state, Runbook.MEMBER_DOWN
     if not member.responded:
-        if member.in_sync or not member.error:
+        # The leader's count means only that the member has the log, and not that it accepts clients.
+        if (member.in_sync and not member.refused) or not member.error:
             return None
         phrase = f"is unreachable ({member.error})"
     elif state is None:
         phrase = "is not serving clients"
     elif not state.is_ready:
         phrase, runbook = state.fault or DRAINED, _STATE_RUNBOOKS.get(state, runbook)
+        if state in _STATES_WITH_PROGRESS and member.reason:
+            phrase = f"is {member.reason}"
     elif member.in_sync is False:
-        phrase, runbook = "is not in sync with the leader", Runbook.MEMBER_LAGGING
+        phrase, runbook = NOT_IN_SYNC, Runbook.MEMBER_LAGGING
     else:
         return None
     return Problem(runbook=runbook, message=f"{member.name} {phrase}", member_id=member.id)
 
 
-def _explain_outage(members: Sequence[MemberCondition], problems: Sequence[Problem]) -> Problem:
-    """Return why no member serves clients, given the members' own problems in order of urgency."""
+def _explain_outage(
+    members: Sequence[MemberCondition],
+    stalled: Sequence[MemberCondition],
+    problems: Sequence[Problem],
+) -> Problem:
+    """Return why no member serves clients, given those with a stalled disk and the problems in order of urgency."""
     voters = {member.name: member for member in members if member.voter}.values()
     reached, quorum = sum(voter.responded for voter in voters), len(voters) // 2 + 1
     votes = f"{reached} of {count(len(voters), 'voter')}, {quorum} needed"
@@ -397,9 +461,22 @@ def _explain_outage(members: Sequence[MemberCondition], problems: Sequence[Probl
     if not has_leader and (names := [voter.name for voter in voters if voter.id in truncated]):
         message = f"no leader is elected, and the log is truncated on {', '.join(names)}"
         return Problem(runbook=Runbook.LOG_TRUNCATED, message=message)
+    # Votes need a disk too, so this comes before the lack of a leader.
+    hung = {member.name: member.id for member in stalled if member.voter}
+    if hung and reached - len(hung) < quorum:
+        disks = "disks" if len(hung) > 1 else "disk"
+        message = f"writes wait for the stalled {disks} of {', '.join(hung)}"
+        return Problem(
+            runbook=Runbook.STORAGE_STALL, message=message, member_id=next(iter(hung.values()))
+        )
     if all(
         member.state and member.state.fault == NO_LEADER for member in members if member.responded
     ):
         return Problem(runbook=Runbook.NO_LEADER, message="no reachable member has a leader")
-    runbook = Runbook.MEMBER_DRAINED if has_leader else problems[0].runbook
-    return Problem(runbook=runbook, message="no reachable member is serving clients")
+    outage = "no reachable member is serving clients"
+    if has_leader:
+        return Problem(runbook=Runbook.MEMBER_DRAINED, message=outage)
+    # One member lacks a leader because of what is wrong with the others.
+    faults = [one for one in problems if _rank(one) <= _URGENCY[Runbook.MEMBER_LAGGING]]
+    cause = next((one for one in faults if one.runbook != Runbook.NO_LEADER), problems[0])
+    return replace(cause, message=f"{outage}: {cause.message}")

@@ -11,6 +11,7 @@ from raftkeeper.diagnostics.reports import Failure, MemberState, Overview
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.member import Peer, Summary
 from raftkeeper.protocol.admin_models.route import NoParameters
+from raftkeeper.protocol.problems import NOT_IN_SYNC
 
 Results = Mapping[str, Summary | AdminError]
 """The outcome of a summary request, by endpoint."""
@@ -107,7 +108,7 @@ def build_overview(
         access=newest.access if newest else None,
         summary=newest,
         members=tuple(members),
-        stop_checks=tuple(check_stop(member, members, leader) for member in members),
+        stop_checks=tuple(check_stop(member, members, leader, problems) for member in members),
     )
 
 
@@ -170,7 +171,7 @@ def _describe_peer(
         client_address=peer.client_address,
         in_sync=in_sync,
         lag_entries=peer.lag_entries if leader else None,
-        problems=("is not in sync with the leader",) if in_sync is False else (),
+        problems=(NOT_IN_SYNC,) if in_sync is False else (),
         summary=previous.summary if previous else None,
         observed_ms=previous.observed_ms if previous else None,
     )
@@ -212,6 +213,7 @@ def _condition(
         responded=member.reachable,
         error="" if summary else str(errors.get(member.endpoint) or unknown_address(member.id)),
         state=summary.state if summary else None,
+        reason=summary.reason if summary else "",
         in_sync=member.in_sync,
         standalone=standalone,
         problems=summary.problems if summary else (),

@@ -2,17 +2,23 @@
 
 from collections.abc import Iterator, Sequence
 
+from raftkeeper.client.health import has_stalled_disk
 from raftkeeper.diagnostics.reports import MemberState, StopCheck
 from raftkeeper.protocol.admin_models.member import Summary
+from raftkeeper.protocol.problems import Problem
 from raftkeeper.wording import count
 
 
 def check_stop(
-    member: MemberState, members: Sequence[MemberState], leader: Summary | None
+    member: MemberState,
+    members: Sequence[MemberState],
+    leader: Summary | None,
+    problems: Sequence[Problem],
 ) -> StopCheck:
     """Return the effect of stopping `member`, which is one of `members`.
 
-    `leader` is None if the leader did not respond. The stop is then reported as unsafe.
+    `leader` is None if the leader did not respond. The stop is then reported as unsafe. `problems` are the
+    ensemble's.
     """
     peers = leader.members if leader else ()
     verdict = next((peer.stop for peer in peers if peer.id == member.id), None)
@@ -26,6 +32,10 @@ def check_stop(
         return StopCheck(member_id=member.id, safe=False, reason=reason, effects=())
     others = [one for one in members if one.id != member.id]
     effects = tuple(_effects(member, others)) if verdict.safe else ()
+    if verdict.safe and has_stalled_disk(member.id, problems):
+        effects += (
+            "Its disk is stalled, so it cannot shut down or restart until the disk responds.",
+        )
     return StopCheck(member_id=member.id, safe=verdict.safe, reason=verdict.reason, effects=effects)
 
 

@@ -23,7 +23,10 @@ from raftkeeper.protocol.admin_models.tree import (
     Watch,
     ZnodeQuery,
 )
-from raftkeeper.protocol.problems import CHILD_LIST_LIMIT_BYTES, CHILD_LIST_WARNING_FRACTION
+from raftkeeper.protocol.problems import CHILD_LIST_WARNING_FRACTION
+
+JAVA_LIST_BYTES_MAX = 0xFFFFF
+"""The default of `jute.maxbuffer`. A Java client drops its connection on a larger response."""
 
 SCAN_TIMEOUT_MS = 60_000
 """How long a usage scan may make no progress."""
@@ -78,14 +81,14 @@ def collect_usage(members: Members, query: UsageQuery, overview: Overview) -> Us
         total=usage.total,
         subtrees=usage.subtrees,
         child_lists=tuple(map(rate_child_list, usage.child_lists)),
-        child_list_limit_bytes=CHILD_LIST_LIMIT_BYTES,
+        child_list_limit_bytes=JAVA_LIST_BYTES_MAX,
         state_limit_bytes=overview.summary.state_limit_bytes if overview.summary else 0,
     )
 
 
 def rate_child_list(usage: ChildListUsage) -> ChildList:
     """Compare the size of a child list with the largest response that Java clients accept by default."""
-    fraction = usage.response_bytes / CHILD_LIST_LIMIT_BYTES
+    fraction = usage.response_bytes / JAVA_LIST_BYTES_MAX
     level: Literal["ok", "warning", "exceeded"] = "ok"
     if fraction >= CHILD_LIST_WARNING_FRACTION:
         level = "exceeded" if fraction > 1 else "warning"

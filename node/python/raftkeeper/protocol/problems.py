@@ -1,5 +1,6 @@
 """The problems that `status`, `top` and the console report. An ensemble is healthy only if it has none (ADR 29).
 
+A problem means that service or fault tolerance is reduced, or soon will be. Advice belongs elsewhere (ADR 45).
 Each member finds its own (`admin/problems.py`), and `client.health` adds those that follow from the members' states.
 """
 
@@ -7,10 +8,12 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-CHILD_LIST_LIMIT_BYTES: Final = 0xFFFFF
-"""The default of `jute.maxbuffer`. A Java client drops its connection on a larger response."""
-
 CHILD_LIST_WARNING_FRACTION: Final = 0.75
+"""The share of a limit at which a child list is reported."""
+
+# Phrases that follow a member's name, and that both the members and the tools use.
+HAS_STALLED_DISK: Final = "has a stalled disk"
+NOT_IN_SYNC: Final = "is not in sync with the leader"
 
 
 class Runbook(StrEnum):
@@ -27,6 +30,7 @@ class Runbook(StrEnum):
     OUT_OF_MEMORY = "out-of-memory"
     MEMBER_DOWN = "member-down"
     MEMBER_LAGGING = "member-lagging"
+    CONNECTION_LIMIT = "connection-limit"
     CERTIFICATE_EXPIRED = "certificate-expired"
     IMPORTING = "importing"
     MEMBER_DRAINED = "member-drained"

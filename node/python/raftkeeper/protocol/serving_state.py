@@ -9,7 +9,15 @@ from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Self
 
+from raftkeeper.protocol.problems import HAS_STALLED_DISK
+
 NO_LEADER = "has no leader"
+
+STALLED_DISK = "a disk write is stalled"
+"""Why a member should not lead, as it reports that to the leader."""
+
+IS_CATCHING_UP = "it is catching up"
+"""The start of another such reason. The member's progress may follow."""
 
 
 class Service(IntEnum):
@@ -39,7 +47,7 @@ class ServingState(StrEnum):
 
     SERVING = "serving", Service.FULL, ""
     LINKING = "linking", Service.FULL, "has no link to another voter yet"
-    BUFFERING = "buffering", Service.FULL, "has a stalled disk, and serves from memory"
+    BUFFERING = "buffering", Service.FULL, f"{HAS_STALLED_DISK}, and serves from memory"
     READ_ONLY = "read_only", Service.READ_ONLY, "serves only read-only clients"
     DRAINING = "draining", Service.CONNECTED_CLIENTS, ""
     ELECTING = "electing", Service.CONNECTED_CLIENTS, NO_LEADER
@@ -51,7 +59,7 @@ class ServingState(StrEnum):
     CATCHING_UP = "catching_up", Service.NONE, "is catching up"
     NO_QUORUM = "no_quorum", Service.NONE, NO_LEADER
     NO_LEASE = "no_lease", Service.NONE, "has no lease from the leader"
-    DISK_STALLED = "disk_stalled", Service.NONE, "cannot keep up with the committed log"
+    DISK_STALLED = "disk_stalled", Service.NONE, f"{HAS_STALLED_DISK}, and accepts no clients"
     OUT_OF_MEMORY = "out_of_memory", Service.NONE, "has too little memory"
     DIVERGED = "diverged", Service.NONE, "has diverged from the other members"
     CORRUPT = "corrupt", Service.NONE, "has corrupt data"

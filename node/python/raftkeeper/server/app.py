@@ -395,7 +395,7 @@ class Node:
         asyncio.get_running_loop().add_reader(
             self._wakeups.read_fd, parts.driver.runner.guarded, parts.driver.on_wake
         )
-        Ticker(parts.driver, asyncio.get_running_loop(), self._clock).start()
+        Ticker(parts.driver, asyncio.get_running_loop(), self._clock, self._view.loading).start()
         if not await stop.wait_unless(parts.driver.serving_gate.port_may_open):
             return False
         joining = self._surfaces.joining

@@ -293,6 +293,15 @@ That is Linux's default timeout for a block device. If one write hangs for so lo
 provided that the other members are healthy.
 """
 
+WRITE_STALL_US: Final = 3_000_000
+"""A pause of writes that counts as a stall. The election after a host failure takes up to two seconds."""
+
+WRITE_OUTAGE_US: Final = 15_000_000
+"""A stall that counts as an outage. A scrape after 30 s and an evaluation after 15 s then alert within a minute."""
+
+WRITE_OUTAGE_KEPT_US: Final = 120_000_000
+"""For how long the metrics describe an outage after its end: two of Prometheus's default scrape intervals."""
+
 HELD_RESPONSES_MAX: Final = 4096
 """Maximum number of `Ready` batches whose Raft replies may be waiting for an fsync to complete.
 

@@ -11,6 +11,8 @@ NO_LEASE = (
     "in both directions and with large packets"
 )
 
+BEHIND = "catching up with entries that are several seconds old"
+
 DRAINING = "this node is draining: clients are redirected to other members"
 
 HELD = "no clients are admitted until the migration into this ensemble is complete"
@@ -40,7 +42,10 @@ def assess_serving(view: NodeView) -> Serving:
         return closed
     if not view.serving_us:
         return Serving(ServingState.STARTING, "opening the client port")
-    return _assess_open(view.parts, read_only_mode=view.config.client.read_only_mode)
+    serving = _assess_open(view.parts, read_only_mode=view.config.client.read_only_mode)
+    if serving.state is ServingState.CATCHING_UP and view.loading.latest.is_active:
+        return Serving(serving.state, _with_progress("catching up", view))
+    return serving
 
 
 def _with_progress(reason: str, view: NodeView) -> str:
@@ -57,8 +62,10 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
     if parts.engine.read_only:
         if not has_leader:
             cause = explain_no_leader(parts.core)
-        elif health.behind:
+        elif health.behind and health.reported:
             cause = Serving(ServingState.DISK_STALLED, health.behind)
+        elif health.behind:
+            cause = Serving(ServingState.CATCHING_UP, BEHIND)
         else:
             cause = Serving(ServingState.NO_LEASE, NO_LEASE)
         if read_only_mode and not (driver.draining or parts.engine.held):
@@ -66,8 +73,10 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
         return cause
     if not has_leader:
         return Serving(ServingState.ELECTING, explain_no_leader(parts.core).reason)
-    if not driver.peering.may_serve or (health.stalled and not health.reported):
+    if not driver.peering.may_serve:
         return Serving(ServingState.CATCHING_UP, "catching up with the new leader")
+    if health.stalled and not health.reported:
+        return Serving(ServingState.CATCHING_UP, BEHIND)
     if health.stalled:
         return Serving(ServingState.LOG_STALLED, health.stalled)
     if driver.draining:

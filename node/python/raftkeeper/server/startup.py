@@ -23,7 +23,7 @@ from raftkeeper.server.clock import Clock, SystemClock
 from raftkeeper.server.ensemble.bootstrap import Discovery, find_identity, resume_bootstrap
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.logs import get_logger
-from raftkeeper.server.memory.budget import read_budget
+from raftkeeper.server.memory.budget import read_budget, response_limit
 from raftkeeper.server.node_error import CorruptData, NodeError
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
@@ -67,9 +67,6 @@ class OpenData:
 def build_engine(config: Config) -> Engine:
     """Create an empty engine with the configured limits and features."""
     budget = read_budget(config)
-    # Keep the response limit above the request limit, so that any znode that a client can write can
-    # also be read.
-    response_bytes_max = max(budget.clients_bytes, 2 * config.client.frame_bytes_max)
     engine = Engine(
         origin=secrets.randbits(64),
         min_session_timeout_ms=config.session.min_timeout_ms,
@@ -78,7 +75,7 @@ def build_engine(config: Config) -> Engine:
         batch_bytes_max=config.storage.batch_bytes_max,
         connection_outstanding_max=config.client.connection_outstanding_max,
         outstanding_max=config.client.outstanding_max,
-        unsent_bytes_max=min(config.client.unsent_bytes_max, response_bytes_max),
+        unsent_bytes_max=response_limit(config, budget)[0],
         memory_bytes_max=budget.clients_bytes,
         digest_algorithm=config.auth.digest_algorithm,
         super_digest=config.auth.super_digest,

@@ -29,6 +29,7 @@ from raftkeeper.server.write_path.serving_gate import ServingGate
 from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.server.write_path.storage_health import StorageHealth
+from raftkeeper.server.write_path.write_stalls import WriteStalls
 from raftkeeper.storage import Writer
 
 
@@ -199,6 +200,7 @@ def build_driver(
             gate=serving_gate,
         ),
         storage_health=storage_health,
+        write_stalls=WriteStalls(),
         disk_latency=disk_latency,
         leader_placement=leader_placement,
     )

@@ -18,6 +18,7 @@ from raftkeeper.admin.time_series import TimeSeries
 from raftkeeper.progress import ProgressTracker
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.view import NodeView
+from raftkeeper.server.write_path.write_stalls import WriteStalls
 from raftkeeper.storage import Identity
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_name
 
@@ -75,7 +76,17 @@ class AdminNode:
             status=self.ensemble.status,
             members=self.ensemble.members,
             serving_gate=SimpleNamespace(why_closed=lambda: None),
-            storage_health=SimpleNamespace(disk_fault="", stalled="", reported=""),
+            storage_health=SimpleNamespace(
+                disk_fault="",
+                hung_write="",
+                is_disk_late=False,
+                stalled="",
+                reported="",
+                reported_count=0,
+                behind="",
+                why_restart="",
+            ),
+            write_stalls=WriteStalls(),
             peering=SimpleNamespace(
                 may_serve=True,
                 voter_links=SimpleNamespace(awaited=lambda _now_us: (), missing=frozenset),

@@ -10,6 +10,7 @@ from raftkeeper.raft import Membership, Role
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionMetrics
+from raftkeeper.server.write_path.write_stalls import WriteStalls
 
 ROW = {
     "conn": 7,
@@ -140,8 +141,16 @@ def build_view(**four_letter: Any) -> NodeView:
         metrics=DriverMetrics(),
         draining=False,
         storage_health=SimpleNamespace(
-            disk_fault="", stalled="", reported="", behind="", why_restart=""
+            disk_fault="",
+            hung_write="",
+            is_disk_late=False,
+            stalled="",
+            reported="",
+            reported_count=0,
+            behind="",
+            why_restart="",
         ),
+        write_stalls=WriteStalls(),
         status=lambda: SimpleNamespace(leader_id=1, member_id=1, role="leader"),
         members=tuple,
         disk_latency=SimpleNamespace(is_slow=False),

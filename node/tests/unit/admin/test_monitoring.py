@@ -95,11 +95,12 @@ def test_follower_and_learner_report_their_mode() -> None:
         ("no_leader no_lease read_only_mode", "read_only"),
         ("no_leader no_lease read_only_mode draining", "no_quorum"),
         ("no_leader no_lease read_only_mode full", "disk_full"),
-        ("no_lease behind", "disk_stalled"),
+        ("no_lease behind reported", "disk_stalled"),
+        ("no_lease behind", "catching_up"),
         ("no_lease behind full", "disk_full"),
         ("disk_fault", "buffering"),
         ("disk_fault draining", "draining"),
-        ("disk_fault no_lease behind", "disk_stalled"),
+        ("disk_fault no_lease behind reported", "disk_stalled"),
         ("not_caught_up", "catching_up"),
         ("draining read_only_mode", "draining"),
         ("draining no_lease", "no_lease"),
@@ -114,6 +115,7 @@ def test_state_of_a_member_with_several_conditions(conditions: str, state: str) 
     parts.engine.read_only, parts.driver.draining = has("no_lease"), has("draining")
     parts.writer.full = "no space" * has("full")
     parts.driver.storage_health.behind = "behind" * has("behind")
+    parts.driver.storage_health.reported = "stalled" * has("reported")
     parts.driver.storage_health.disk_fault = "stalled" * has("disk_fault")
     parts.driver.peering.may_serve = not has("not_caught_up")
     assert assess_serving(view).state == state
@@ -158,3 +160,21 @@ def test_ydld_requests_a_leadership_transfer_and_ignores_rejection() -> None:
     assert calls(view) == ["transfer"]
     alone = view_of(FakeEnsemble(), rejects=True)
     assert FourLetter(alone).execute(b"ydld") == "Sent yield leadership request.\n"
+
+
+async def test_metrics_describe_an_outage_in_unix_time() -> None:
+    view = build_view()
+    clock, stalls = cast("Any", view.clock), cast("Any", view.parts).driver.write_stalls
+
+    async def seconds_ago() -> list[float]:
+        lines = (await render_metrics(view)).decode().splitlines()
+        values = (
+            float(one.split()[1]) for one in lines if one.startswith("raftkeeper_write_outage")
+        )
+        return [round(clock.wall_ms() / 1000 - value) if value else -1 for value in values]
+
+    assert await seconds_ago() == []
+    stalls.record_writable(clock.now_us() - 40_000_000)
+    assert await seconds_ago() == [40, 0]
+    stalls.record_writable(clock.now_us() - 10_000_000)
+    assert await seconds_ago() == [40, 10]

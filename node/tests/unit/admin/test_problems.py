@@ -3,14 +3,18 @@
 import shutil
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, cast
 
 import pytest
+from tests.unit.admin.fake_ensemble import FakeEnsemble
 from tests.unit.admin.fake_node import build_view
 
 from raftkeeper.admin import monitoring, problems
 from raftkeeper.console.pages.runbook import PAGES
 from raftkeeper.protocol.problems import Runbook
+from raftkeeper.protocol.serving_state import STALLED_DISK
+from raftkeeper.server import limits
+from raftkeeper.server.connection_limit import ConnectionLimit
 from raftkeeper.server.memory import budget
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state import sequence_counters
@@ -38,6 +42,7 @@ def test_thresholds_are_those_of_the_alerts() -> None:
         f"usage_ratio{{SERIES}}) >= {sequence_counters.WARNING_PERCENT / 100}",
         f"time() < {problems.EXPIRY_WARNING_S // DAY_S} * {DAY_S}",
         f"start_timestamp_seconds{{SERIES}}) / {problems.LIFETIME_DIVISOR}",
+        f"start_timestamp_seconds{{SERIES}} > 0) >= {limits.WRITE_OUTAGE_US // 1_000_000}",
     ):
         assert expression in alerts
 
@@ -124,7 +129,8 @@ def test_envi_has_the_problems_without_their_paths_or_errors(
     view.config_reload_failed = lambda: True
     monkeypatch.setattr(problems, "watched", {"token": SimpleNamespace(error="secret", value=None)})
     monkeypatch.setattr(view.parts.engine, "fullest_counter", lambda: ("/secret", 75, 100))
-    monkeypatch.setattr(view.parts.engine, "longest_child_list", lambda: ("/secret", 800_000))
+    view.memory.budget = budget.MemoryBudget.divide(1 << 30)
+    monkeypatch.setattr(view.parts.engine, "longest_child_list", lambda: ("/secret", 51_000_000))
     assert found(view) == ["reload-failed"] * 2 + [
         "child-list-near-limit",
         "sequence-counter-near-limit",
@@ -143,3 +149,55 @@ def test_small_share_of_a_large_disk_is_not_a_problem(
         usage = (1000 << 30, (1000 - free_gib) << 30, free_gib << 30)
         monkeypatch.setattr(shutil, "disk_usage", lambda _path, usage=usage: usage)
         assert sum("free on" in one.message for one in problems.find_problems(view)) == count
+
+
+@pytest.mark.parametrize(
+    ("memory_mib", "list_mib", "expected"),
+    [
+        (1024, 47, ""),
+        (1024, 48, "75% of the 64.0 MiB that client.unsent_bytes_max allows"),
+        (256, 48, "150% of the 32.0 MiB that client.memory_bytes_max allows"),
+    ],
+)
+def test_child_list_is_compared_with_the_nodes_own_limit(
+    memory_mib: int, list_mib: int, expected: str
+) -> None:
+    view = build_view()
+    view.memory.budget = budget.MemoryBudget.divide(memory_mib << 20)
+    cast("Any", view.parts).engine.longest_child_list = lambda: ("/wide", list_mib << 20)
+    messages = [one.message for one in problems.find_problems(view)]
+    assert [expected in message for message in messages] == [True] * bool(expected)
+
+
+@pytest.mark.parametrize(("connected", "expected"), [(89, []), (90, ["connection-limit"])])
+def test_member_near_its_connection_limit_is_reported(connected: int, expected: list[str]) -> None:
+    view = build_view()
+    view.connection_limit = ConnectionLimit(total=100)
+    cast("Any", view.parts).clients.connected = connected
+    assert found(view) == expected
+
+
+@pytest.mark.parametrize(
+    ("condition", "phrase"), [("hung_write", "a stalled disk"), ("is_disk_late", "several seconds")]
+)
+def test_member_reports_its_own_disk(condition: str, phrase: str) -> None:
+    view = build_view()
+    setattr(cast("Any", view.parts).driver.storage_health, condition, True)
+    (problem,) = problems.find_problems(view)
+    assert (problem.runbook, phrase in problem.message) == ("storage-stall", True)
+
+
+def test_leader_reports_the_followers_that_are_behind_but_not_those_that_are_silent() -> None:
+    view = build_view()
+    ensemble = FakeEnsemble(
+        lagging={3}, ineligible={2: "it is catching up: replaying the log (4%)"}
+    )
+    cast("Any", view.parts).driver.members = ensemble.members
+    assert [one.message for one in problems.find_problems(view)] == [
+        "member 2 is catching up: replaying the log (4%)",
+        "member 3 is not in sync with the leader",
+    ]
+    ensemble.ineligible[3] = STALLED_DISK
+    assert found(view) == ["member-lagging", "storage-stall"]
+    ensemble.silent = {2, 3}
+    assert found(view) == []

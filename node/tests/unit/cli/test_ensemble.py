@@ -20,6 +20,7 @@ from raftkeeper.cli.app import app
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.daemon_threads import run_in_daemon_thread
 from raftkeeper.diagnostics.leader import LeaderClient
+from raftkeeper.protocol.serving_state import STALLED_DISK
 from raftkeeper.raft import Remove
 from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 
@@ -140,9 +141,20 @@ async def test_member_list_shows_unreachable_and_lagging_members(node: AdminNode
     assert [row[:3] for row in rows] == [
         ["1", "leader", "in-sync"],
         ["2", "voter", "unreachable"],
-        ["3", "voter", "replicate"],
+        ["3", "voter", "lagging"],
     ]
     assert "member 3 is not eligible to lead: it is being drained" in result.output
+
+
+async def test_member_list_and_the_stop_verdict_name_a_stalled_disk(node: AdminNode) -> None:
+    node.ensemble.hung_disks = node.ensemble.lagging = {3}
+    node.ensemble.ineligible = {3: STALLED_DISK}
+    async with serving(node) as client:
+        result = await run(endpoint(client), node, "member", "list")
+        members = json_of(await run(endpoint(client), node, "member", "list", "--json"))["members"]
+    rows = [line.split() for line in result.output.splitlines() if "10.0.0." in line]
+    assert rows[2][:5] == ["3", "voter", "stalled", "-", "-"]
+    assert f"member 3 reports a fault ({STALLED_DISK})" in members[1]["stop"]["reason"]
 
 
 async def test_membership_change_is_sent_to_the_leader(node: AdminNode, tmp_path: Path) -> None:

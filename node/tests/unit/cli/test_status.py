@@ -25,6 +25,10 @@ def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
     def send_command(address: str, command: str, _timeout_s: float, _tls: object) -> str:
         if address not in servers:
             raise health.ProbeError(f"cannot reach {address}")
+        if "refuses" in servers[address]:
+            raise health.Refused("Connection refused")
+        if command == "envi" and "problems" in servers[address]:
+            return f"raftkeeper.problems={servers[address]['problems']}\n"
         if "state" in servers[address]:
             state = f"raftkeeper.state={servers[address]['state']}\nraftkeeper.reason=why\n"
             state += f"raftkeeper.members=serverId={address[3]} {' '.join(members.split())}\n"
@@ -60,8 +64,30 @@ def test_status_is_degraded_when_a_follower_is_down(
     del servers["zk-3:2181"]
     servers["zk-2:2181"]["synced_followers"] = 1
     lines = status(capsys)
-    assert lines[0] == "Degraded: 2 of 3 voters in sync, 2 needed; see docs/runbook/member-down.md"
-    assert lines[1].startswith("- member 3 is unreachable (cannot reach zk-3:2181)")
+    assert lines[0].startswith("Degraded: member 3 is unreachable (cannot reach zk-3:2181)")
+    assert lines[2] == "- 2 of 3 voters in sync, 2 needed; see docs/runbook/member-down.md"
+
+
+def test_status_is_degraded_if_a_member_in_sync_refuses_connections(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
+    servers["zk-3:2181"] = {"refuses": True}
+    assert status(capsys)[0].startswith("Degraded: member 3 is unreachable (Connection refused)")
+
+
+def test_closed_port_counts_as_a_refusal() -> None:
+    (report,) = health.probe_ensemble(["127.0.0.1:1"], 60)
+    assert report.refused
+
+
+def test_status_learns_from_the_leader_that_a_member_with_a_closed_port_is_catching_up(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
+    message = "member 3 is catching up: replaying the log (42%)"
+    servers["zk-3:2181"] = {"refuses": True}
+    servers["zk-2:2181"]["problems"] = json.dumps([["member-lagging", message, 3]])
+    report = json.loads("".join(status(capsys, "--json")))
+    assert [one["message"] for one in report["problems"]] == [message]
 
 
 def test_status_is_healthy_if_only_the_cli_cannot_reach_a_member(

@@ -164,4 +164,46 @@ def test_problem_of_the_shared_state_is_listed_once_and_the_most_urgent_first() 
 
 def test_member_that_is_loading_its_data_is_listed() -> None:
     starting = replace(ensemble()[2], state=ServingState.STARTING, role="starting", members=())
-    assert observe({2: starting}).problems[-1].message == "member 2 is starting"
+    assert observe({2: starting}).reason.endswith(": member 2 is starting")
+    loading = replace(starting, reason="reading the data: loading the snapshot (42%)")
+    assert observe({2: loading}).reason.endswith(f": member 2 is {loading.reason}")
+
+
+def with_hung_disk(summary: Summary, state: ServingState) -> Summary:
+    message = f"member {summary.member_id} has a stalled disk"
+    hung = Problem(runbook=Runbook.STORAGE_STALL, message=message, member_id=summary.member_id)
+    return replace(summary, state=state, problems=(hung,))
+
+
+def test_stalled_disk_is_the_headline_and_the_count_shares_its_page() -> None:
+    results = ensemble(peer(1), peer(2), peer(3, caught_up=False))
+    results[3] = with_hung_disk(results[3], ServingState.BUFFERING)
+    overview = observe(results)
+    assert [(one.runbook, one.message) for one in overview.problems] == [
+        ("storage-stall", "member 3 has a stalled disk, and serves from memory"),
+        ("storage-stall", "2 of 3 voters in sync, 2 needed"),
+    ]
+    warned = [any("cannot shut down" in one for one in c.effects) for c in overview.stop_checks]
+    assert warned == [False, False, True]
+
+
+@pytest.mark.parametrize("state", [ServingState.LOG_STALLED, ServingState.NO_QUORUM])
+def test_outage_names_the_stalled_disks_and_not_the_member_that_waits_for_them(
+    state: ServingState,
+) -> None:
+    results = {number: replace(one, state=state) for number, one in ensemble().items()}
+    results |= {number: with_hung_disk(results[number], state) for number in (2, 3)}
+    overview = observe(results)
+    assert overview.reason == "writes wait for the stalled disks of member 2, member 3"
+    assert {(one.runbook, one.member_id) for one in overview.problems} == {
+        ("storage-stall", 2),
+        ("storage-stall", 3),
+    }
+
+
+def test_outage_names_the_fault_that_leaves_another_member_without_a_leader() -> None:
+    results = {n: replace(one, state=ServingState.CORRUPT) for n, one in ensemble().items()}
+    results[1] = replace(results[1], state=ServingState.NO_QUORUM)
+    headline = observe(results).problems[0]
+    assert (headline.runbook, headline.member_id) == ("data-corruption", 2)
+    assert headline.message == "no reachable member is serving clients: member 2 has corrupt data"

@@ -1,6 +1,9 @@
 """Tests that a hung disk is detected, and that a slow disk is not mistaken for a hung one."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
+
+import pytest
 
 from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.write_path.interfaces import LeaseGrant
@@ -76,6 +79,14 @@ def test_hung_write_is_reported_even_without_a_leader() -> None:
     assert health.reported
 
 
+def test_hung_write_is_reported_even_if_no_entry_waits_for_it() -> None:
+    health = StorageHealth(EnsembleSettings())
+    for _ in range(21):
+        assert not health.reported
+        health.sample(Log(1, 1, 1, 1), write=7)
+    assert health.reported_count == 1
+
+
 def seconds_until_each_condition(health: StorageHealth, persisted: int) -> list[float]:
     """Hang one write while entries are applied from memory, and return when each condition begins."""
     seen = []
@@ -115,3 +126,45 @@ def test_disk_is_not_blamed_for_entries_that_have_not_arrived() -> None:
     for _ in range(30):
         health.sample(Log(1, 1, 1, 1), write=None)
         assert not health.disk_fault
+
+
+@pytest.mark.parametrize(
+    "log_at",
+    [
+        pytest.param(lambda n: Log(n, 900, 900, 900), id="replaying"),
+        pytest.param(lambda _: Log(1, 900, 900, 900), id="applying one large entry"),
+        pytest.param(lambda _: Log(1, 5, 1, 5), id="fetching a snapshot"),
+        pytest.param(lambda n: Log(n, n, n, n), id="fetching entries"),
+    ],
+)
+def test_member_that_catches_up_is_behind_but_reports_no_stall(
+    log_at: Callable[[int], Log],
+) -> None:
+    health = StorageHealth(EnsembleSettings())
+    for sample in range(200):
+        health.on_grant(LeaseGrant(b"", 900, log_stalled=False))
+        health.sample(log_at(sample), write=None)
+    assert health.behind
+    assert health.reported_count == 0
+
+
+def test_disks_that_are_seconds_behind_but_advance_are_late_and_not_stalled() -> None:
+    health = StorageHealth(EnsembleSettings())
+    for sample in range(200):
+        health.sample(Log(sample, sample, sample, sample + 50), write=sample)
+    assert (health.is_disk_late, health.reported_count) == (True, 0)
+
+
+def test_writes_flow_unless_an_entry_waits_here_or_on_the_leader() -> None:
+    health, flowing = StorageHealth(EnsembleSettings()), []
+    for log, is_leader_stalled in [
+        (Log(1, 1, 1, 2), False),
+        (Log(1, 1, 1, 2), False),
+        (Log(2, 2, 2, 2), False),
+        (Log(2, 2, 2, 2), False),
+        (Log(2, 2, 2, 2), True),
+    ]:
+        health.on_grant(LeaseGrant(b"", 1, log_stalled=is_leader_stalled))
+        health.sample(log, write=None)
+        flowing.append(health.is_flowing(log))
+    assert flowing == [True, False, True, True, False]

@@ -11,6 +11,8 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Object
 API_VERSION: Final = "monitoring.coreos.com/v1"
 CLUSTER_LABEL: Final = "raftkeeper_cluster"
 """Prometheus label that is added to all of a cluster's time series, so that dashboards and alerts can select them."""
+EVALUATION_INTERVAL: Final = "15s"
+"""How often the rules are evaluated. Prometheus's default of a minute would delay RaftKeeperWritesStopped."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,39 @@ ALERTS: Final = (
         "critical",
         "{CLUSTER} has no leader and cannot serve writes",
         "quorum-lost",
+    ),
+    Alert(
+        "RaftKeeperWritesStopped",
+        # A member reports an outage for two minutes, so no scrape misses it. Writes have stopped for as long as the
+        # outages of all members overlap. A member that is down or starting reports nothing, so the second line covers
+        # the case that all are. It leaves out a cluster that is new, waking or hibernated.
+        "min(raftkeeper_write_outage_end_timestamp_seconds{SERIES})"
+        " - max(raftkeeper_write_outage_start_timestamp_seconds{SERIES} > 0) >= 15"
+        " or absent(raftkeeper_write_outage_end_timestamp_seconds{SERIES})"
+        " and on () count(last_over_time(raftkeeper_write_outage_end_timestamp_seconds{SERIES}[10m]))"
+        " unless on () max(raftkeeper_operator_cluster_hibernated{CLUSTER_OF_OPERATOR}) == 1",
+        "0m",
+        "critical",
+        "no member of {CLUSTER} can complete writes, or none could for a while in the last two minutes",
+        "writes-stopped",
+    ),
+    Alert(
+        "RaftKeeperWritesStalling",
+        # The median ignores a member that is cut off or has restarted. `increase` extrapolates, so 2.5 means three.
+        "quantile(0.5, increase(raftkeeper_write_stalls_total{SERIES}[15m])) > 2.5",
+        "0m",
+        "warning",
+        "the writes of {CLUSTER} have stalled at least three times within 15 minutes",
+        "writes-stopped",
+    ),
+    Alert(
+        "RaftKeeperStorageStalled",
+        "raftkeeper_log_stalled{SERIES} == 1"
+        " or increase(raftkeeper_log_stalls_total{SERIES}[15m]) > 2.5",
+        "30s",
+        "warning",
+        "the log of {{ $labels.pod }} in {CLUSTER} is stalled, or stalls repeatedly",
+        "storage-stall",
     ),
     Alert(
         "RaftKeeperMemberDown",
@@ -119,7 +154,7 @@ ALERTS: Final = (
         "10m",
         "warning",
         "p99 fsync latency exceeds 200 ms on {{ $labels.pod }} of {CLUSTER}",
-        "member-lagging",
+        "storage-stall",
     ),
     Alert(
         "RaftKeeperLeaderChanges",
@@ -205,6 +240,7 @@ def build_prometheus_rule(cluster: ClusterContext) -> Object:
             "groups": [
                 {
                     "name": f"raftkeeper.{cluster.namespace}.{cluster.name}",
+                    "interval": EVALUATION_INTERVAL,
                     "rules": [_alerting_rule(cluster, alert) for alert in ALERTS],
                 }
             ]

@@ -396,6 +396,7 @@ metadata:
 spec:
   groups:
   - name: raftkeeper.default.zoo
+    interval: 15s
     rules:
     - alert: RaftKeeperNoLeader
       expr: (max(raftkeeper_raft_has_leader{namespace="default",raftkeeper_cluster="zoo"}) == 0 or absent(raftkeeper_raft_has_leader{namespace="default",raftkeeper_cluster="zoo"}))
@@ -409,6 +410,44 @@ spec:
       annotations:
         summary: default/zoo has no leader and cannot serve writes
         runbook: docs/runbook/quorum-lost.md
+    - alert: RaftKeeperWritesStopped
+      expr: min(raftkeeper_write_outage_end_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"})
+        - max(raftkeeper_write_outage_start_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"}
+        > 0) >= 15 or absent(raftkeeper_write_outage_end_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"})
+        and on () count(last_over_time(raftkeeper_write_outage_end_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"}[10m]))
+        unless on () max(raftkeeper_operator_cluster_hibernated{namespace="default",cluster="zoo"}) ==
+        1
+      for: 0m
+      labels:
+        severity: critical
+        namespace: default
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: no member of default/zoo can complete writes, or none could for a while in the last two
+          minutes
+        runbook: docs/runbook/writes-stopped.md
+    - alert: RaftKeeperWritesStalling
+      expr: quantile(0.5, increase(raftkeeper_write_stalls_total{namespace="default",raftkeeper_cluster="zoo"}[15m]))
+        > 2.5
+      for: 0m
+      labels:
+        severity: warning
+        namespace: default
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: the writes of default/zoo have stalled at least three times within 15 minutes
+        runbook: docs/runbook/writes-stopped.md
+    - alert: RaftKeeperStorageStalled
+      expr: raftkeeper_log_stalled{namespace="default",raftkeeper_cluster="zoo"} == 1 or increase(raftkeeper_log_stalls_total{namespace="default",raftkeeper_cluster="zoo"}[15m])
+        > 2.5
+      for: 30s
+      labels:
+        severity: warning
+        namespace: default
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: the log of {{ $labels.pod }} in default/zoo is stalled, or stalls repeatedly
+        runbook: docs/runbook/storage-stall.md
     - alert: RaftKeeperMemberDown
       expr: up{namespace="default",raftkeeper_cluster="zoo"} == 0 or raftkeeper_serving{namespace="default",raftkeeper_cluster="zoo"}
         == 0 unless ignoring (state) raftkeeper_member_state{state="held"} == 1
@@ -508,7 +547,7 @@ spec:
         raftkeeper_cluster: zoo
       annotations:
         summary: p99 fsync latency exceeds 200 ms on {{ $labels.pod }} of default/zoo
-        runbook: docs/runbook/member-lagging.md
+        runbook: docs/runbook/storage-stall.md
     - alert: RaftKeeperLeaderChanges
       expr: changes(max(raftkeeper_raft_term{namespace="default",raftkeeper_cluster="zoo"})[15m:30s])
         > 3

@@ -41,6 +41,11 @@ class LeaderPlacement:
         """The time since the leader or the term last changed, as observed by `tick`."""
         return (self._clock.now_us() - self._leader_since_us) // 1000
 
+    @property
+    def has_unseen_leader(self) -> bool:
+        """Whether the leader or the term has changed since the last `tick`, so that `leader_age_ms` is out of date."""
+        return self._leader != (self._core.term, self._core.leader_id)
+
     def tick(self, *, ineligible: str, slow_disk: bool = False) -> None:
         """Start a leadership transfer if one is due.
 

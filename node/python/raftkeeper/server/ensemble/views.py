@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from raftkeeper.raft import Grant, Membership, RaftCore, Role
+from raftkeeper.raft.progress import REPLICATE
 from raftkeeper.server.write_path.interfaces import PeerLinks
 
 
@@ -58,6 +59,17 @@ class MemberStatus:
     """The voters to which the member has reported that it lacks a link."""
     restart_blocker: str = ""
     """Why the member could not rejoin after a restart, as a phrase that follows its name. Empty if it could."""
+    has_new_leader: bool = False
+    """Whether the leader was elected too recently to have measured whether the member keeps up."""
+
+    @property
+    def in_sync(self) -> bool | None:
+        """Whether health reports count the member as in sync. Decisions use the stricter `caught_up`.
+
+        Without this allowance, every leadership transfer would degrade the ensemble for a few heartbeats.
+        """
+        is_replicating = self.link_up and self.state == REPLICATE.value and bool(self.match_index)
+        return (self.has_new_leader and is_replicating) or self.caught_up
 
 
 def list_members(
@@ -68,6 +80,7 @@ def list_members(
     unlinked: Mapping[int, frozenset[int]],
     *,
     restart_blockers: Mapping[int, str],
+    is_leader_new: bool,
 ) -> tuple[MemberStatus, ...]:
     """Return the status of every current member, ordered by ID."""
     me = core.config.member_id
@@ -98,6 +111,7 @@ def list_members(
                 else links.level_of(member.id),
                 unlinked=unlinked.get(member.id, frozenset()),
                 restart_blocker=restart_blockers.get(member.id, ""),
+                has_new_leader=is_leader_new,
             )
         )
     return tuple(found)

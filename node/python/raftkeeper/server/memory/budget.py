@@ -120,3 +120,12 @@ def read_budget(config: Config) -> MemoryBudget:
     """Return the memory budget for this configuration and the process's current memory limit."""
     limit = read_limit(config.memory.limit_bytes, find_cgroup_limit_files())
     return MemoryBudget.divide(limit.limit_bytes, config.client.memory_bytes_max)
+
+
+def response_limit(config: Config, budget: MemoryBudget) -> tuple[int, str]:
+    """Return the size in bytes of the largest value or child list in a response, and the setting that raises it."""
+    # Keep the limit above the request limit, so that any znode that a client can write can also be read.
+    affordable_bytes = max(budget.clients_bytes, 2 * config.client.frame_bytes_max)
+    if config.client.unsent_bytes_max <= affordable_bytes:
+        return config.client.unsent_bytes_max, "client.unsent_bytes_max"
+    return affordable_bytes, "client.memory_bytes_max"

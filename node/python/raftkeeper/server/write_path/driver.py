@@ -52,6 +52,7 @@ from raftkeeper.server.write_path.serving_gate import ServingGate
 from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.server.write_path.storage_health import StorageHealth
+from raftkeeper.server.write_path.write_stalls import WriteStalls
 from raftkeeper.storage import Writer
 
 log = get_logger(__name__)
@@ -94,6 +95,7 @@ class Driver:
     memory_alarm: MemoryAlarm
     non_voter_memory: NonVoterMemory
     storage_health: StorageHealth
+    write_stalls: WriteStalls
     disk_latency: DiskLatency
     leader_placement: LeaderPlacement
 
@@ -241,8 +243,6 @@ class Driver:
     def status(self) -> EnsembleStatus:
         """Return this member's view of its own state."""
         core = self.core
-        election_ms = self.settings.election_ticks * self.settings.tick_s * 1000
-        settled_ms = limits.LEADER_NEW_TIMEOUTS * election_ms if self.peering.has_others else 0
         return EnsembleStatus(
             member_id=core.config.member_id,
             role=describe_role(core),
@@ -257,7 +257,15 @@ class Driver:
             transferring=core.transferee,
             diverged=self.installer.diverged,
             grant=core.membership.grant,
-            is_leader_new=self.leader_placement.leader_age_ms < settled_ms,
+            is_leader_new=self._is_leader_new(),
+        )
+
+    def _is_leader_new(self) -> bool:
+        election_ms = self.settings.election_ticks * self.settings.tick_s * 1000
+        settled_ms = limits.LEADER_NEW_TIMEOUTS * election_ms
+        placement = self.leader_placement
+        return self.peering.has_others and (
+            placement.has_unseen_leader or placement.leader_age_ms < settled_ms
         )
 
     def members(self) -> tuple[MemberStatus, ...]:
@@ -270,6 +278,7 @@ class Driver:
             self.why_ineligible(self.storage_health.hung_write),
             self.peering.voter_links.reported,
             restart_blockers=self.peering.restart_check.blockers(),
+            is_leader_new=self._is_leader_new(),
         )
 
     def why_ineligible(self, known_fault: str) -> str:

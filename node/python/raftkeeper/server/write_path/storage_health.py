@@ -5,11 +5,14 @@
     disk_fault     a committed entry is not on this disk for 1 s    readiness and stop verdicts fail
     why_not_lead   a write hangs while other members commit         leadership is transferred
     stalled        an entry stays unapplied                         readiness fails
-    reported       disk_fault, or stalled despite a quorum          metric and event
     halted         stalled, and no entry at all is applied          the leader expires no session
+    reported       a disk stalls, or halted for lack of commits     metric, event and alert
     behind         a committed entry stays unapplied,               clients are disconnected too
                    or is not on this disk for 30 s
     why_restart    behind, a write hangs, the leader is healthy     liveness fails
+
+Only `reported` is a diagnosis. A member that replays its log, loads a snapshot or waits for entries is `stalled` and
+`behind` too, because its clients must not read its old state, but no disk is to blame (ADR 45).
 
 Durations are counted in samples rather than clock time, so that a paused process does not mistake
 the pause for a disk stall. See ADRs 13 and 41.
@@ -19,6 +22,7 @@ import math
 from collections import deque
 from typing import Protocol
 
+from raftkeeper.protocol.serving_state import STALLED_DISK
 from raftkeeper.raft import Index
 from raftkeeper.server import limits
 from raftkeeper.server.ensemble.settings import EnsembleSettings
@@ -26,8 +30,6 @@ from raftkeeper.server.logs import get_logger
 from raftkeeper.server.write_path.interfaces import LeaseGrant
 
 log = get_logger(__name__)
-
-STALLED_DISK = "a disk write is stalled"
 
 
 class LogPositions(Protocol):
@@ -52,6 +54,10 @@ class StorageHealth:
         self.stalled = ""
         self.behind = ""
         self.reported = ""
+        self.reported_count = 0
+        """How often `reported` has begun."""
+        self.is_disk_late = False
+        """Whether an entry has waited for this member's disk for as long as a stall takes. The disk may be working."""
         self._samples_with_leader = 0
         self._sample_s = max(limits.SLOW_TICK_S, settings.tick_s)
         self._stall_samples = math.ceil(settings.log_stall_s / self._sample_s)
@@ -65,6 +71,7 @@ class StorageHealth:
         """The commit indexes of the recent samples that the disk has not reached, oldest first."""
         self._leader_commit: Index = 0
         self._samples_since_healthy_leader = self._stall_samples
+        self._is_leader_stalled = False
         self._applied: Index = 0
         self._samples_since_apply = 0
         self._persisted: Index = 0
@@ -82,6 +89,11 @@ class StorageHealth:
         release the locks of dead clients.
         """
         return self.stalled if self._samples_since_apply >= self._stall_samples else ""
+
+    def is_flowing(self, core: LogPositions) -> bool:
+        """Return whether entries were applied since the previous sample, or none is known to wait."""
+        is_idle = core.applied_index >= core.last_index and not self._is_leader_stalled
+        return is_idle or self._samples_since_apply == 0
 
     @property
     def why_not_lead(self) -> str:
@@ -117,6 +129,7 @@ class StorageHealth:
     def on_grant(self, grant: LeaseGrant) -> None:
         """Record the commit index and log health that the leader reported with its latest session lease renewal."""
         self._leader_commit = max(self._leader_commit, grant.commit_index)
+        self._is_leader_stalled = grant.log_stalled
         self._samples_since_healthy_leader = self._stall_samples if grant.log_stalled else 0
 
     def sample(self, core: LogPositions, write: int | None, *, has_leader: bool = True) -> None:
@@ -139,6 +152,7 @@ class StorageHealth:
         self._persisted = core.persisted_index
         self._check_disk(core)
         self._check_progress(core)
+        self._report(core, committed)
         self._history.append((core.last_index, committed))
 
     @property
@@ -160,13 +174,13 @@ class StorageHealth:
         self.disk_fault = STALLED_DISK if self._lag_samples >= self._late_samples else ""
 
     def _check_progress(self, core: LogPositions) -> None:
-        applied, was_reported = core.applied_index, self.reported
+        applied = core.applied_index
         self._samples_since_apply = self._samples_since_apply + 1 if applied == self._applied else 0
         self._applied = applied
         # A member is behind if it has not applied the commit index from the oldest sample. To recover, it must
         # reach the commit index from a sample half as old, so that its status does not flap.
         _, committed = self._history[self._stall_samples // 2 if self.behind else 0]
-        appended = min(self._history[0][0], core.last_index)  # the log may have been truncated
+        appended = self._long_appended(core)
         lag_samples_max = self._dead_samples // 2 if self.behind else self._dead_samples
         self.stalled = self.behind = ""
         if applied < committed:
@@ -181,17 +195,31 @@ class StorageHealth:
                 f"the log is stalled at entry {applied} of {appended}: "
                 "check the disks of all voters and the network between them"
             )
-        # Without a leader, nothing commits even on perfect disks. Blame storage only if this member's own write is
-        # late, or a leader has had time to commit.
-        is_unexplained = self._samples_with_leader >= self._stall_samples
-        is_late = self._write is not None and core.persisted_index < appended
-        self.reported = self.stalled if was_reported or is_unexplained or is_late else ""
+
+    def _long_appended(self, core: LogPositions) -> Index:
+        """Return the last entry that has been in the log since the oldest sample."""
+        return min(self._history[0][0], core.last_index)  # the log may have been truncated
+
+    def _report(self, core: LogPositions, committed: Index) -> None:
+        """Decide whether storage is to blame, and log when that changes."""
+        was_reported, appended = self.reported, self._long_appended(core)
+        self.is_disk_late = self._write is not None and core.persisted_index < appended
+        # A committed entry waits only to arrive or to be applied, and a snapshot or one large write can take long.
+        awaits_quorum = committed < appended
+        # Without a leader, nothing commits even on perfect disks. Blame them only if a leader has had time to commit.
+        had_leader = bool(was_reported) or self._samples_with_leader >= self._stall_samples
+        # Work that advances is no stall (ADR 42), so this needs `halted`.
+        self.reported = self.halted if self.is_disk_late or (awaits_quorum and had_leader) else ""
         if self.disk_fault:
             self.reported = self.stalled or describe_disk_lag(core)
+        elif self._write_samples >= self._stall_samples:
+            # The write may be a vote, or the start of a log after a snapshot. No entry waits for it then.
+            self.reported = self.stalled or f"{STALLED_DISK}: check this member's disk"
         if self.reported and not was_reported:
+            self.reported_count += 1
             log.warning("storage.stalled", reason=self.reported, effect="this member is not ready")
         elif was_reported and not self.reported:
-            log.info("storage.resumed", applied_index=applied)
+            log.info("storage.resumed", applied_index=core.applied_index)
 
 
 def describe_disk_lag(core: LogPositions) -> str:

@@ -4,7 +4,8 @@ A standalone node needs only slow ticks. Missed ticks are skipped, so a process 
 nor expires sessions.
 """
 
-from raftkeeper.protocol.serving_state import ServingState
+from raftkeeper.progress import ProgressTracker
+from raftkeeper.protocol.serving_state import IS_CATCHING_UP, ServingState
 from raftkeeper.server import limits
 from raftkeeper.server.clock import Clock
 from raftkeeper.server.logs import get_logger
@@ -17,7 +18,11 @@ log = get_logger(__name__)
 class Ticker:
     """Runs a node's Raft ticks and periodic maintenance until the node stops."""
 
-    def __init__(self, driver: Driver, loop: Loop, clock: Clock) -> None:
+    def __init__(
+        self, driver: Driver, loop: Loop, clock: Clock, loading: ProgressTracker | None = None
+    ) -> None:
+        """Create the timers. The leader is told of the progress in `loading` while this member catches up."""
+        self._loading = loading
         self._driver = driver
         self._loop = loop
         self._clock = clock
@@ -86,7 +91,7 @@ class Ticker:
             ineligible = (
                 driver.writer.full
                 or driver.installer.diverged
-                or driver.storage_health.why_not_lead
+                or self._why_log_unfit()
                 or self._why_buffer_full()
                 or self._why_replaying()
             )
@@ -95,6 +100,13 @@ class Ticker:
         catching_up = "" if driver.peering.may_serve else self._why_not_serving()
         driver.peering.send_eligibility(driver.why_ineligible(catching_up))
 
+    def _why_log_unfit(self) -> str:
+        """Return why the state of its log keeps this member from leading, or ''. The leader shows this to operators."""
+        health = self._driver.storage_health
+        reason = health.why_not_lead
+        is_only_behind = reason and reason == health.behind and not health.reported
+        return self._why_not_serving() if is_only_behind else reason
+
     def _why_buffer_full(self) -> str:
         """Return the disk's fault if it can no longer be hidden, or ''. Such a leader soon delays everyone's writes."""
         fault = self._driver.storage_health.disk_fault
@@ -102,7 +114,12 @@ class Ticker:
 
     def _why_not_serving(self) -> str:
         closed = self._driver.serving_gate.why_closed()
-        return f"it {(closed.state if closed else ServingState.CATCHING_UP).fault}"
+        if closed and closed.state is not ServingState.CATCHING_UP:
+            return f"it {closed.state.fault}"
+        # The client port may still be closed, so `raftkeeper status` can learn this only from the leader.
+        if self._loading and self._loading.latest.is_active:
+            return f"{IS_CATCHING_UP}: {self._loading.latest.describe()}"
+        return IS_CATCHING_UP
 
     def _why_replaying(self) -> str:
         """Return why a backlog of entries keeps this member from granting leases as the leader, or ''.
@@ -118,6 +135,11 @@ class Ticker:
             return ""
         return "it is applying a backlog of committed entries"
 
+    def _can_complete_writes(self) -> bool:
+        driver = self._driver
+        is_open = driver.peering.may_serve and not (driver.engine.read_only or driver.writer.full)
+        return is_open and driver.storage_health.is_flowing(driver.core)
+
     def _on_slow_tick(self, now_us: int) -> None:
         driver = self._driver
         driver.writer.tick()
@@ -125,6 +147,8 @@ class Ticker:
         has_leader = bool(driver.core.leader_id)
         driver.storage_health.sample(driver.core, driver.writer.in_flight, has_leader=has_leader)
         driver.leases.apply_storage_health(now_us)
+        if has_leader and self._can_complete_writes():
+            driver.write_stalls.record_writable(now_us)
         if driver.serving.is_set():
             driver.engine.tick(now_us)
         if driver.peering.has_others:
