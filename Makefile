@@ -313,7 +313,7 @@ scarcity: engine ## Run the operator's model with too few nodes
 faults: engine ## Inject faults into real nodes, and check what clients saw
 #: NAME=ensemble (requires root) or soak, with MINUTES=;
 #: NAME=kill or power (root), with ARGS=--rounds=100;
-#: or NAME=volume (root)
+#: or NAME=volume or diagnosis (root)
 	$(BIN)/python -P -m harness.faults $(or $(NAME),ensemble) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 # An explicit --target keeps the instrumentation out of build scripts and macros.

@@ -114,9 +114,9 @@ EVERY_CHANGE = (
     ),
     Stage(
         "faults",
-        "3 minutes of fault injection",
-        (f"{WHEEL} engine", f"{FAULTS} ensemble --minutes 3"),
-        FOR_FAULTS,
+        "3 minutes of fault injection, and a sample of the diagnoses",
+        (f"{WHEEL} engine", f"{FAULTS} ensemble --minutes 3", f"{FAULTS} diagnosis --sample"),
+        f"{FOR_FAULTS} promtool",
     ),
     Stage(
         "e2e",
@@ -146,12 +146,15 @@ LONG = (
     ),
     Stage(
         "faults-full",
-        "20 minutes of faults, power failures and small volumes",
+        "20 minutes of faults, every diagnosis, power failures and small volumes",
         (
             f"{WHEEL} engine",
-            *(f"{FAULTS} {one}" for one in ("ensemble --minutes 20", "power", "volume")),
+            *(
+                f"{FAULTS} {one}"
+                for one in ("ensemble --minutes 20", "diagnosis", "power", "volume")
+            ),
         ),
-        FOR_FAULTS,
+        f"{FOR_FAULTS} promtool",
     ),
     Stage("soak", "30 minutes of load, to find leaks", (f"{WHEEL} faults NAME=soak",), BASIC),
     Stage("fuzz", "2 minutes of fuzzing for each parser", (f"{WHEEL} fuzz MINUTES=2",), BASIC),

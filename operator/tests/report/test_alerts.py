@@ -1,11 +1,8 @@
 """Tests that evaluate the chart's alerts with promtool, on the metrics that the reporter exports."""
 
-import json
 import shutil
-import subprocess
 from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 import yaml
@@ -15,6 +12,7 @@ from tests.packages.test_charts import OPERATOR_CHART
 from tests.report.test_cluster_conditions import with_certificate
 from tests.report.test_reporter import NAME, NAMESPACE, Harness
 
+from harness import promtool
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.clients.kube import Kube
 
@@ -28,9 +26,8 @@ FIRING = 'count by (alertname, namespace, raftkeeper_cluster) (ALERTS{alertstate
 class Prometheus:
     """The operator's metrics over time, with one sample a minute."""
 
-    def __init__(self, harness: Harness, directory: Path) -> None:
+    def __init__(self, harness: Harness) -> None:
         self.harness = harness
-        self._directory = directory
         self._scrapes: list[dict[str, float]] = []
         harness.metrics.leader.set(1)
 
@@ -39,38 +36,21 @@ class Prometheus:
         samples = {}
         for family in self.harness.metrics.registry.collect():
             for sample in family.samples:
-                pairs = (f'{key}="{value}"' for key, value in (TARGET | sample.labels).items())
-                samples[f"{sample.name}{{{','.join(pairs)}}}"] = sample.value
+                samples[promtool.series_name(sample.name, TARGET | sample.labels)] = sample.value
         self._scrapes += [samples] * minutes
 
     def assert_firing(self, alerts: Sequence[str]) -> None:
         """Check that exactly these alerts fire at the last scrape, each with the cluster's labels."""
-        series = [
-            {"series": name, "values": " ".join(str(s.get(name, "stale")) for s in self._scrapes)}
-            for name in set().union(*self._scrapes)
-        ]
-        cluster = f'namespace="{NAMESPACE}",raftkeeper_cluster="{NAME}"'
-        check = {
-            "expr": FIRING,
-            "eval_time": f"{len(self._scrapes) - 1}m",
-            "exp_samples": [
-                {"labels": f'{{alertname="{alert}",{cluster}}}', "value": 1} for alert in alerts
-            ],
-        }
         rules = yaml.safe_load((OPERATOR_CHART / "files/alerts.yaml").read_text(encoding="utf-8"))
-        test = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
-        files = {
-            "rules.json": {"groups": [{"name": "operator", "rules": rules}]},
-            "test.json": {"rule_files": ["rules.json"], "tests": [test]},
-        }
-        for name, body in files.items():
-            (self._directory / name).write_text(json.dumps(body))
-        subprocess.run(["promtool", "test", "rules", "test.json"], cwd=self._directory, check=True)
+        cluster = {"namespace": NAMESPACE, "raftkeeper_cluster": NAME}
+        expected = [{"alertname": alert, **cluster} for alert in alerts]
+        groups = [{"name": "operator", "rules": rules}]
+        assert not promtool.check_query(groups, self._scrapes, 60, FIRING, expected)
 
 
 @pytest.fixture
-def prometheus(api: FakeApi, kube: Kube, tmp_path: Path) -> Prometheus:
-    return Prometheus(Harness(api, kube), tmp_path)
+def prometheus(api: FakeApi, kube: Kube) -> Prometheus:
+    return Prometheus(Harness(api, kube))
 
 
 async def test_voter_without_a_pod_fires_after_five_minutes_and_clears(

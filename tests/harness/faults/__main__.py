@@ -15,26 +15,36 @@ from pathlib import Path
 from harness import block_device
 
 from . import power, soak, volume
+from .diagnosis import schedule as diagnosis
 from .ensemble import schedule as ensemble
 from .ensemble import testbed
 from .kill import schedule as kill
 
 # Each schedule module provides `add_arguments(parser)` and `run(arguments, directory, seed)`, which
 # returns a list of failures.
-SCHEDULES = {"kill": kill, "power": power, "volume": volume, "ensemble": ensemble, "soak": soak}
+SCHEDULES = {
+    "kill": kill,
+    "power": power,
+    "volume": volume,
+    "ensemble": ensemble,
+    "diagnosis": diagnosis,
+    "soak": soak,
+}
 
 
 def main() -> int:
     """Run the fault injection test that the command line selects, and return the exit code."""
     arguments = _parse_arguments()
     schedule = SCHEDULES[arguments.schedule]
-    if schedule is ensemble:
+    if schedule in {ensemble, diagnosis}:
         try:
             testbed.enter()
         except testbed.UnsupportedError as error:
-            print(f"cannot run the ensemble schedule on this machine: {error}", file=sys.stderr)
+            print(f"cannot run this schedule on this machine: {error}", file=sys.stderr)
             return testbed.EXIT_UNSUPPORTED
-    if schedule in {ensemble, power, volume} and (reason := block_device.why_unsupported()):
+    if schedule in {ensemble, diagnosis, power, volume} and (
+        reason := block_device.why_unsupported()
+    ):
         print(f"cannot run this schedule on this machine: {reason}", file=sys.stderr)
         return testbed.EXIT_UNSUPPORTED
     seed = random.randrange(1 << 32) if arguments.seed is None else arguments.seed

@@ -51,10 +51,11 @@ class Ensemble:
         self.testbed = testbed
         self.recorder = recorder
         token_file = testbed.directory / "token"
-        self._token = secrets.token_hex(16)
-        token_file.write_text(f"{self._token}\n")
+        self.token = secrets.token_hex(16)
+        """The token of the admin API."""
+        token_file.write_text(f"{self.token}\n")
         self._http = http
-        http.headers["Authorization"] = f"Bearer {self._token}"
+        http.headers["Authorization"] = f"Bearer {self.token}"
         secret_file = testbed.directory / "secret"
         secret_file.write_text(f"{secrets.token_hex(32)}\n")
         self.nodes = {
@@ -185,23 +186,27 @@ class Ensemble:
             for slot, node in sorted(self.nodes.items())
             if slot in self.members and node.running and not node.frozen
         )
+        return dict(json.loads(await self.command(*words, "--endpoints", endpoints, "--json")))
+
+    async def command(
+        self, *words: str, codes: Collection[int] = (0,), deadline_s: float = ADMIN_DEADLINE_S
+    ) -> str:
+        """Run a `raftkeeper` command and return its output. Raises UnhealthyError on an exit code not in `codes`."""
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "raftkeeper", *words),
-            *("--endpoints", endpoints, "--json"),
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
-            env={**os.environ, "RAFTKEEPER_ADMIN_TOKEN": self._token},
+            env={**os.environ, "RAFTKEEPER_ADMIN_TOKEN": self.token},
         )
         try:
-            out, err = await asyncio.wait_for(process.communicate(), ADMIN_DEADLINE_S)
+            out, err = await asyncio.wait_for(process.communicate(), deadline_s)
         except TimeoutError:
             process.kill()
             await process.wait()
             raise UnhealthyError(f"raftkeeper {' '.join(words)} timed out") from None
-        if process.returncode != 0:
+        if process.returncode not in codes:
             raise UnhealthyError(f"raftkeeper {' '.join(words)}: {err.decode().strip()}")
-        result: dict[str, Any] = json.loads(out)
-        return result
+        return out.decode()
 
     async def post(self, slot: int, path: str, body: Mapping[str, object]) -> dict[str, Any]:
         """Send a POST request to one node's admin API, and return the JSON response."""

@@ -62,6 +62,7 @@ async def hang_disk_until_handover(context: FaultContext) -> None:
     async with _witnessed(context, [slot]):
         ensemble.testbed.devices[slot].hang()
         await ensemble.until(has_released_clients, f"node {slot} releases its clients")
+        await context.hold()
 
 
 async def cut_power_in_stall(context: FaultContext) -> None:
@@ -80,6 +81,7 @@ async def stall_majority(context: FaultContext) -> None:
     members = sorted(context.ensemble.members)
     count = context.rng.randint(len(members) // 2 + 1, len(members))
     first, *others = slots = context.rng.sample(members, count)
+    context.victims += slots
     async with _witnessed(context, slots):
         _stall(context, first)
         await context.ensemble.progress()
@@ -102,7 +104,7 @@ async def stall_in_installation(context: FaultContext) -> None:
     ensemble, slot = context.ensemble, await context.pick_follower()
     async with _witnessed(context, [slot]):
         ensemble.nodes[slot].kill()
-        await _compact_logs(ensemble, ensemble.members - {slot})
+        await compact_logs(ensemble, ensemble.members - {slot})
         ensemble.testbed.devices[slot].hold_writes(containing=SNAPSHOT_MAGIC)
         ensemble.nodes[slot].boot()
         await _stall_when_snapshot_is_held(context, slot)
@@ -153,7 +155,7 @@ async def _cut_power(context: FaultContext, stalled: Collection[int]) -> None:
     await cycle_power(context, slots)
 
 
-async def _compact_logs(ensemble: Ensemble, slots: Collection[int]) -> None:
+async def compact_logs(ensemble: Ensemble, slots: Collection[int]) -> None:
     """Make these members compact all entries that they have now. Any of them may be the next leader."""
     last_index: dict[int, int] = {}
 
@@ -163,7 +165,7 @@ async def _compact_logs(ensemble: Ensemble, slots: Collection[int]) -> None:
         needed_index = last_index.setdefault(slot, status["last_index"]) + 1
         if status["disk"]["log_first_index"] > needed_index:
             return True
-        await _pad_log(ensemble, slot)
+        await pad_log(ensemble, slot)
         await _request_snapshot(ensemble, slot)
         return False
 
@@ -173,7 +175,7 @@ async def _compact_logs(ensemble: Ensemble, slots: Collection[int]) -> None:
     await ensemble.until(are_compacted, f"nodes {sorted(slots)} have compacted their logs")
 
 
-async def _pad_log(ensemble: Ensemble, slot: int) -> None:
+async def pad_log(ensemble: Ensemble, slot: int) -> None:
     """Write large values, because only whole segments are compacted, and the workload fills them slowly."""
     session = ResumableSession(0, TIMEOUT_MS)
     body = wire.set_body(ROOT, bytes(PADDING_BYTES))
@@ -204,7 +206,7 @@ async def _taking_snapshots(ensemble: Ensemble, slot: int) -> AsyncIterator[None
     try:
         yield
     finally:
-        await _cancel(task)
+        await cancel(task)
 
 
 @contextmanager
@@ -232,10 +234,10 @@ async def _witnessed(context: FaultContext, slots: Collection[int]) -> AsyncIter
         for witness in witnesses:
             await witness.wait_until_served()
     finally:
-        await asyncio.gather(*map(_cancel, tasks))
+        await asyncio.gather(*map(cancel, tasks))
 
 
-async def _cancel(task: asyncio.Task[None]) -> None:
+async def cancel(task: asyncio.Task[None]) -> None:
     """Cancel a task, and raise the error with which it has failed, if any."""
     task.cancel()
     with suppress(asyncio.CancelledError):

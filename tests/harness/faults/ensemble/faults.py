@@ -10,7 +10,7 @@ import asyncio
 import random
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import AsyncExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from harness.faults.kill.torn_write import BLOCK_MAGIC
 from raftkeeper.server.limits import OUTAGE_TOLERANCE_MS
@@ -41,23 +41,28 @@ class FaultContext:
     """A callback that appends a detail to this fault's line in the test output."""
     renew_clients: Callable[[], None]
     """A callback that makes all clients open new sessions."""
+    victims: list[int] = field(default_factory=list)
+    """The slots of the members that the fault affects. The diagnosis test expects to see one of them named."""
 
-    async def hold(self) -> None:
-        await asyncio.sleep(self.rng.uniform(*HOLD_S))
+    async def hold(self, seconds: tuple[float, float] = HOLD_S) -> None:
+        """Keep the fault in place for a random time in this range. The diagnosis test inspects the ensemble instead."""
+        await asyncio.sleep(self.rng.uniform(*seconds))
 
     async def hold_with_progress(self) -> None:
         """Keep a gray failure in place for a while, then check that writes still succeed."""
-        await asyncio.sleep(self.rng.uniform(*GRAY_HOLD_S))
+        await self.hold(GRAY_HOLD_S)
         await self.ensemble.progress()
 
     async def pick_leader(self) -> int:
         leader = await self.ensemble.leader()
         self.note(f"leader in slot {leader}")
+        self.victims.append(leader)
         return leader
 
     async def pick_follower(self) -> int:
         follower = self.rng.choice(await self.ensemble.followers())
         self.note(f"follower in slot {follower}")
+        self.victims.append(follower)
         return follower
 
     async def pick_any(self) -> int:
@@ -119,12 +124,12 @@ async def exceed_tolerance(context: FaultContext) -> None:
     if context.rng.random() < 0.5:
         context.note("frozen")
         ensemble.nodes[slot].freeze()
-        await asyncio.sleep(BEYOND_TOLERANCE_S)
+        await context.hold((BEYOND_TOLERANCE_S, BEYOND_TOLERANCE_S))
         ensemble.nodes[slot].thaw()
     else:
         context.note("partitioned")
         ensemble.testbed.partition({slot}, ensemble.members - {slot})
-        await asyncio.sleep(BEYOND_TOLERANCE_S)
+        await context.hold((BEYOND_TOLERANCE_S, BEYOND_TOLERANCE_S))
         ensemble.testbed.heal()
 
 
@@ -132,6 +137,7 @@ async def cut_one_link(context: FaultContext) -> None:
     """Partition two nodes from each other. Both can still reach the third."""
     slots = context.rng.sample(sorted(context.ensemble.members), 2)
     context.note(f"between slots {slots[0]} and {slots[1]}")
+    context.victims += slots
     context.ensemble.testbed.partition(slots[:1], slots[1:])
     await context.hold()
     context.ensemble.testbed.heal()
@@ -358,6 +364,7 @@ async def _fail_two(context: FaultContext) -> None:
     ensemble = context.ensemble
     dead = ensemble.nodes[await ensemble.leader()]
     frozen = ensemble.nodes[context.rng.choice(sorted(ensemble.members - {dead.slot}))]
+    context.victims += (dead.slot, frozen.slot)
     dead.kill()
     frozen.freeze()
     await context.hold()

@@ -118,7 +118,7 @@ class Testbed:
             self.disk(slot).mkdir()
 
     @contextlib.contextmanager
-    def block_devices(self) -> Iterator[None]:
+    def block_devices(self, size_mib: int = BlockDevice.size_mib) -> Iterator[None]:
         """Put each disk on a different kind of block device."""
         with contextlib.ExitStack() as stack:
             for slot in self.slots:
@@ -127,6 +127,7 @@ class Testbed:
                     "ext4" if slot % 2 else "xfs",
                     sector_bytes=512 if slot <= 2 else 4096,
                     has_cache=slot % 3 != 0,
+                    size_mib=size_mib,
                 )
                 self.devices[slot] = stack.enter_context(device)
             yield
