@@ -9,6 +9,7 @@ from raftkeeper._engine import Engine, certificate_dates
 from raftkeeper.protocol.disruption import GRANT_STUCK_MS
 from raftkeeper.protocol.problems import (
     CHILD_LIST_WARNING_FRACTION,
+    HAS_NO_LINK,
     HAS_STALLED_DISK,
     NOT_IN_SYNC,
     Problem,
@@ -97,7 +98,7 @@ def _links(view: NodeView) -> Iterator[tuple[Runbook, str]]:
     }:
         return
     for voter in sorted(view.parts.driver.peering.voter_links.missing()):
-        yield Runbook.NO_LEADER, f"has no link to member {voter}, which an election may need"
+        yield Runbook.NO_LEADER, f"{HAS_NO_LINK} to member {voter}, which an election may need"
 
 
 def _followers(view: NodeView) -> Iterator[Problem]:

@@ -18,7 +18,13 @@ from typing import NamedTuple
 from raftkeeper.client.dial import open_socket
 from raftkeeper.daemon_threads import start_in_daemon_thread
 from raftkeeper.protocol.addresses import CLIENT_PORT, split_address
-from raftkeeper.protocol.problems import HAS_STALLED_DISK, NOT_IN_SYNC, Problem, Runbook
+from raftkeeper.protocol.problems import (
+    HAS_NO_LINK,
+    HAS_STALLED_DISK,
+    NOT_IN_SYNC,
+    Problem,
+    Runbook,
+)
 from raftkeeper.protocol.serving_state import NO_LEADER, ServingState
 from raftkeeper.wording import count
 
@@ -398,7 +404,10 @@ def has_stalled_disk(member_id: int | None, problems: Sequence[Problem]) -> bool
     return any(one.member_id == member_id and HAS_STALLED_DISK in one.message for one in problems)
 
 
-def _rank(problem: Problem) -> int:
+def _rank(problem: Problem) -> float:
+    # A missing link does no harm until the next election, and its cause is often a fault of the member at its far end.
+    if HAS_NO_LINK in problem.message:
+        return _URGENCY[Runbook.MEMBER_LAGGING] + 0.5
     return _URGENCY.get(problem.runbook, len(_URGENCY))
 
 

@@ -13,6 +13,7 @@ CHILD_LIST_WARNING_FRACTION: Final = 0.75
 
 # Phrases that follow a member's name, and that both the members and the tools use.
 HAS_STALLED_DISK: Final = "has a stalled disk"
+HAS_NO_LINK: Final = "has no link"
 NOT_IN_SYNC: Final = "is not in sync with the leader"
 
 

@@ -207,3 +207,11 @@ def test_outage_names_the_fault_that_leaves_another_member_without_a_leader() ->
     headline = observe(results).problems[0]
     assert (headline.runbook, headline.member_id) == ("data-corruption", 2)
     assert headline.message == "no reachable member is serving clients: member 2 has corrupt data"
+
+
+def test_member_that_catches_up_comes_before_the_missing_link_to_it() -> None:
+    results = ensemble()
+    unlinked = Problem(runbook=Runbook.NO_LEADER, message="member 2 has no link to 3", member_id=2)
+    results[2] = replace(results[2], problems=(unlinked,))
+    results[3] = replace(results[3], state=ServingState.CATCHING_UP)
+    assert [one.member_id for one in observe(results).problems] == [3, 2]
