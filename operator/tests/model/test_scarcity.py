@@ -222,3 +222,17 @@ def test_bad_image_is_rolled_back_at_once_when_it_takes_the_quorum() -> None:
     run.work(20)
     assert run.world.revisions.rejected == "bad"
     assert run.world.ensemble.serves()
+
+
+def test_rollback_does_not_wait_for_another_member_that_has_no_node() -> None:
+    run = start("abcab", replicas=5, progress_deadline_ms=600_000)
+    good = run.world.revisions.good
+    run.change(revision="bad")
+    run.work(20)
+    assert len(run.world.ensemble.up) == 4
+    run.change(revision=good)
+    run.step()
+    run.pool.nodes[hosts(run)["x-1"]].cordoned = True
+    run.move("delete pod", 1)
+    assert "x-1 cannot run" in stall_of(run)
+    assert len(run.world.ensemble.up) == 4

@@ -125,6 +125,11 @@ def _replace_broken(pod: Pod, why: str) -> Plan:
 
 
 def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: str) -> Plan:
+    broken = [pod for pod in outdated if _is_broken(ensemble, pod)]
+    stopped = [pod for pod in broken if not pod.running]
+    if stopped and target == facts.state.revisions.good:
+        # A rollback needs no proof from the last restarted pod, which may be down for an unrelated reason.
+        return _replace_broken(stopped[0], "it is not running")
     if unsettled := _unsettled(facts, ensemble, target):
         problem = f"; it is not running: {unsettled.problem}" if unsettled.problem else ""
         work = f"; {unsettled.work}" if unsettled.work else ""
@@ -136,7 +141,7 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
             target=unsettled.name,
             recheck_ms=1_000,
         )
-    if broken := [pod for pod in outdated if _is_broken(ensemble, pod)]:
+    if broken:
         why = "it is not running" if not broken[0].running else "it is not a member"
         return _replace_broken(broken[0], why)
     by_pod = [(pod, member) for pod in outdated if (member := _member_of(ensemble, pod))]
