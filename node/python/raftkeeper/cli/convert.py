@@ -156,7 +156,6 @@ def export(
     To start a ZooKeeper ensemble, give every member a copy. Sessions that came from ZooKeeper can be
     resumed there. The others expire normally.
     """
-    check_new_directory(to)
     check_empty(to)
     with progress_bar("Reading") as progress:
         if len(sources) > 1 or not sources[0].is_file():

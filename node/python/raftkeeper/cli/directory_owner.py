@@ -24,14 +24,15 @@ def check_new_directory(directory: Path) -> None:
     """
     absolute = directory.absolute()
     existing = next(one for one in (absolute, *absolute.parents) if os.path.exists(one))  # noqa: PTH110  it never raises
-    # Another user's directory that a normal user may create files in is shared, like /tmp.
-    if existing != absolute and os.geteuid() != ROOT and os.access(existing, os.W_OK):
+    # Another user's directory that a normal user may create files in is shared, like the image's volume.
+    if os.geteuid() != ROOT and os.access(existing, os.W_OK):
         return
     if (owner := _other_owner(existing)) is None:
         return
     name, quoted = _user_name(owner), shlex.quote(str(directory))
     hint = _advise_user(owner)
-    if os.geteuid() == ROOT:
+    # These commands would take a directory that is in use away from its service.
+    if os.geteuid() == ROOT and not (absolute.is_dir() and any(absolute.iterdir())):
         hint += (
             f"\nIf {name} cannot read the source, write as root and then hand the directory over:\n"
             f"  install -d -m 700 -o root {quoted} && {_own_command()}; "

@@ -19,7 +19,6 @@ WRITERS = {
     "restore the history": "restore / --zxid 0x1 --from-data-dir missing --to-data-dir {}",
     "restore below it": "restore / --from-backup missing.snap --to-data-dir {}/new/data",
     "convert": "data convert missing --to {}",
-    "export": "data export missing --to {}",
     "recover": "data recover --data-dir {} --epoch 1 --address a:1 --acknowledge-data-loss",
     "server": "server --storage-data-dir {} --console",
 }
@@ -61,7 +60,25 @@ def test_dry_run_and_init_container_are_not_refused(
     assert "owner" not in capsys.readouterr().err
 
 
-def test_only_the_owner_may_write_but_anyone_may_create_a_directory_in_a_shared_one(
+def test_export_is_not_refused_because_no_node_opens_it(
+    directory: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    main(["data", "export", "missing", "--to", str(directory / "export")])
+    assert "owner" not in capsys.readouterr().err
+
+
+def test_root_is_offered_to_take_over_only_an_empty_directory(directory: Path) -> None:
+    def hint() -> str:
+        with pytest.raises(WrongUser) as raised:
+            check_new_directory(directory)
+        return raised.value.hint
+
+    assert "chown" not in hint()
+    (directory / LOCK).unlink()
+    assert "chown" in hint()
+
+
+def test_normal_user_may_fill_a_shared_directory_but_not_a_private_one(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: SERVICE_USER)
@@ -70,6 +87,9 @@ def test_only_the_owner_may_write_but_anyone_may_create_a_directory_in_a_shared_
 
     monkeypatch.setattr(os, "geteuid", lambda: SERVICE_USER + 1)
     check_new_directory(directory / "own")
+    check_new_directory(directory)
+
+    monkeypatch.setattr(os, "access", lambda *_: False)
     with pytest.raises(WrongUser) as raised:
         check_new_directory(directory)
     assert "  sudo " in raised.value.hint
