@@ -283,6 +283,20 @@ def test_operators_alerts_name_the_namespace_of_their_subject() -> None:
             assert labels["raftkeeper_cluster"] == "{{ $labels.cluster }}"
 
 
+def test_site_does_not_report_stopped_writes_only_because_its_members_are_down() -> None:
+    def fires_without_members(spec: dict[str, object]) -> bool:
+        (group,) = build_prometheus_rule(make_cluster(spec))["spec"]["groups"]
+        (alert,) = (each for each in group["rules"] if each["alert"] == "RaftKeeperWritesStopped")
+        return "absent(" in alert["expr"]
+
+    sites = [{"name": one, "domain": f"{one}.test"} for one in ("east", "west")]
+    multi_site = {"localSite": "east", "sites": sites, "credentialsSecret": "shared"}
+    assert fires_without_members({})
+    assert not fires_without_members(
+        {"multiSite": multi_site, "tls": {"peer": {"secretName": "peers"}}}
+    )
+
+
 def test_volume_alert_matches_only_its_own_clusters_volumes() -> None:
     """The alert for cluster `zoo` must not match the volumes of cluster `zoo-x`."""
     for spec, ours, others in (

@@ -33,6 +33,13 @@ class Alert:
     """Name of the runbook page, without its extension."""
 
 
+_OR_ALL_MEMBERS_DOWN: Final = (
+    " or absent(raftkeeper_write_outage_end_timestamp_seconds{SERIES})"
+    " and on () count(last_over_time(raftkeeper_write_outage_end_timestamp_seconds{SERIES}[10m]))"
+    " unless on () max(max_over_time(raftkeeper_operator_cluster_hibernated{CLUSTER_OF_OPERATOR}[10m])) == 1"
+)
+"""A member that is down or starting reports no outage. This leaves out a cluster that is new, waking or hibernated."""
+
 ALERTS: Final = (
     Alert(
         "RaftKeeperNoLeader",
@@ -48,13 +55,10 @@ ALERTS: Final = (
     Alert(
         "RaftKeeperWritesStopped",
         # A member reports an outage for two minutes, so no scrape misses it. Writes have stopped for as long as the
-        # outages of all members overlap. A member that is down or starting reports nothing, so the second line covers
-        # the case that all are. It leaves out a cluster that is new, waking or hibernated.
+        # outages of all members overlap.
         "min(raftkeeper_write_outage_end_timestamp_seconds{SERIES})"
         " - max(raftkeeper_write_outage_start_timestamp_seconds{SERIES} > 0) >= 15"
-        " or absent(raftkeeper_write_outage_end_timestamp_seconds{SERIES})"
-        " and on () count(last_over_time(raftkeeper_write_outage_end_timestamp_seconds{SERIES}[10m]))"
-        " unless on () max(raftkeeper_operator_cluster_hibernated{CLUSTER_OF_OPERATOR}) == 1",
+        + _OR_ALL_MEMBERS_DOWN,
         "0m",
         "critical",
         "no member of {CLUSTER} can complete writes, or none could for a while in the last two minutes",
@@ -259,7 +263,11 @@ def _alerting_rule(cluster: ClusterContext, alert: Alert) -> Object:
         f'persistentvolumeclaim=~"(data|log)-({"|".join(sorted(stateful_sets))})-[0-9]+"}}'
     )
     operator_series = f'{{namespace="{cluster.namespace}",cluster="{cluster.name}"}}'
-    expression = alert.expression.replace("{CLUSTER_OF_OPERATOR}", operator_series)
+    expression = alert.expression
+    if cluster.spec.multi_site is not None:
+        # A site may have one member, and the other sites keep committing while it restarts.
+        expression = expression.removesuffix(_OR_ALL_MEMBERS_DOWN)
+    expression = expression.replace("{CLUSTER_OF_OPERATOR}", operator_series)
     qualified_name = f"{cluster.namespace}/{cluster.name}"
     return {
         "alert": alert.name,

@@ -415,8 +415,8 @@ spec:
         - max(raftkeeper_write_outage_start_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"}
         > 0) >= 15 or absent(raftkeeper_write_outage_end_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"})
         and on () count(last_over_time(raftkeeper_write_outage_end_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"}[10m]))
-        unless on () max(raftkeeper_operator_cluster_hibernated{namespace="default",cluster="zoo"}) ==
-        1
+        unless on () max(max_over_time(raftkeeper_operator_cluster_hibernated{namespace="default",cluster="zoo"}[10m]))
+        == 1
       for: 0m
       labels:
         severity: critical
