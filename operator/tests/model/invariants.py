@@ -81,10 +81,13 @@ def check_observer_removal(world: "World", member: Member) -> None:
 def check_observer_restart(world: "World", pod: ModelPod) -> None:
     """Check that stopping a serving observer is safe.
 
-    All other observers required by the spec must be serving, unless a voter is waiting for a node.
+    All other observers required by the spec must be serving, unless a voter is waiting for a node. The same goes for
+    the pod that restores an odd number of voters.
     """
-    voters = (world.kube.pods.get(one.pod) for one in world.ensemble.members if one.votes)
-    if any(voter is not None and voter.scheduler_message for voter in voters):
+    ahead = [member.pod for member in world.ensemble.members if member.votes]
+    if len(ahead) % 2 == 0:
+        ahead += [slot.pod for slot in world.spec_facts().wanted_slots]
+    if any(other.scheduler_message for name, other in world.kube.pods.items() if name in ahead):
         return
     if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or world.ensemble.view() is None:
         return

@@ -236,3 +236,16 @@ def test_rollback_does_not_wait_for_another_member_that_has_no_node() -> None:
     run.move("delete pod", 1)
     assert "x-1 cannot run" in stall_of(run)
     assert len(run.world.ensemble.up) == 4
+
+
+def test_scale_down_does_not_wait_for_the_replacement_of_a_surplus_voter() -> None:
+    run = start("abcab", replicas=5)
+    run.move("lose volume", 4)
+    for _ in range(50):
+        if len(run.world.ensemble.members) == 5:
+            run.work(1)
+    assert [member.pod for member in run.world.ensemble.members].count("x-4") == 2
+    run.pool.nodes[hosts(run)["x-4"]].cordoned = True
+    run.move("delete pod", 4)
+    run.change(replicas=3)
+    assert run.settle()

@@ -4,7 +4,7 @@ The operator adds one learner at a time. Observers, which are never promoted, ar
 `observers.py`.
 """
 
-from raftkeeper_operator.decide.capacity import why_held
+from raftkeeper_operator.decide.capacity import waits_for_room, why_held
 from raftkeeper_operator.decide.disruptions import change_blockers
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.foreign_claims import refuse_foreign_claims
@@ -142,7 +142,8 @@ def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
             return f"its volume {volume.name} is being deleted"
     ensemble = facts.state.ensemble
     voters = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []
-    if slot not in facts.wanted_slots and not voters:
+    # A learner may replace a surplus voter, unless it has no node, because it would then block the scale-down.
+    if slot not in facts.wanted_slots and (not voters or waits_for_room(facts, slot)):
         return "the spec no longer requires it"
     return ""
 
