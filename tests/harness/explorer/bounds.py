@@ -49,6 +49,8 @@ class Bounds:
     """The members whose clients wait for every write, so that they get commit offers (ADR 27)."""
     cache: bool = True
     """If False, an entry leaves the cache as early as the core allows, and is then read from the disk."""
+    forgets: bool = True
+    """If False, a message stays in flight although its receiver has moved to a later term, and ignores it now."""
 
     @property
     def member_ids(self) -> range:

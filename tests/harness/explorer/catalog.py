@@ -51,6 +51,8 @@ WRITE_DURING_REPLACEMENT = (
     "deliver from=4",
 )
 """The joint membership and a write are on a majority of the new voters, but not of the old ones."""
+ACKNOWLEDGED_THEN_LOST = ("propose 1 a", "deliver to=2", "persist 2", "crash 1", "restart 1")
+"""A follower's acknowledgement is in flight, and the leader has lost that entry in a crash."""
 
 SEARCHES = {
     # Commit offers and receipts under one leader
@@ -89,6 +91,10 @@ SEARCHES = {
     ),
     "lost-entry": Plan(
         Bounds(writes=1, losses=1, terms=1, candidates=(2,)), (*FAILOVER, Goal.LOSS_REPAIRED)
+    ),
+    "re-election": Plan(
+        Bounds(opening=ACKNOWLEDGED_THEN_LOST, terms=1, candidates=(1,), forgets=False),
+        (Goal.NEW_LEADER_COMMITS,),
     ),
     "stall-probes": Plan(replace(STALLED_LEARNER, ticks=1), STALLED),
     "stall-truncation": Plan(replace(STALLED_LEARNER, writes=1), STALLED),
@@ -154,6 +160,7 @@ BUGS = {
     "read_ids_reused_after_restart": Bug("read-restart", "LinearizableReads"),
     # Plain Raft
     "two_votes_in_a_term": Bug("rivals", "ElectionSafety"),
+    "reply_of_an_earlier_term_counted": Bug("re-election", "NextElection"),
     "vote_for_a_shorter_log": Bug("failover", "LeaderCompleteness"),
     "vote_ignores_lost_tail": Bug("lost-entry", "NextElection"),
     "outgoing_voters_ignored": Bug("replace", "NextElection"),

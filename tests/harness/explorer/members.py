@@ -156,7 +156,8 @@ class Members:
             if move.sent:
                 replies.append(move)
             # A crash would lose a reply that waits for the disk, and the message could then cause it again.
-            if _is_obsolete(message, member) and not move.sent & self._network.held_by[member.id]:
+            is_held = move.sent & self._network.held_by[member.id]
+            if self._bounds.forgets and _is_obsolete(message, member) and not is_held:
                 obsolete |= bit
         return Inbox(moves, replies, obsolete)
 

@@ -10,6 +10,9 @@ the members:
 1.  A state is skipped if an earlier one differs only by having more messages in flight.
 2.  A step that only makes a member send something, such as the delivery of a heartbeat, happens at once. It does not
     count toward the length of a run.
+
+A third reduction rests on an assumption: a message of an earlier term that its receiver ignores is dropped for good.
+`Bounds.forgets` turns it off, and the search `re-election` checks the assumption.
 """
 
 import gc

@@ -18,6 +18,7 @@ from harness.sim.machine import Machine
 from raftkeeper._engine import scan_block
 from raftkeeper.raft import (
     Append,
+    AppendReply,
     Heartbeat,
     InitialState,
     Membership,
@@ -119,6 +120,17 @@ def two_votes_in_a_term(replace: Replace) -> None:
 
     on_vote_request = RaftCore._on_vote_request
     replace(RaftCore, "_on_vote_request", grant_always)
+
+
+@mutation("a leader counts an acknowledgement from an earlier term")
+def reply_of_an_earlier_term_counted(replace: Replace) -> None:
+    def ignore_term(core: RaftCore, message: Any) -> None:
+        if isinstance(message, AppendReply) and core.leader is not None:
+            message = message._replace(term=max(message.term, core.term))
+        step(core, message)
+
+    step = RaftCore.step
+    replace(RaftCore, "step", ignore_term)
 
 
 @mutation("a member whose directory was rolled back ignores its lost acknowledgements")
