@@ -28,12 +28,12 @@ class Size:
     tables: int = 200
     turns: int = 10
     """The turns of each side in each phase, except for the starts."""
-    inserts: int = 400
+    inserts: int = 200
     """The inserts in one turn of `CLIENTS` clients. A single client sends a quarter of them."""
-    wide_inserts: int = 3
+    wide_inserts: int = 1
     """The inserts into `WIDE_PARTITIONS` partitions in one turn."""
     warm_up_inserts: int = 1000
-    starts: int = 4
+    starts: int = 2
 
 
 def measure(sides: Sequence[Side], size: Size, log: Callable[[str], None]) -> dict[str, Any]:
@@ -46,6 +46,7 @@ def measure(sides: Sequence[Side], size: Size, log: Callable[[str], None]) -> di
 
     def record(phase: str, side: Side, sample: Sample) -> None:
         samples.setdefault(phase, {}).setdefault(side.name, []).append(asdict(sample))
+        log(f"{side.name}: {sample}")
 
     def run(phase: str, turns: Sequence[Sequence[str]], clients: int = 1) -> None:
         log(f"== {phase}")
@@ -76,6 +77,9 @@ def measure(sides: Sequence[Side], size: Size, log: Callable[[str], None]) -> di
 
     for side in sides:
         side.start(size.tables)
+        side.thaw()  # These starts are not timed, and its session might not outlast the other side's.
+    for side in sides:
+        side.run([])
     run("drop", [[f"DROP TABLE {table} SYNC" for table in share] for share in shares])
     return {"size": asdict(size), "memory": memory, "samples": samples}
 

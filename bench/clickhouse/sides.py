@@ -49,6 +49,10 @@ class Side:
         self._engine = Engine(directory, [self._port])
         self._engine.log_level = "warning"
         self._engine.session_timeout_ms = SESSION_TIMEOUT_MS
+        # chDB has two such threads and a server hundreds. With two, a start would depend more on latency.
+        self._engine.server_settings = (
+            "<background_schedule_pool_size>32</background_schedule_pool_size>"
+        )
 
     def run(self, queries: Sequence[str], clients: int = 1) -> Sample:
         """Run the queries on `clients` connections. Raises QueryError if one fails."""
@@ -79,6 +83,10 @@ class Side:
         self._engine.thaw()
         self._engine.query(f"DETACH DATABASE {DATABASE} SYNC")
         self.kill()
+
+    def thaw(self) -> None:
+        """Let ClickHouse run until the end of its next turn."""
+        self._engine.thaw()
 
     def kill(self) -> None:
         self._engine.kill()

@@ -28,6 +28,9 @@ class RecordingSide:
     def start(self, tables: int) -> Sample:
         return Sample(1, tables * self.operation_s)
 
+    def thaw(self) -> None:
+        pass
+
     def stop(self) -> None:
         pass
 

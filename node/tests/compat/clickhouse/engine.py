@@ -22,6 +22,7 @@ CONFIGURATION = """
 <clickhouse>
   <logger><level>{log_level}</level><console>1</console></logger>
   <zookeeper>{nodes}<session_timeout_ms>{timeout_ms}</session_timeout_ms>{settings}</zookeeper>
+  {server_settings}
   <keeper_map_path_prefix>/keeper_map</keeper_map_path_prefix>
   <allow_experimental_transactions>1</allow_experimental_transactions>
   <macros><shard>{shard}</shard><replica>{replica}</replica></macros>
@@ -42,6 +43,8 @@ class Engine(InteractiveProcess):
     kind = "chdb"
     timeout_s = 1800.0
     log_level = "information"
+    server_settings = ""
+    """XML elements for the top level of the configuration."""
     keeper_hosts: Sequence[str] = (HOST,)
     session_timeout_ms = clickhouse_session_timeout_ms()
     shard = "one"
@@ -71,6 +74,7 @@ class Engine(InteractiveProcess):
                 nodes=nodes,
                 settings=self._settings,
                 log_level=self.log_level,
+                server_settings=self.server_settings,
                 shard=self.shard,
                 replica=self.replica,
                 timeout_ms=self.session_timeout_ms,
