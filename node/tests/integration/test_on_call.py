@@ -387,11 +387,10 @@ def test_usage_reports_the_largest_subtree_and_warns_of_long_child_lists(
     with staged.full_tree() as tree:
         report = cli.json("usage")
         text = cli.text("usage", "--depth", 1)
-        assert f"81% of the size that Java clients accept: {tree.long_child_list}" in cli.text(
-            "top"
-        )
+        # Only the node's own limit affects health, because the clients may not be Java's.
+        assert "a child list is at" not in cli.text("top")
         status = cli.text("status", "--server", staged.ensemble.nodes[1].address)
-        assert status.startswith("Degraded: a child list is at about 81%")
+        assert status.startswith("Healthy")
     assert report["subtrees"][0]["path"] == tree.large_subtree
     assert [one["path"] for one in report["child_lists"] if one["level"] != "ok"] == [
         tree.long_child_list

@@ -105,9 +105,7 @@ def test_usage_page_shows_large_subtrees_and_long_child_lists(tab: Tab, staged: 
         expect(tab.rows("Longest child lists").first).to_contain_text(tree.long_child_list)
         expect(tab.page.get_by_text("1 child list is near or above")).to_be_visible()
         tab.review("usage")
-        tab.open()
-        expect(tab.page.locator("#live .banner")).to_contain_text(tree.long_child_list)
-        tab.click("Runbook")
+        tab.open("runbook?page=child-list-near-limit")
         expect(tab.page.get_by_role("heading", name="Child list near its limit")).to_be_visible()
         tab.review("runbook")
 
