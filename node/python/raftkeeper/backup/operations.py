@@ -41,7 +41,7 @@ from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.admin_models.route import NoParameters
-from raftkeeper.protocol.serving_state import Service, ServingState
+from raftkeeper.protocol.serving_state import BEHIND, Service, ServingState
 from raftkeeper.raft import Member, Membership, MembershipTooNew
 from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.resource_checks import check_disk, check_memory, check_work_directory
@@ -269,7 +269,7 @@ def _fetch_from_any(
     progress("Requesting a snapshot", 0, 0)
     statuses = probe(client.access, routes.STATUS)
     problems = {e: s for e, s in statuses.items() if isinstance(s, AdminError)}
-    ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and s["state"] in _SOURCES}
+    ready = {e: s for e, s in statuses.items() if isinstance(s, dict) and is_source(s)}
     for endpoint in sorted(ready, key=lambda e: _rank_as_source(ready[e])):
         try:
             memory = ready[endpoint]["memory"]
@@ -315,6 +315,14 @@ def _fetch_new_snapshot(
             f"stopped waiting for {endpoint}: {error}; check that member's disk and CPU. No other member was "
             "asked for a snapshot; the next backup prefers them while this one's snapshot is stalled"
         ) from error
+
+
+def is_source(status: Status) -> bool:
+    """Return whether a member's data may be backed up."""
+    # Under overload, every member may be behind. One that still replays its log or loads a snapshot has a much older
+    # state, which a backup would present as current.
+    is_behind = status["state"] == ServingState.CATCHING_UP and status["reason"] == BEHIND
+    return status["state"] in _SOURCES or is_behind
 
 
 def _rank_as_source(status: Status) -> tuple[bool, bool, bool, int]:

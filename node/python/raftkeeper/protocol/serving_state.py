@@ -19,6 +19,9 @@ STALLED_DISK = "a disk write is stalled"
 IS_CATCHING_UP = "it is catching up"
 """The start of another such reason. The member's progress may follow."""
 
+BEHIND = "catching up with entries that are several seconds old"
+"""The reason for `catching_up` of a member that had caught up, and now applies entries later than they commit."""
+
 
 class Service(IntEnum):
     """What a member offers to clients, from least to most."""

@@ -1,6 +1,6 @@
 """Decides a member's `ServingState`. Nothing else may define whether a member is serving (ADR 29)."""
 
-from raftkeeper.protocol.serving_state import Serving, ServingState
+from raftkeeper.protocol.serving_state import BEHIND, Serving, ServingState
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.peers.locator import GUIDE
 from raftkeeper.server.view import NodeParts, NodeView
@@ -10,8 +10,6 @@ NO_LEASE = (
     "the leader has not renewed this member's lease: check the network between the members, "
     "in both directions and with large packets"
 )
-
-BEHIND = "catching up with entries that are several seconds old"
 
 DRAINING = "this node is draining: clients are redirected to other members"
 
