@@ -100,7 +100,7 @@ class MemberCondition:
     error: str = ""
     """Why the member did not respond. Empty if no request was sent, because its address is unknown."""
     refused: bool = False
-    """Whether its client port refused the request. Unlike a timeout, that is no fault of the caller's network."""
+    """Whether its client port refused the request. Unlike a timeout, that is rarely due to the caller's network."""
     state: ServingState | None = None
     """None if the member did not respond, or is not serving and does not say why."""
     reason: str = ""
@@ -247,7 +247,13 @@ def probe_ensemble(
             report.id = report.id or ids.get(report.address)
         others = peers.keys() - {report.id for report in reports}
         peer_tls = None if any(report.has_plaintext_port for report in reports) else tls
-        reports += pool.map(lambda peer: _probe(peers[peer], peer, timeout_s, peer_tls), others)
+        found = list(pool.map(lambda peer: _probe(peers[peer], peer, timeout_s, peer_tls), others))
+    # If every advertised address refuses, the caller is probably behind a tunnel or a firewall that rejects. Members
+    # that are really down or catching up are still reported, by the leader.
+    if len(found) > 1 and all(report.refused for report in found):
+        for report in found:
+            report.refused = False
+    reports += found
     return sorted(reports, key=lambda report: (report.id is None, report.id))
 
 

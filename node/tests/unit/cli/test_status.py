@@ -75,6 +75,16 @@ def test_status_is_degraded_if_a_member_in_sync_refuses_connections(
     assert status(capsys)[0].startswith("Degraded: member 3 is unreachable (Connection refused)")
 
 
+def test_status_is_healthy_through_a_tunnel_that_reaches_no_advertised_address(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
+    servers["zk-1:2181"] = servers["zk-2:2181"]
+    servers["zk-2:2181"] = servers["zk-3:2181"] = {"refuses": True}
+    assert status(capsys)[0].startswith("Healthy")
+    servers["zk-1:2181"]["synced_followers"] = 1
+    assert status(capsys)[0].startswith("Degraded")
+
+
 def test_closed_port_counts_as_a_refusal() -> None:
     (report,) = health.probe_ensemble(["127.0.0.1:1"], 60)
     assert report.refused
