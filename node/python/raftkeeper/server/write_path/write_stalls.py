@@ -12,7 +12,7 @@ from typing import NamedTuple
 from raftkeeper.server import limits
 
 
-class Outage(NamedTuple):
+class WriteOutage(NamedTuple):
     """A long stall, in monotonic time."""
 
     start_us: int | None
@@ -27,7 +27,7 @@ class WriteStalls:
         self.count = 0
         """The number of stalls that have ended, apart from the node's start."""
         self._writable_us: int | None = None
-        self._ended: Outage | None = None
+        self._ended: WriteOutage | None = None
 
     @property
     def has_been_writable(self) -> bool:
@@ -37,14 +37,14 @@ class WriteStalls:
         """Record that a write could complete now."""
         previous_us, self._writable_us = self._writable_us, now_us
         if previous_us is None or now_us - previous_us >= limits.WRITE_OUTAGE_US:
-            self._ended = Outage(previous_us, now_us)
+            self._ended = WriteOutage(previous_us, now_us)
         if previous_us is not None and now_us - previous_us >= limits.WRITE_STALL_US:
             self.count += 1
 
-    def recent_outage(self, now_us: int) -> Outage | None:
+    def recent_outage(self, now_us: int) -> WriteOutage | None:
         """Return the current outage, which ends now, or else the last one if it is recent."""
         if self._writable_us is not None and now_us - self._writable_us >= limits.WRITE_OUTAGE_US:
-            return Outage(self._writable_us, now_us)
+            return WriteOutage(self._writable_us, now_us)
         if self._ended and now_us - self._ended.end_us <= limits.WRITE_OUTAGE_KEPT_US:
             return self._ended
         return None
