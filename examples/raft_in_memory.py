@@ -1,7 +1,7 @@
 """A three-member Raft cluster in one process, with no network, disk or clock.
 
 A `RaftCore` does no I/O. The caller feeds it messages and ticks, and performs the work listed in each `Ready` that
-it returns. In a real node, the caller is `raftkeeper/server/write_path/driver.py`. See
+it returns. In a real node, the caller is `raftkeeper/server/driver/driver.py`. See
 `raftkeeper/raft/__init__.py` for the contract.
 """
 

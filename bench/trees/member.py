@@ -14,7 +14,7 @@ import processes
 
 from harness.cluster import Node
 from raftkeeper.protocol import wire
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics.clock import SystemClock
 
 from . import operations, shape
 from .report import Report, Step

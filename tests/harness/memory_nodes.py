@@ -18,22 +18,22 @@ from harness.faulty_files import InlineExecutor
 from raftkeeper._engine import Engine
 from raftkeeper.protocol import wire
 from raftkeeper.raft import Membership, RaftConfig, RaftCore
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
-from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
-from raftkeeper.server.peers.link import Link, LinkContext
-from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.peers.transport import PeerTransport
-from raftkeeper.server.state.recovered_state import initial_state_from
-from raftkeeper.server.wiring import build_driver
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.driver.peer_message_handler import PeerMessageHandler
+from raftkeeper.server.driver.ticker import Ticker
+from raftkeeper.server.interfaces import (
     Capacity,
     ControlMessage,
     Demand,
     LeaseGrant,
     Touches,
 )
-from raftkeeper.server.write_path.ticker import Ticker
+from raftkeeper.server.lifecycle.wiring import build_driver
+from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
+from raftkeeper.server.peers.link import Link, LinkContext
+from raftkeeper.server.peers.peer_metrics import PeerMetrics
+from raftkeeper.server.peers.transport import PeerTransport
+from raftkeeper.server.state.recovered_state import initial_state_from
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
 PACKAGE = f"{Path(raftkeeper.__file__).parent}/"

@@ -35,7 +35,7 @@ PARTS = {
     "node/tests/unit/cli/test_conventions.py::test_bash_completion_script_offers_completions": REST,
     "node/tests/unit/cli/test_shell_syntax.py::test_any_name_can_be_quoted_as_printable_text": REST,
     "node/tests/unit/migration/takeover/test_mirror.py": REST,
-    "node/tests/unit/server/test_background_writer.py": REST,
+    "node/tests/unit/server/logs/test_background_writer.py": REST,
     "node/tests/unit/storage/test_overlap.py::test_crash_at_any_step_of_recovery_revives_no_discarded_block": REST,
     "operator/tests/act/test_effects.py": REST,
     "operator/tests/app/test_process.py": REST,

@@ -6,7 +6,8 @@ from pathlib import Path
 
 SITECUSTOMIZE = """
 import os, time, zstandard
-from raftkeeper.server import limits, threads
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics import threads
 
 limits.SNAPSHOT_PIECE_BYTES = threads.READ_AHEAD_BYTES = 1
 limits.SNAPSHOT_CHUNK_BYTES = 88  # A backup needs the whole header in the first chunk.

@@ -62,7 +62,9 @@ def test_image_works_with_any_uid_and_a_read_only_root(
 
 
 def test_image_includes_kerberos_support(docker: Engine, node_image: str) -> None:
-    script = "import raftkeeper.server.sasl.kerberos, raftkeeper.server.peers.member_tickets"
+    script = (
+        "import raftkeeper.server.clients.sasl.kerberos, raftkeeper.server.peers.member_tickets"
+    )
     docker.call("run", "--rm", "--read-only", "--entrypoint=python", node_image, "-c", script)
 
 

@@ -6,6 +6,6 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_operator_has_the_same_log_writer_as_the_node() -> None:
-    node = ROOT / "node/python/raftkeeper/server/background_writer.py"
+    node = ROOT / "node/python/raftkeeper/server/logs/background_writer.py"
     operator = ROOT / "operator/src/raftkeeper_operator/background_writer.py"
     assert operator.read_text() == node.read_text()

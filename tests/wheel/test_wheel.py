@@ -16,7 +16,7 @@ from raftkeeper.cli.dev_mode import reserve_port
 from raftkeeper.testing import DevServer
 
 TIMEOUT_S = 300  # long enough for running under QEMU
-NEED_GSSAPI = {"raftkeeper.server.sasl.kerberos", "raftkeeper.server.peers.member_tickets"}
+NEED_GSSAPI = {"raftkeeper.server.clients.sasl.kerberos", "raftkeeper.server.peers.member_tickets"}
 
 
 @contextmanager

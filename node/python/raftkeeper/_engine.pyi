@@ -1295,7 +1295,8 @@ class ClientServer:
     def take_rejections(self) -> list[tuple[str, int, int, str]]:
         """Return (cause, count, limit, client address) for each cause of rejections since the last call.
 
-        `server/rejection_log.py` lists the causes. The address is that of the first client. A cause may appear twice.
+        `server/logs/rejection_log.py` lists the causes. The address is that of the first client. A cause may appear
+        twice.
         """
 
     def send_command_output(self, command: int, chunk: bytes) -> None:

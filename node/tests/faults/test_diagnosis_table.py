@@ -9,7 +9,7 @@ from harness.faults.diagnosis.alerts import PREFIX, rule_sets
 from harness.faults.diagnosis.expectations import check_events
 from harness.faults.ensemble.schedule import ALL_FAULTS
 from raftkeeper.protocol.problems import Problem
-from raftkeeper.server.event_history import MESSAGES
+from raftkeeper.server.logs.event_history import MESSAGES
 
 ROOT = Path(__file__).parents[3]
 

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from itertools import product
 
+from tests.unit.server.clients.sasl.test_digest_md5 import USERS, client_response
 from tests.unit.server.peers.test_codec import ON_THE_WIRE, read
 from tests.unit.server.peers.test_handshake import DISKS, hello, member
-from tests.unit.server.sasl.test_digest_md5 import USERS, client_response
 from tests.unit.test_engine_bindings import Node
 
 from harness.frames import add_watch_frame, parse_responses, read_request_frame, set_watches_body
@@ -19,11 +19,11 @@ from raftkeeper._engine import frame_body
 from raftkeeper.protocol import wire
 from raftkeeper.raft import Entry, EntryKind, Membership
 from raftkeeper.raft.messages import Append
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.clients.sasl.digest_md5 import PasswordExchange
+from raftkeeper.server.interfaces import ForwardedBatch, Touches
 from raftkeeper.server.peers import codec, handshake
 from raftkeeper.server.peers.authentication import Role, Transcript
-from raftkeeper.server.sasl.digest_md5 import PasswordExchange
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, Touches
 
 SEPARATOR = b"\xfe|\xfe"
 """The byte sequence that separates frames or records within one fuzzer input."""

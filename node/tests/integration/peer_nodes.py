@@ -12,11 +12,11 @@ import uvloop
 
 from harness.polling import async_wait_until
 from raftkeeper.raft import Member
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.scheduler import Scheduler
 from raftkeeper.server.peers import PeerSettings, PeerTransport
 from raftkeeper.server.peers.authentication import Tickets
-from raftkeeper.server.scheduler import Scheduler
-from raftkeeper.server.tls import PeerTlsSettings
+from raftkeeper.server.ports.tls import PeerTlsSettings
 from raftkeeper.storage import Identity
 
 CLUSTER = b"c" * 16

@@ -22,7 +22,7 @@ from harness.polling import TIMEOUT_S, wait_until
 from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 
 pytestmark = pytest.mark.slow
 

@@ -18,7 +18,7 @@ import pytest
 from kazoo.client import KazooClient
 from tests.integration.migration_process import AUTH, populate, read_tree
 from tests.unit.backup.s3_server import BUCKET, run_s3_server
-from tests.unit.server.test_resource_checks import exhaust
+from tests.unit.headroom.test_resource_checks import exhaust
 
 from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
@@ -36,8 +36,8 @@ from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.wire import EPHEMERAL
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.node_error import InsufficientResources
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.node_error import InsufficientResources
 
 
 def run(*arguments: object, code: int = 0, **variables: str) -> tuple[Any, str]:

@@ -20,11 +20,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import ExtendedKeyUsageOID as Purpose
 from cryptography.x509.oid import ExtensionOID, NameOID
-from tests.unit.server.test_tls import handshake
+from tests.unit.server.ports.test_tls import handshake
 
 from harness.cluster import Node
 from raftkeeper._engine import TlsConfig
-from raftkeeper.server.tls import AdminTls
+from raftkeeper.server.ports.tls import AdminTls
 
 SEED = 1
 RANDOM_CHAINS = 100

@@ -22,13 +22,13 @@ from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.raft import EntryKind, Membership
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL as CURRENT_LEVEL
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL as CURRENT_LEVEL
 
 pytestmark = pytest.mark.slow
 
 NEXT_LEVEL = CURRENT_LEVEL + 1
 BUILD = """\
-from raftkeeper.server.ensemble import feature_level
+from raftkeeper.server.basics import feature_level
 feature_level.FEATURE_LEVEL = {level}
 feature_level.LOWEST_LEVEL = {level} - 1
 """

@@ -23,7 +23,7 @@ from harness.tcp_proxy import TcpProxy
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
-from raftkeeper.server.superuser_token import read_token
+from raftkeeper.server.clients.superuser_token import read_token
 
 
 @contextmanager

@@ -20,10 +20,10 @@ from raftkeeper.protocol.sasl import AuthenticationFailed
 from raftkeeper.raft import Entry, Member, Membership, RecordAddresses
 from raftkeeper.raft.membership_change import decide_change
 from raftkeeper.raft.messages import Append, Heartbeat
+from raftkeeper.server.interfaces import Digest, Eligibility, ForwardedBatch, Touches
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.link_table import LinkTable
 from raftkeeper.server.peers.peer_metrics import PeerError
-from raftkeeper.server.write_path.interfaces import Digest, Eligibility, ForwardedBatch, Touches
 
 
 def link_table(node: PeerNode) -> LinkTable:

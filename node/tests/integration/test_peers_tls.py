@@ -14,11 +14,11 @@ from tests.integration.peer_nodes import PeerNode, on_uvloop, stop
 from harness.cluster.certificates import CertificateAuthority
 from harness.polling import async_wait_until
 from raftkeeper.raft.messages import Heartbeat
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.interfaces import ForwardedBatch
 from raftkeeper.server.peers.handshake import Hello
 from raftkeeper.server.peers.peer_connection import dial_peer
-from raftkeeper.server.tls import PeerTls, PeerTlsSettings
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
+from raftkeeper.server.ports.tls import PeerTls, PeerTlsSettings
 
 
 class Authority(CertificateAuthority):

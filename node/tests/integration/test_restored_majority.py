@@ -9,7 +9,7 @@ from tests.integration.test_lost_volume import replace_member, wipe
 from harness.cluster.admin import AdminEnsemble
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.server.state.recovered_state import restart_term_at
 
 pytestmark = pytest.mark.slow

@@ -21,7 +21,7 @@ from harness.cluster.node import TOKEN
 from harness.polling import async_wait_until, wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
-from raftkeeper.server.tls import PeerTlsSettings
+from raftkeeper.server.ports.tls import PeerTlsSettings
 
 VERSIONS = [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3]
 

@@ -25,7 +25,7 @@ from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.history import LogQuery
 from raftkeeper.protocol.serving_state import ServingState
-from raftkeeper.server.startup_responder import NOT_SERVING
+from raftkeeper.server.clients.startup_responder import NOT_SERVING
 from raftkeeper.storage import DataDirectory, DataFault, StorageOptions
 
 ROOT = Path(__file__).parents[3]

@@ -19,8 +19,8 @@ from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol.wire import GET_DATA
-from raftkeeper.server import limits
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.server.state.recovered_state import restart_term_at
 
 Connect = Callable[[str], KazooClient]

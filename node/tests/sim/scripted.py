@@ -8,7 +8,7 @@ from harness.sim.machine import Machine
 from harness.sim.network import NetworkOptions
 from harness.sim.options import FaultIntervals, draw_options
 from harness.sim.world import World
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 SECOND_US = 1_000_000
 

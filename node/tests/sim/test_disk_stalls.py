@@ -12,7 +12,7 @@ from harness.sim.machine import Machine
 from harness.sim.options import TICK_US
 from raftkeeper.admin.disruptions import standing_of
 from raftkeeper.protocol import wire
-from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.driver.driver import Driver
 from raftkeeper.server.write_path.stall_buffer import ENTRY_OVERHEAD_BYTES
 
 ROLES = ("leader", "follower")

@@ -21,9 +21,9 @@ from harness.sim.network import NetworkOptions
 from harness.sim.observers import ObservedEngine
 from harness.sim.options import SHORT_LOG_STALL_MS
 from raftkeeper.protocol import wire
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
+from raftkeeper.server.driver.driver import Driver
 from raftkeeper.server.peers import link_limits
-from raftkeeper.server.write_path.driver import Driver
 
 ROLES = ("leader", "follower")
 

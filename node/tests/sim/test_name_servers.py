@@ -7,7 +7,7 @@ from harness.faulty_files import Survival
 from harness.sim.faults.moves import LINK_TIMEOUT_US
 from harness.sim.world import World
 from raftkeeper.protocol.addresses import host_of
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 pytestmark = pytest.mark.slow
 

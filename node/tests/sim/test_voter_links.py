@@ -7,8 +7,8 @@ from harness.sim.faults.moves import LINK_TIMEOUT_US, WATCH_US
 from harness.sim.full_node import FullNode
 from harness.sim.machine import Machine
 from harness.sim.world import World
-from raftkeeper.server import limits
-from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.basics import limits
+from raftkeeper.server.driver.driver import Driver
 
 
 def driver_of(machine: Machine) -> Driver:

@@ -114,7 +114,7 @@ def _run(
     new_session: bool,
 ) -> None:
     from raftkeeper.__main__ import main
-    from raftkeeper.server.background_writer import flush_standard_error
+    from raftkeeper.server.logs.background_writer import flush_standard_error
 
     if new_session:
         os.setsid()

@@ -10,9 +10,9 @@ from harness.engines import engine_with
 from raftkeeper._engine import EngineError
 from raftkeeper.cli.server import parse_flags
 from raftkeeper.raft import Member, Membership
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.ensemble.bootstrap import describe_self, parse_members
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.lifecycle.bootstrap import describe_self, parse_members
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import load_config
 from raftkeeper.server.state.recovered_state import load_state

@@ -27,7 +27,7 @@ from raftkeeper.raft import (
 )
 from raftkeeper.raft import SnapshotMeta as RaftSnapshot
 from raftkeeper.raft.messages import DiskRead, Message
-from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 from raftkeeper.server.state.recovered_state import (
     check_not_alone,
     initial_state_from,

@@ -1,6 +1,6 @@
 """A simulated full node: the real driver, engine, Raft core, storage and peer transport, on simulated I/O and time.
 
-Startup follows the same order as server/startup.py. The checkers observe the node through the
+Startup follows the same order as server/lifecycle/startup.py. The checkers observe the node through the
 wrappers in observers.py.
 """
 
@@ -16,19 +16,19 @@ from harness.sim.observers import ObservedCore, ObservedEngine, ObservedTranspor
 from harness.sim.options import ELECTION_TICKS, TICK_US
 from harness.sim.sockets import SimSockets
 from raftkeeper._engine import Engine
-from raftkeeper.server import limits
-from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
-from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.driver.driver import Driver
+from raftkeeper.server.driver.peer_message_handler import PeerMessageHandler
+from raftkeeper.server.driver.ticker import Ticker
+from raftkeeper.server.lifecycle.wiring import build_driver
 from raftkeeper.server.peers import PeerSettings
-from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 from raftkeeper.server.state.recovered_state import (
     check_not_alone,
     initial_state_from,
     load_state,
 )
-from raftkeeper.server.wiring import build_driver
-from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import (
     DataDirectory,
     Identity,
@@ -52,7 +52,7 @@ PEER_SECRET_FILE = Path(__file__).with_name("peer_secret.txt")
 
 
 class FakeSnapshots:
-    """Implements `server.write_path.interfaces.Snapshots` on a machine's simulated disk and background thread."""
+    """Implements `server.interfaces.Snapshots` on a machine's simulated disk and background thread."""
 
     def __init__(self, node: "FullNode") -> None:
         self._node = node

@@ -6,9 +6,9 @@ from harness.sim.core_node import CLUSTER_ID
 from raftkeeper._engine import Engine, Inspector
 from raftkeeper.raft import Entry, InvalidMessage, MemberId, Message, RaftCore, Ready
 from raftkeeper.raft.errors import raise_violation
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
+from raftkeeper.server.interfaces import ForwardedBatch
 from raftkeeper.server.peers import PeerTransport
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
 from raftkeeper.storage import SnapshotMeta
 
 if TYPE_CHECKING:

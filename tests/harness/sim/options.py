@@ -11,7 +11,7 @@ from dataclasses import dataclass, fields, replace
 from harness.sim.disk import DiskOptions
 from harness.sim.network import NetworkOptions
 from harness.sim.rng import RandomStream
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.storage import StorageOptions
 
 TICK_US = 25_000

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from harness.faulty_files import Survival
 from harness.sim.full_node import FullNode
 from raftkeeper.raft import ChangeRejected, NotLeader, RaiseLevel
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, why_not_raise
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL, why_not_raise
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine

@@ -135,7 +135,7 @@ class SimConnection:
 
 
 class SimSockets:
-    """All client sockets of one process. Implements `server.write_path.interfaces.Clients`."""
+    """All client sockets of one process. Implements `server.interfaces.Clients`."""
 
     def __init__(self, node: "FullNode") -> None:
         self.node = node

@@ -23,8 +23,8 @@ from raftkeeper.admin.sessions_api import SessionsApi
 from raftkeeper.admin.snapshot_api import SnapshotApi
 from raftkeeper.admin.time_series import TimeSeries
 from raftkeeper.admin.tree_api import TreeApi
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.view import NodeView
+from raftkeeper.server.lifecycle.view import NodeView
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

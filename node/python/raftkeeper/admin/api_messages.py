@@ -11,8 +11,8 @@ from aiohttp import web
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.progress import ProgressTracker
 from raftkeeper.protocol.admin_routes import REPORT_PROGRESS
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.long_work import stall_timeout
+from raftkeeper.server.lifecycle.long_work import stall_timeout
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.wording import duration
 
 log = get_logger(__name__)

@@ -21,11 +21,11 @@ from aiohttp import web
 from raftkeeper.admin.api_messages import route_of
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.protocol.admin_models.route import Role
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.node_error import NodeError
-from raftkeeper.server.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
-from raftkeeper.server.tls import AdminTls
-from raftkeeper.server.view import NodeView
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.lifecycle.view import NodeView
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.ports.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
+from raftkeeper.server.ports.tls import AdminTls
 
 log = get_logger(__name__)
 

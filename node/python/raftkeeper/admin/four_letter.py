@@ -14,10 +14,10 @@ from raftkeeper.admin.access_policy import is_command_enabled
 from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.raft import NotLeader, Role, TimeoutNow, TransferRejected
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.clients.startup_responder import NOT_SERVING
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory.system import release_free_memory
-from raftkeeper.server.startup_responder import NOT_SERVING
-from raftkeeper.server.view import NodeParts, NodeView
 
 log = get_logger(__name__)
 

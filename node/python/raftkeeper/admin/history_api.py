@@ -9,14 +9,14 @@ from raftkeeper.admin.errors import AdminApiError, Code, ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.addresses import ANY_ADDRESS, ANY_ADDRESS_V4
 from raftkeeper.protocol.admin_models.history import HistoryBase, LogQuery, RetainedHistory
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.wire import format_hex
-from raftkeeper.server import limits
-from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
-from raftkeeper.server.serving import assess_serving
+from raftkeeper.server.basics import limits
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeParts
 from raftkeeper.server.state.history_bases import last_timestamp_ms
-from raftkeeper.server.view import NodeParts
 from raftkeeper.server.write_path.storage_health import describe_disk_lag
 from raftkeeper.storage import StorageError
 from raftkeeper.storage.files import RealFiles

@@ -18,10 +18,10 @@ from raftkeeper.admin.http_commands import COMMANDS, encode_pieces, find_command
 from raftkeeper.admin.http_port import HttpPort
 from raftkeeper.admin.monitoring import can_answer, describe_mode, why_not_live
 from raftkeeper.admin.prometheus import render_metrics
-from raftkeeper.server import limits
-from raftkeeper.server.clients import chunk_response
-from raftkeeper.server.serving import assess_serving
-from raftkeeper.server.view import NodeView
+from raftkeeper.server.basics import limits
+from raftkeeper.server.clients.client_ports import chunk_response
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeView
 
 
 class HttpApi(HttpPort):

@@ -16,7 +16,7 @@ from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.protocol.addresses import host_of
 from raftkeeper.server.ensemble.zookeeper_config import election_address
-from raftkeeper.server.view import NodeParts, NodeView
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
 
 Fields = dict[str, Any]
 Report = Callable[[NodeView, NodeParts], Fields]

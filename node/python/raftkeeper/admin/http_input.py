@@ -7,8 +7,8 @@ one-byte HTTP chunks, parsing it takes tens of milliseconds, before any handler 
 import asyncio
 from collections.abc import Callable
 
-from raftkeeper.server import limits
-from raftkeeper.server.scheduler import Cancel
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.scheduler import Cancel
 
 
 class ScheduledTransport:

@@ -23,10 +23,10 @@ from raftkeeper.admin.api_messages import Handler, error_response
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.http_input import ScheduledTransport
 from raftkeeper.protocol.addresses import is_loopback
-from raftkeeper.server import limits
-from raftkeeper.server.listening import accept, choose_eviction, close_all, wait_readable
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.scheduler import Lane, Scheduler
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.scheduler import Lane, Scheduler
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.ports.listening import accept, choose_eviction, close_all, wait_readable
 from raftkeeper.server.settings.config import Config
 
 log = get_logger(__name__)

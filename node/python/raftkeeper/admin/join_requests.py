@@ -17,10 +17,10 @@ from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.protocol.addresses import is_address
 from raftkeeper.raft import Role
 from raftkeeper.server.ensemble.views import MemberStatus
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.lifecycle.view import NodeView
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.peers.handshake import Hello, JoinRole
-from raftkeeper.server.view import NodeView
 
 log = get_logger(__name__)
 

@@ -36,12 +36,12 @@ from raftkeeper.protocol.admin_models.member import (
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.problems import Problem
 from raftkeeper.protocol.wire import format_hex
-from raftkeeper.server import logs
 from raftkeeper.server.ensemble.views import MemberStatus
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeParts
+from raftkeeper.server.logs import logger
 from raftkeeper.server.memory.alarm import read_alarm
-from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.settings.section import is_secret
-from raftkeeper.server.view import NodeParts
 
 OPENAPI_FILE = Path(__file__).with_name("openapi.json")
 """The OpenAPI document. `make generate` writes it in advance, because that takes too long for the event loop."""
@@ -173,7 +173,9 @@ class MemberApi:
                 message=event.message,
                 fields=event.fields,
             )
-            for event in logs.history.newest(query.limit, since_ms=query.since_ms, kind=query.kind)
+            for event in logger.history.newest(
+                query.limit, since_ms=query.since_ms, kind=query.kind
+            )
         )
         return Events(events=events)
 

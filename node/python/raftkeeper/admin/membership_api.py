@@ -23,7 +23,7 @@ from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.raft import Grant, NotLeader
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

@@ -37,11 +37,11 @@ from raftkeeper.raft import (
     TransferRejected,
     Update,
 )
-from raftkeeper.server.ensemble.bootstrap import Discovery
-from raftkeeper.server.ensemble.feature_level import why_not_raise, why_too_low
-from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
-from raftkeeper.server.ensemble.operations import Operations
+from raftkeeper.server.basics.feature_level import why_not_raise, why_too_low
+from raftkeeper.server.basics.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
+from raftkeeper.server.driver.operations import Operations
 from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
+from raftkeeper.server.lifecycle.bootstrap import Discovery
 from raftkeeper.server.memory.alarm import why_too_small
 from raftkeeper.server.peers.handshake import Hello
 

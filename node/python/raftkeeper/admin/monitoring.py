@@ -12,8 +12,8 @@ from typing import Any
 
 from raftkeeper.admin.problems import find_problems
 from raftkeeper.protocol.serving_state import Service
-from raftkeeper.server.serving import assess_serving
-from raftkeeper.server.view import NodeParts, NodeView, engine_built_on
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView, engine_built_on
 
 PROCESS_COMMANDS = frozenset("apiv envi ftfl lgif ruok uptm".split())
 """The commands that describe the process or its log, and therefore work in every state."""

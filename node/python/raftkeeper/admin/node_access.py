@@ -10,12 +10,12 @@ from typing import Protocol
 from raftkeeper._engine import Inspector
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.raft import MemberId
-from raftkeeper.server.ensemble.bootstrap import Discovery
-from raftkeeper.server.ensemble.operations import Operations
+from raftkeeper.server.driver.operations import Operations
 from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
+from raftkeeper.server.lifecycle.bootstrap import Discovery
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
 from raftkeeper.server.memory.alarm import read_needed_bytes
-from raftkeeper.server.serving import assess_serving
-from raftkeeper.server.view import NodeParts, NodeView
 
 
 class Views(Protocol):

@@ -19,12 +19,12 @@ from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.import_record import ImportRecord
 from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 from raftkeeper.server.ensemble.views import MemberStatus
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeParts
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory.alarm import read_alarm
-from raftkeeper.server.serving import assess_serving
-from raftkeeper.server.view import NodeParts
 
 log = get_logger(__name__)
 

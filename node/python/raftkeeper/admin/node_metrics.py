@@ -16,11 +16,11 @@ from raftkeeper._engine import Histogram
 from raftkeeper.admin.metric_catalog import ALWAYS_EMPTY, ALWAYS_ZERO
 from raftkeeper.admin.monitoring import Value, describe_mode, describe_version, read_metrics
 from raftkeeper.admin.problems import grant_age_ms
-from raftkeeper.server.background_writer import dropped_line_count
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.logs import limiter
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
+from raftkeeper.server.logs.background_writer import dropped_line_count
+from raftkeeper.server.logs.logger import limiter
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.view import NodeParts, NodeView
 
 US_PER_MS = 1000
 

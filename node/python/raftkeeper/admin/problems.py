@@ -17,14 +17,14 @@ from raftkeeper.protocol.problems import (
 )
 from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
 from raftkeeper.raft import NO_MEMBER
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
+from raftkeeper.server.ensemble.serving_gate import describe_truncation
+from raftkeeper.server.lifecycle.view import NodeView
 from raftkeeper.server.memory import budget
 from raftkeeper.server.memory.alarm import read_alarm
-from raftkeeper.server.reloading_files import watched
+from raftkeeper.server.ports.reloading_files import watched
+from raftkeeper.server.ports.tls import LoadedTls
 from raftkeeper.server.state import sequence_counters
-from raftkeeper.server.tls import LoadedTls
-from raftkeeper.server.view import NodeView
-from raftkeeper.server.write_path.serving_gate import describe_truncation
 from raftkeeper.storage.layout import LOG
 from raftkeeper.wording import duration, format_size
 

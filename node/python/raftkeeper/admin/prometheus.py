@@ -21,11 +21,11 @@ from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.admin.node_metrics import ensemble_metrics
 from raftkeeper.admin.problems import validity
 from raftkeeper.protocol.serving_state import ServingState
-from raftkeeper.server.reloading_files import watched
-from raftkeeper.server.serving import assess_serving
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
+from raftkeeper.server.ports.reloading_files import watched
+from raftkeeper.server.ports.tls import LoadedTls
 from raftkeeper.server.state.sequence_counters import read_counter_usage
-from raftkeeper.server.tls import LoadedTls
-from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.write_path.write_stalls import WriteStalls
 
 DURATIONS = {

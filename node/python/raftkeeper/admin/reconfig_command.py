@@ -38,8 +38,8 @@ from raftkeeper.protocol.wire import BAD_ARGUMENTS, BAD_VERSION, OK, SYSTEM_ERRO
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.ensemble.reconfig_requests import RECONFIG_IN_PROGRESS
 from raftkeeper.server.ensemble.views import MemberStatus
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.view import NodeView
+from raftkeeper.server.lifecycle.view import NodeView
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

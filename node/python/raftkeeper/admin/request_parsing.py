@@ -15,7 +15,7 @@ from pydantic import ConfigDict, TypeAdapter, ValidationError
 
 from raftkeeper.admin.api_messages import bad_request
 from raftkeeper.protocol.admin_models.route import RequestT, Route
-from raftkeeper.server.log_limiter import truncate
+from raftkeeper.server.logs.log_limiter import truncate
 
 _INTEGER = re.compile(r"-?[0-9]{1,19}")
 _BOOLEANS = {"0": False, "false": False, "1": True, "true": True}

@@ -15,8 +15,8 @@ from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.request_parsing import parse_request
 from raftkeeper.protocol.admin_models.route import Role, Route
 from raftkeeper.protocol.admin_routes import ROUTES
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.view import NodeView
+from raftkeeper.server.lifecycle.view import NodeView
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

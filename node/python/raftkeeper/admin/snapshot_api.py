@@ -21,8 +21,8 @@ from raftkeeper.progress import ProgressTracker
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import NoParameters
-from raftkeeper.server import limits
-from raftkeeper.server.view import NodeParts
+from raftkeeper.server.basics import limits
+from raftkeeper.server.lifecycle.view import NodeParts
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_position
 from raftkeeper.storage.snapshot_file import compute_sha256
 

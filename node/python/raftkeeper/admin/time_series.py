@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import accumulate
 
 from raftkeeper.protocol.admin_models.member import SERIES_MS, Sample, Series
-from raftkeeper.server.view import NodeParts, NodeView
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
 
 INTERVAL_MS = 2_000
 SAMPLES_KEPT = SERIES_MS // INTERVAL_MS

@@ -13,11 +13,11 @@ from pathlib import Path
 
 from raftkeeper._engine import Engine, EngineError, describe_entry
 from raftkeeper.backup.local_engine import empty_engine
+from raftkeeper.headroom.resource_checks import check_memory
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, RaftConfig
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.resource_checks import check_memory
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 from raftkeeper.server.state.recovered_state import build_core, load_state
 from raftkeeper.storage import (
     CORRUPTION_HINT,

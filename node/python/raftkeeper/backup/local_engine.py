@@ -12,7 +12,7 @@ from raftkeeper._engine import Engine, StateImport
 from raftkeeper.client.session import Reply
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import child_path
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.state.forced_recovery import fork_state
 from raftkeeper.server.state.recovered_state import load_state
 

@@ -37,14 +37,14 @@ from raftkeeper.backup.verification import (
 )
 from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED, probe
+from raftkeeper.headroom.resource_checks import check_disk, check_memory, check_work_directory
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.serving_state import BEHIND, Service, ServingState
 from raftkeeper.raft import Member, Membership, MembershipTooNew
-from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
-from raftkeeper.server.resource_checks import check_disk, check_memory, check_work_directory
+from raftkeeper.server.lifecycle.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.server.state.recovered_state import load_state

@@ -24,9 +24,9 @@ from typing import Any, BinaryIO, Protocol
 from urllib.parse import unquote, urlsplit
 
 from raftkeeper.backup.object_store import SCHEMES, Bucket, ObjectStoreError
+from raftkeeper.headroom.resource_checks import check_disk
 from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
-from raftkeeper.server.resource_checks import check_disk
 from raftkeeper.storage.files import RealFiles, UnsupportedFileSystem, sync_to_disk
 from raftkeeper.writeback import write_paced
 

@@ -12,7 +12,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import CONFIG, QUOTA, ZOOKEEPER
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.storage import SnapshotMeta
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.snapshots import SnapshotStore

@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 from raftkeeper._engine import EngineError, SnapshotVerifier, replace_snapshot_secret
 from raftkeeper.backup.repository import BackupError
 from raftkeeper.progress import Progress
+from raftkeeper.server.basics.threads import read_ahead
 from raftkeeper.server.state.forced_recovery import SECRET_BYTES
-from raftkeeper.server.threads import read_ahead
 from raftkeeper.storage import SnapshotMeta, StorageError
 from raftkeeper.storage.files import RealFiles, opened
 from raftkeeper.storage.snapshot_file import decompress_chunk, read_chunks, read_contents

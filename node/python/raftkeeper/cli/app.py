@@ -14,7 +14,7 @@ from typer.core import TyperCommand, TyperGroup
 from typer.main import get_command
 
 from raftkeeper.cli.commands import Command, Commands
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
+from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK
 
 
 class Entry(NamedTuple):

@@ -33,7 +33,7 @@ from raftkeeper.cli.output import fail, format_table, print_result, print_text, 
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
-from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.server.basics.node_error import EXIT_FAILED
 
 if TYPE_CHECKING:
     from raftkeeper.bench.runs import Run

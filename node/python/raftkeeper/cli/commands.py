@@ -10,7 +10,12 @@ from typing import Annotated, Any, TypeVar
 import typer
 
 from raftkeeper.cli.output import fail
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE, InsufficientResources, WrongUser
+from raftkeeper.server.basics.node_error import (
+    EXIT_FAILED,
+    EXIT_USAGE,
+    InsufficientResources,
+    WrongUser,
+)
 
 F = TypeVar("F", bound=Callable[..., None])
 

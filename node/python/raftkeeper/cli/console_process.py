@@ -9,10 +9,10 @@ from contextlib import suppress
 from typing import Final
 
 from raftkeeper.protocol.addresses import format_address
+from raftkeeper.server.lifecycle.view import NodeView
 from raftkeeper.server.peers.authentication import make_secret_file
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError
-from raftkeeper.server.view import NodeView
 from raftkeeper.storage.files import RealFiles
 
 FLAG_PREFIX: Final = "--console-"

@@ -16,6 +16,8 @@ from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.directory_owner import check_new_directory, explain_root_files
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
+from raftkeeper.headroom.memory_guard import MemoryGuard
+from raftkeeper.headroom.resource_checks import check_disk, check_memory, fits_in_memory
 from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.migration.conversion.detection import (
     check_stopped,
@@ -27,8 +29,6 @@ from raftkeeper.migration.conversion.source import Loaded, Position, Source
 from raftkeeper.migration.conversion.targets import write_first_member, write_zookeeper
 from raftkeeper.migration.conversion.zookeeper_source import ZookeeperSource
 from raftkeeper.progress import Progress
-from raftkeeper.server.memory.guard import MemoryGuard
-from raftkeeper.server.resource_checks import check_disk, check_memory, fits_in_memory
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage import StorageError, StorageOptions
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from raftkeeper.server.node_error import WrongUser
+from raftkeeper.server.basics.node_error import WrongUser
 from raftkeeper.storage.layout import LOCK
 
 ROOT: Final = 0

@@ -25,7 +25,7 @@ from raftkeeper.cli.output import (
     progress_bar,
 )
 from raftkeeper.protocol.wire import format_hex
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_USAGE
+from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_USAGE
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import SnapshotMeta
 

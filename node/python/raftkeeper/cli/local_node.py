@@ -35,7 +35,7 @@ def connect_locally(config: Config, given: Server) -> Server:
         host = host_of(config.peer.address) if config.peer.address else address
     if not identities:
         # Imported lazily, because the import is slow.
-        from raftkeeper.server.superuser_token import read_token
+        from raftkeeper.server.clients.superuser_token import read_token
 
         if token := read_token(config.storage.data_dir / SUPERUSER_TOKEN, (address, port)):
             identities = (("token", token.decode(errors="surrogateescape")),)

@@ -47,7 +47,7 @@ from raftkeeper.migration.takeover.source_ensemble import (
 from raftkeeper.migration.znode_copy import supervised
 from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
 from raftkeeper.protocol.addresses import PORT_MAX, format_address
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
+from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK
 
 EXIT_RESUMABLE = 3
 """Exit code for a migration that was interrupted before the cutover."""

@@ -16,7 +16,7 @@ from typing import NoReturn, TextIO
 import typer
 
 from raftkeeper.progress import Progress, ProgressReport
-from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.server.basics.node_error import EXIT_FAILED
 
 WIDTH_MAX = 100
 """Maximum width of wrapped text. Longer lines are hard to read."""

@@ -8,7 +8,7 @@ import typer
 
 from raftkeeper.cli.output import fail, paragraph, print_text, terminal_safe
 from raftkeeper.protocol.plans import Plan
-from raftkeeper.server.node_error import EXIT_USAGE
+from raftkeeper.server.basics.node_error import EXIT_USAGE
 from raftkeeper.wording import count
 
 SUBJECTS_MAX: Final = 10

@@ -12,13 +12,13 @@ from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
 from raftkeeper.cli.directory_owner import check_used_directory
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption
 from raftkeeper.cli.output import format_fields, print_result, progress_bar
+from raftkeeper.headroom.resource_checks import check_disk, check_memory
 from raftkeeper.progress import Progress
-from raftkeeper.server.node_error import NodeError
-from raftkeeper.server.resource_checks import check_disk, check_memory
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.lifecycle.startup import build_engine, open_directory
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.server.settings.sources import ConfigError, flag_name, load_config
-from raftkeeper.server.startup import build_engine, open_directory
 from raftkeeper.server.state.forced_recovery import (
     APPLICATION_RECOVERY,
     Outcome,

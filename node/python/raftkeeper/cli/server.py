@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING
 
 from raftkeeper.cli.directory_owner import ROOT, check_used_directory
 from raftkeeper.cli.settings_help import build_help
+from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, WrongUser
 from raftkeeper.server.memory.system import tune_allocator
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, WrongUser
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config, settings_by_flag
 
 if TYPE_CHECKING:
-    from raftkeeper.server.app import PendingJoin
-    from raftkeeper.server.view import NodeView
+    from raftkeeper.server.lifecycle.app import PendingJoin
+    from raftkeeper.server.lifecycle.view import NodeView
 
 CONSOLE = "--console"
 DEV = "--dev"
@@ -75,7 +75,7 @@ def serve(
     """
     tune_allocator()
     from raftkeeper.admin.four_letter import FourLetter
-    from raftkeeper.server.app import Surfaces, run
+    from raftkeeper.server.lifecycle.app import Surfaces, run
 
     http = metrics = admin = reconfig = None
     if config.http.enabled:

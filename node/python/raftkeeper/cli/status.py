@@ -21,7 +21,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.health import Health, MemberReport, assess_reports, probe_ensemble
 from raftkeeper.client.session import Server
 from raftkeeper.protocol.problems import Problem
-from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.server.basics.node_error import EXIT_FAILED
 from raftkeeper.wording import format_size
 
 UNREACHABLE_HINT = (

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from raftkeeper.cli.output import fail
 from raftkeeper.progress import Progress, ProgressTracker
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.node_error import EXIT_FAILED
 from raftkeeper.wording import duration
 
 

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from raftkeeper.migration.container.variants import VARIANTS, Variant
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, NodeError
+from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, NodeError
 from raftkeeper.signals import dump_stacks_on_signals
 
 VARIANT_VARIABLE = "RAFTKEEPER_IMAGE_VARIANT"
@@ -53,7 +53,7 @@ def _start(file: Path, variant: Variant) -> int:
     from raftkeeper.migration.container.settings import load_settings
     from raftkeeper.migration.container.volume import CONVERT_FROM, Volume
     from raftkeeper.migration.conversion.content import ConversionError
-    from raftkeeper.server.logs import set_up_logging
+    from raftkeeper.server.logs.logger import set_up_logging
     from raftkeeper.server.memory.system import release_free_memory, tune_allocator
     from raftkeeper.server.settings.sources import ConfigError
     from raftkeeper.storage import StorageError

@@ -29,9 +29,9 @@ from raftkeeper.console.pages import (
 from raftkeeper.console.rendering import show_errors
 from raftkeeper.console.security import add_headers, check_request
 from raftkeeper.protocol.addresses import format_address, is_loopback
-from raftkeeper.server.listening import bind
-from raftkeeper.server.logs import set_up_logging
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.logs.logger import set_up_logging
+from raftkeeper.server.ports.listening import bind
 
 SECTIONS: Final = (account, overview, tree, edits, history, sessions, activity, runbook)
 

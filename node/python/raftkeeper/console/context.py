@@ -20,9 +20,9 @@ from raftkeeper.history import HistoryError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models.fields import PATH_CHARACTERS_MAX
 from raftkeeper.protocol.plans import EnsembleRef
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.node_error import InsufficientResources
-from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.node_error import InsufficientResources
+from raftkeeper.server.basics.scheduler import Scheduler
 
 _IDENTITY_HINT: Final = "Add an identity with the key button in the menu."
 _FAILURES: Final[dict[object, tuple[int, str, str]]] = {

@@ -21,9 +21,9 @@ from raftkeeper.diagnostics.reports import Report
 from raftkeeper.history import HistoryError
 from raftkeeper.protocol.paths import child_path, parent_of
 from raftkeeper.protocol.wire import format_hex
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.logs import format_without_message, get_logger
-from raftkeeper.server.node_error import InsufficientResources
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.node_error import InsufficientResources
+from raftkeeper.server.logs.logger import format_without_message, get_logger
 
 log = get_logger(__name__)
 

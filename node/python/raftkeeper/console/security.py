@@ -18,7 +18,7 @@ from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
 from raftkeeper.console.rendering import redirect
 from raftkeeper.console.sign_in import LIFETIME_S
 from raftkeeper.protocol.addresses import is_loopback
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 COOKIE: Final = "raftkeeper"
 _COOKIE_VALUE: Final = re.compile(rf"\b{COOKIE}=([\w-]+)")

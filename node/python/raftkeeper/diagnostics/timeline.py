@@ -23,7 +23,7 @@ from raftkeeper.protocol.admin_models.sessions import (
     EndedSessions,
     EndedSessionsQuery,
 )
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 MERGE_WINDOW_MS = 2_000
 """Time window within which identical events from different members are merged into one timeline entry."""

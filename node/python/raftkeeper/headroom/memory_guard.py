@@ -5,6 +5,7 @@ A running member may be in the same container.
 
 from typing import Final
 
+from raftkeeper.server.basics.node_error import InsufficientResources
 from raftkeeper.server.memory.budget import MIB, RELIEF_PERCENT
 from raftkeeper.server.memory.system import (
     MemoryLimit,
@@ -13,7 +14,6 @@ from raftkeeper.server.memory.system import (
     read_limit,
     read_process_bytes,
 )
-from raftkeeper.server.node_error import InsufficientResources
 
 CHECK_EVERY_BYTES: Final = 4 * MIB
 """Number of bytes of snapshot or log data to load between memory checks."""

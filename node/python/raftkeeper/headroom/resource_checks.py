@@ -8,8 +8,8 @@ import shutil
 from pathlib import Path
 from typing import Final
 
+from raftkeeper.server.basics.node_error import InsufficientResources
 from raftkeeper.server.memory.system import read_attainable
-from raftkeeper.server.node_error import InsufficientResources
 from raftkeeper.wording import format_size
 
 SKIP_VARIABLE: Final = "RAFTKEEPER_SKIP_RESOURCE_CHECKS"

@@ -13,13 +13,13 @@ from raftkeeper.backup.inspection import ReadOnlyFiles
 from raftkeeper.backup.subtree import write_snapshot
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED
+from raftkeeper.headroom.memory_guard import MemoryGuard
+from raftkeeper.headroom.resource_checks import check_memory
 from raftkeeper.history.model import HistoryError, OutsideWindow, Point, Window
 from raftkeeper.history.sources import MemberHistory, Source
 from raftkeeper.progress import Progress
 from raftkeeper.protocol.plans import EnsembleRef
 from raftkeeper.raft import EntryKind
-from raftkeeper.server.memory.guard import MemoryGuard
-from raftkeeper.server.resource_checks import check_memory
 from raftkeeper.server.state.history_bases import Base
 from raftkeeper.storage import Record, SnapshotMeta, StorageError
 from raftkeeper.storage.files import opened

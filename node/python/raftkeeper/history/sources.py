@@ -12,13 +12,13 @@ from raftkeeper.backup.inspection import Inspection, InspectionError, Inspector
 from raftkeeper.client.admin import AdminClient, AdminError, split_endpoint
 from raftkeeper.client.session import Server
 from raftkeeper.diagnostics.fanout import probe
+from raftkeeper.headroom.resource_checks import check_work_directory
 from raftkeeper.history.model import HistoryError, Window
 from raftkeeper.progress import Progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.admin_models.history import LogQuery, RetainedHistory
 from raftkeeper.protocol.plans import EnsembleRef
-from raftkeeper.server.resource_checks import check_work_directory
 from raftkeeper.server.state.history_bases import (
     Base,
     find_bases,

@@ -9,6 +9,9 @@ CLIENT_PORT: Final = 2181
 
 PORT_MAX: Final = 65535
 
+ANY_ADDRESS, ANY_ADDRESS_V4 = "::", "0.0.0.0"
+"""The addresses that stand for all of a host's. The first covers IPv4 too."""
+
 HOST_CHARACTERS_MAX: Final = 255
 """Maximum length of a DNS name."""
 

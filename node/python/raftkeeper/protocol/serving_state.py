@@ -1,7 +1,7 @@
 """The states of a member, and what clients can do in each (ADR 29).
 
-`server.serving.assess_serving` decides a member's state. Every command, probe, metric and tool derives its answer
-from that state. To add one, add a line to `ServingState`, return it from `assess_serving` or from
+`server.lifecycle.serving.assess_serving` decides a member's state. Every command, probe, metric and tool derives its
+answer from that state. To add one, add a line to `ServingState`, return it from `assess_serving` or from
 `ServingGate.why_closed`, and list it in docs/operating/monitoring.md.
 """
 

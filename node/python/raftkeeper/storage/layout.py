@@ -1,11 +1,11 @@
 """File names and format versions in a data directory.
 
 lock                    held by the process that uses the directory
-superuser-token         authenticates local tools while the node runs (`server/superuser_token`)
+superuser-token         authenticates local tools while the node runs (`clients/superuser_token.py`)
 identity                cluster ID, member ID, disk incarnation and recovery epoch
 hard_state              the term, vote and log mark, in two slots to survive a torn write or a corrupt sector
 commit_index            how much of the log is known to be committed, for offline tools (`commit_marker`)
-events                  recent events, for the on-call tools (`server/event_file`); never synced, and can be deleted
+events                  recent events, for the on-call tools (`logs/event_file.py`); never synced, and can be deleted
 diverged                the state differs from the majority's, so the member does not serve (`data_faults`)
 corrupt                 the disk lost acknowledged entries or has another history; the member neither serves nor votes
 log/<sequence>.log      preallocated log segments, numbered consecutively

@@ -25,8 +25,8 @@ from raftkeeper.client.session import (
     connected,
 )
 from raftkeeper.protocol import wire
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.superuser_token import read_token
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.clients.superuser_token import read_token
 from raftkeeper.transfer import import_format
 from raftkeeper.transfer.import_format import Record, Result
 

@@ -20,7 +20,7 @@ from tests.compat.clickhouse.server import QueryError
 from harness.cluster import Node
 from harness.guides import run_script, shell_blocks
 from harness.polling import wait_until
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics.clock import SystemClock
 
 pytestmark = [
     pytest.mark.compat,

@@ -17,13 +17,13 @@ from tests.integration.test_peers_secret import OURS, THEIRS, hello, secret, wri
 from harness.cluster import Ensemble
 from harness.polling import async_wait_until
 from raftkeeper.protocol.sasl import AuthenticationFailed
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.lifecycle.node_settings import open_tickets
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import Tickets
 from raftkeeper.server.peers.codec import pack
 from raftkeeper.server.peers.handshake import Purpose, Rejection, RejectionCause, decode_hello
 from raftkeeper.server.settings.ensemble_sections import Peer
-from raftkeeper.server.settings.node_settings import open_tickets
 
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 

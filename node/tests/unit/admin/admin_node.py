@@ -16,8 +16,8 @@ from raftkeeper.admin.admin_server import build_application
 from raftkeeper.admin.authentication import Authenticator
 from raftkeeper.admin.time_series import TimeSeries
 from raftkeeper.progress import ProgressTracker
+from raftkeeper.server.lifecycle.view import NodeView
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.view import NodeView
 from raftkeeper.server.write_path.write_stalls import WriteStalls
 from raftkeeper.storage import Identity
 from raftkeeper.storage.layout import SNAPSHOTS, snapshot_name

@@ -16,8 +16,8 @@ from raftkeeper.raft import (
     TransferRejected,
 )
 from raftkeeper.raft.membership_change import decide_change, leave_joint
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.ensemble.operations import ShedRound
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.driver.operations import ShedRound
 from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
 
 CLUSTER = bytes(range(16))

@@ -7,8 +7,8 @@ from typing import Any, cast
 from harness.memory_nodes import FakeClock
 from raftkeeper._engine import Histogram
 from raftkeeper.raft import Membership, Role
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionMetrics
 from raftkeeper.server.write_path.write_stalls import WriteStalls
 

@@ -14,7 +14,7 @@ from tests.unit.admin.fake_ensemble import CLUSTER, FakeEnsemble, incarnation
 from harness.polling import TIMEOUT_S
 from raftkeeper.admin import membership_api, snapshot_api
 from raftkeeper.admin.errors import Code
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 Client = TestClient[Any, Any]
 PAGE = Path(__file__).parents[4] / "docs" / "reference" / "admin-api.md"

@@ -15,7 +15,7 @@ from harness.cluster.certificates import CertificateAuthority
 from harness.polling import TIMEOUT_S
 from raftkeeper.admin.admin_server import AdminServer
 from raftkeeper.client.admin import Access, AdminClient, AdminError, build_tls
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
 

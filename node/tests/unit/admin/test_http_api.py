@@ -18,10 +18,10 @@ from raftkeeper.admin.http_api import HttpApi
 from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.metric_catalog import COUNTER, DECLARATIONS
 from raftkeeper.admin.prometheus import FAMILIES_PER_STEP, render_metrics
-from raftkeeper.server import limits
-from raftkeeper.server.scheduler import Lane
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.scheduler import Lane
+from raftkeeper.server.lifecycle.view import NodeView
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
-from raftkeeper.server.view import NodeView
 
 
 @pytest.fixture

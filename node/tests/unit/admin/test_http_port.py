@@ -11,15 +11,15 @@ from unittest.mock import Mock
 import pytest
 from aiohttp import web
 from tests.unit.admin.fake_node import build_view
-from tests.unit.server.test_node_settings import make_certificate
+from tests.unit.server.lifecycle.test_node_settings import make_certificate
 
 from raftkeeper.admin.http_input import ScheduledTransport
 from raftkeeper.admin.http_port import HttpPort, protect
 from raftkeeper.client.admin import build_client_context
-from raftkeeper.server import limits
-from raftkeeper.server.scheduler import Lane
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.scheduler import Lane
+from raftkeeper.server.lifecycle.view import NodeView
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.view import NodeView
 
 QUICK, SLOW = (f"GET /{page} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode() for page in ("", "slow"))
 

@@ -11,8 +11,8 @@ from raftkeeper.admin.four_letter import FourLetter
 from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.prometheus import render_metrics
 from raftkeeper.raft import Membership, Role, TimeoutNow, TransferRejected
-from raftkeeper.server.serving import assess_serving
-from raftkeeper.server.view import NodeView
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeView
 
 
 class Core(SimpleNamespace):

@@ -13,13 +13,13 @@ from raftkeeper.admin import monitoring, problems
 from raftkeeper.console.pages.runbook import PAGES
 from raftkeeper.protocol.problems import Runbook
 from raftkeeper.protocol.serving_state import STALLED_DISK
-from raftkeeper.server import limits
-from raftkeeper.server.connection_limit import ConnectionLimit
+from raftkeeper.server.basics import limits
+from raftkeeper.server.clients.connection_limit import ConnectionLimit
+from raftkeeper.server.lifecycle.view import NodeView
 from raftkeeper.server.memory import budget
+from raftkeeper.server.ports.tls import LoadedTls
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state import sequence_counters
-from raftkeeper.server.tls import LoadedTls
-from raftkeeper.server.view import NodeView
 
 ROOT = Path(__file__).parents[4]
 DAY_S = 86_400

@@ -77,7 +77,7 @@ def test_version_matches_package_metadata(capsys: pytest.CaptureFixture[str]) ->
 
 def test_server_process_does_not_import_cli_libraries() -> None:
     code = (
-        "import sys, raftkeeper.cli.server, raftkeeper.server.app, raftkeeper.admin.http_api\n"
+        "import sys, raftkeeper.cli.server, raftkeeper.server.lifecycle.app, raftkeeper.admin.http_api\n"
         "import raftkeeper.admin.admin_server, raftkeeper.admin.reconfig_command\n"
         "print([name for name in ('typer', 'rich') if name in sys.modules])"
     )
@@ -103,7 +103,7 @@ sys.exit(main())
 
 @pytest.mark.parametrize(
     ("module", "argument"),
-    [("pydantic", "server"), ("typer", "--version"), ("raftkeeper.server.app", "server")],
+    [("pydantic", "server"), ("typer", "--version"), ("raftkeeper.server.lifecycle.app", "server")],
 )
 def test_ctrl_c_during_imports_exits_without_traceback(module: str, argument: str) -> None:
     command = [sys.executable, "-c", INTERRUPTED, module, argument]

@@ -9,7 +9,7 @@ import pytest
 
 from raftkeeper.cli.directory_owner import check_new_directory, check_used_directory
 from raftkeeper.cli.main import main
-from raftkeeper.server.node_error import WrongUser
+from raftkeeper.server.basics.node_error import WrongUser
 from raftkeeper.storage.layout import LOCK
 
 SERVICE_USER = os.geteuid() or 4242

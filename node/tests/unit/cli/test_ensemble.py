@@ -22,7 +22,7 @@ from raftkeeper.daemon_threads import run_in_daemon_thread
 from raftkeeper.diagnostics.leader import LeaderClient
 from raftkeeper.protocol.serving_state import STALLED_DISK
 from raftkeeper.raft import Remove
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 
 Client = TestClient[Any, Any]
 

@@ -7,7 +7,7 @@ import pytest
 from raftkeeper.cli.main import main
 from raftkeeper.cli.status import format_metric
 from raftkeeper.client import health
-from raftkeeper.server.startup_responder import NOT_SERVING
+from raftkeeper.server.clients.startup_responder import NOT_SERVING
 
 Servers = dict[str, dict[str, object]]
 

@@ -20,7 +20,7 @@ from raftkeeper.console.app import SECTIONS, serving
 from raftkeeper.console.options import ConsoleError, ConsoleOptions, parse_public_url
 from raftkeeper.console.security import LOGIN_BYTES_MAX, READ_ONLY_FORMS
 from raftkeeper.console.sign_in import LIFETIME_S, LINK_LIFETIME_S, SIGN_INS_MAX, SignIns
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 ROUTES = [(route.method, route.path[1:]) for section in SECTIONS for route in section.routes]  # type: ignore[attr-defined]
 PROTECTED = [(method, page) for method, page in ROUTES if page != "login"]

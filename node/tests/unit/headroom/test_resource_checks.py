@@ -12,11 +12,11 @@ from typer.testing import CliRunner
 
 from raftkeeper.backup.operations import RestoreTarget, restore_member
 from raftkeeper.cli.app import app
+from raftkeeper.headroom.memory_guard import CHECK_EVERY_BYTES, MemoryGuard
+from raftkeeper.headroom.resource_checks import SKIP_VARIABLE, check_disk, check_memory
+from raftkeeper.server.basics.node_error import InsufficientResources
 from raftkeeper.server.memory.budget import MIB
-from raftkeeper.server.memory.guard import CHECK_EVERY_BYTES, MemoryGuard
 from raftkeeper.server.memory.system import MemoryLimit, read_attainable, read_process_bytes
-from raftkeeper.server.node_error import InsufficientResources
-from raftkeeper.server.resource_checks import SKIP_VARIABLE, check_disk, check_memory
 
 RESTORE = "restore / --from-backup {backup} --to-data-dir {new}"
 RECOVER = "data recover --data-dir {data} --epoch 1 --address a:1 --acknowledge-data-loss"

@@ -27,7 +27,7 @@ from raftkeeper.client.admin import Access
 from raftkeeper.client.health import Assessment, Health, assess_reports, probe_ensemble
 from raftkeeper.diagnostics.service import Diagnostics
 from raftkeeper.protocol.problems import Problem
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics.clock import SystemClock
 
 from . import alerts
 from .client_limits import TLS_PORT

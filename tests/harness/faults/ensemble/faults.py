@@ -13,7 +13,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 
 from harness.faults.kill.torn_write import BLOCK_MAGIC
-from raftkeeper.server.limits import OUTAGE_TOLERANCE_MS
+from raftkeeper.server.basics.limits import OUTAGE_TOLERANCE_MS
 
 from .controller import Ensemble, UnhealthyError
 from .slow_link import Impairment, SlowLink

@@ -10,7 +10,7 @@ from raftkeeper.admin.errors import AdminApiError
 from raftkeeper.admin.membership_changes import MembershipChanges
 from raftkeeper.raft import Grant
 from raftkeeper.raft.quorum import majority
-from raftkeeper.server.ensemble.operations import Operations
+from raftkeeper.server.driver.operations import Operations
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine

@@ -13,7 +13,7 @@ from harness.sim.failure import Kind
 from harness.sim.faults.gray import GrayFaults
 from harness.sim.options import ELECTION_TICKS, ELECTION_US, TICK_US
 from raftkeeper.raft import longest_timeout_ticks
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.peers import link_limits
 
 if TYPE_CHECKING:

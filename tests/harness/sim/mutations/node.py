@@ -10,15 +10,15 @@ from harness.sim.entries import BATCH_ID, ENTRY_HEADER_BYTES, split_batches
 from harness.sim.mutations.core import Replace, mutation
 from harness.sim.observers import ObservedCore, ObservedEngine
 from raftkeeper.raft import Membership, PreVoteRequest, RaftCore, Ready, leader
-from raftkeeper.server.ensemble.digests import Digests
-from raftkeeper.server.ensemble.feature_level import why_not_raise
+from raftkeeper.server.basics.feature_level import why_not_raise
+from raftkeeper.server.driver.ticker import Ticker
 from raftkeeper.server.ensemble.leases import Leases
+from raftkeeper.server.ensemble.snapshot_installer import SnapshotInstaller
+from raftkeeper.server.interfaces import Touches
 from raftkeeper.server.peers.authentication import Role, Transcript
 from raftkeeper.server.peers.codec import unpack
-from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
+from raftkeeper.server.state.digests import Digests
 from raftkeeper.server.write_path.barriers import Barriers
-from raftkeeper.server.write_path.interfaces import Touches
-from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory
 
 _FRAME = struct.Struct(">ii")

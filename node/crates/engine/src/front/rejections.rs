@@ -2,13 +2,13 @@
 //!
 //! The protocol has only an error code, or a closed socket, and neither names the limit. Each place that enforces a
 //! limit therefore records its `Cause` here. The event loop collects the records once a second, and
-//! `server/rejection_log.py` words and paces them. There is one record per cause, so a flood costs no memory.
+//! `server/logs/rejection_log.py` words and paces them. There is one record per cause, so a flood costs no memory.
 
 use std::collections::BTreeMap;
 
 use super::Front;
 
-/// Why a request or connection was not served. `server/rejection_log.py` explains each cause.
+/// Why a request or connection was not served. `server/logs/rejection_log.py` explains each cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
     RequestSize,

@@ -14,7 +14,7 @@ from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import now_ms
 from raftkeeper.diagnostics.reports import TimelineKind
 from raftkeeper.protocol.admin_models.member import LogLevelName
-from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.server.basics.node_error import EXIT_FAILED
 from raftkeeper.wording import duration
 
 commands = Commands(errors=(AdminError,))

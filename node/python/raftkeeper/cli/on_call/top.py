@@ -16,7 +16,7 @@ from raftkeeper.client.admin import AdminError
 from raftkeeper.client.health import Health
 from raftkeeper.diagnostics.dashboard import collect_dashboard
 from raftkeeper.diagnostics.fanout import no_response
-from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.server.basics.node_error import EXIT_FAILED
 
 ROWS_MAX = 100
 """Number of rows that `top` requests for each list, enough to fill a tall terminal."""

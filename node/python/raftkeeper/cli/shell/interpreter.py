@@ -26,7 +26,7 @@ from raftkeeper.cli.znodes import (
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.table import typer_parameters
 from raftkeeper.client.errors import ClientError
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
+from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK
 
 EXIT_UNKNOWN_COMMAND: Final = 127
 HISTORY_LINES_MAX: Final = 1000

@@ -19,7 +19,7 @@ from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
 from raftkeeper.protocol import wire
-from raftkeeper.server.node_error import EXIT_FAILED
+from raftkeeper.server.basics.node_error import EXIT_FAILED
 
 
 def main(arguments: Sequence[str]) -> int:

@@ -17,7 +17,7 @@ from raftkeeper.client.session import Server
 from raftkeeper.client.znodes.client import Client, Event
 from raftkeeper.client.znodes.session import State
 from raftkeeper.protocol import wire
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK
+from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK
 
 
 class FrontEnd(Enum):

@@ -22,7 +22,7 @@ from raftkeeper.history import (
     read_history,
 )
 from raftkeeper.protocol.plans import Plan
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.transfer.subtree_merge import Mode
 from raftkeeper.wording import count
 

@@ -11,13 +11,13 @@ from time import monotonic
 from typing import NamedTuple
 
 from raftkeeper.protocol.serving_state import ServingState
-from raftkeeper.server import limits
-from raftkeeper.server.ensemble.bootstrap import parse_members
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.lifecycle.bootstrap import parse_members
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeView
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers.peer_metrics import PeerError
-from raftkeeper.server.serving import assess_serving
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.view import NodeView
 
 log = get_logger(__name__)
 

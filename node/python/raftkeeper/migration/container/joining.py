@@ -24,21 +24,21 @@ from raftkeeper.migration.container import advice
 from raftkeeper.migration.container.advice import Finding
 from raftkeeper.migration.container.probes import respond_to_probes
 from raftkeeper.protocol.addresses import format_address, is_address, split_address
-from raftkeeper.server import limits
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.ensemble.bootstrap import find_identity, parse_members
-from raftkeeper.server.listening import bind
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.node_error import EXIT_OK
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.node_error import EXIT_OK
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.lifecycle.bootstrap import find_identity, parse_members
+from raftkeeper.server.lifecycle.node_settings import build_transport
+from raftkeeper.server.lifecycle.shutdown import StopRequest
+from raftkeeper.server.lifecycle.startup import lock_data
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.peers.handshake import Hello, JoinRole
 from raftkeeper.server.peers.peer_snapshots import Snapshots
-from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.ports.listening import bind
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.settings.node_settings import build_transport
-from raftkeeper.server.shutdown import StopRequest
-from raftkeeper.server.startup import lock_data
-from raftkeeper.server.view import NodeParts, NodeView
 from raftkeeper.storage import DataDirectory, IncomingSnapshot, SnapshotFile, SnapshotStore
 from raftkeeper.storage.files import RealFiles, translate_os_errors
 

@@ -9,9 +9,9 @@ from contextlib import AsyncExitStack, ExitStack, contextmanager
 
 from aiohttp import web
 
-from raftkeeper.server.listening import bind, close_all
+from raftkeeper.server.clients.startup_responder import StartupResponder
+from raftkeeper.server.ports.listening import bind, close_all
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.startup_responder import StartupResponder
 
 
 @contextmanager

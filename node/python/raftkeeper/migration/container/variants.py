@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.storage.files import RealFiles, replace_file
 
 Variables = Mapping[str, str]

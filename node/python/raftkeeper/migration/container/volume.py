@@ -36,12 +36,12 @@ from raftkeeper.migration.conversion.zookeeper_source import (
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import QUOTA, ZOOKEEPER
 from raftkeeper.raft import Membership
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID, parse_members, resume_bootstrap
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.lifecycle.bootstrap import FIRST_MEMBER_ID, parse_members, resume_bootstrap
+from raftkeeper.server.lifecycle.node_settings import build_transport
 from raftkeeper.server.peers.authentication import make_secret_file
-from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.settings.node_settings import build_transport
 from raftkeeper.server.state.forced_recovery import begin_in
 from raftkeeper.storage import Identity
 from raftkeeper.storage.directory_swap import is_swapping

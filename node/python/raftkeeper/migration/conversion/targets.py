@@ -15,7 +15,7 @@ from raftkeeper.migration.conversion.zookeeper_source import (
 from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import Member, Membership
-from raftkeeper.server.ensemble.bootstrap import FIRST_MEMBER_ID
+from raftkeeper.server.lifecycle.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.state.forced_recovery import begin_in, fork_state
 from raftkeeper.storage import Identity, StorageError
 from raftkeeper.storage.files import RealFiles, sync_to_disk

@@ -6,9 +6,9 @@ The file's size is no such bound, because it has the full path of every znode. T
 
 import struct
 
+from raftkeeper.headroom.resource_checks import ZNODE_BYTES_MIN
 from raftkeeper.migration.conversion.content import Content, unpacker
 from raftkeeper.protocol.wire import take_buffer
-from raftkeeper.server.resource_checks import ZNODE_BYTES_MIN
 
 _ACL_AND_STAT = struct.Struct("68x")
 _parse_header = unpacker(">16xi")

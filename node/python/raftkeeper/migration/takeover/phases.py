@@ -9,6 +9,7 @@ from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CONNECT_S, CannotReach, Server
+from raftkeeper.headroom.resource_checks import ZNODE_BYTES_MIN, check_memory
 from raftkeeper.migration.conversion.report import INCONCLUSIVE_DIGEST
 from raftkeeper.migration.supervision.client_settings import Objection
 from raftkeeper.migration.supervision.ownership import ALREADY_COMPLETE, REPORT_S, read_record
@@ -26,8 +27,7 @@ from raftkeeper.migration.takeover.source_ensemble import (
     ZooKeeperEnsemble,
     within,
 )
-from raftkeeper.server.node_error import InsufficientResources
-from raftkeeper.server.resource_checks import ZNODE_BYTES_MIN, check_memory
+from raftkeeper.server.basics.node_error import InsufficientResources
 from raftkeeper.transfer.importer import connected_as_superuser
 from raftkeeper.wording import count
 

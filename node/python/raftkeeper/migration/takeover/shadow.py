@@ -10,12 +10,12 @@ from typing import Final, NamedTuple
 
 from raftkeeper._engine import EngineError
 from raftkeeper.client.errors import ClientError
+from raftkeeper.headroom.memory_guard import MemoryGuard
 from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.migration.conversion.source import new_state, reject_reserved
 from raftkeeper.protocol.system_paths import VIRTUAL
 from raftkeeper.protocol.wire import CLOSE_SESSION, CREATE_SESSION, format_hex
-from raftkeeper.server.memory.guard import MemoryGuard
-from raftkeeper.server.node_error import InsufficientResources
+from raftkeeper.server.basics.node_error import InsufficientResources
 
 TRANSACTION_HEADER: Final = struct.Struct(">qiqqi")
 """The header of a transaction: session, xid, zxid, time and operation."""

@@ -23,8 +23,8 @@ from enum import Enum, auto
 from functools import partial
 from typing import Any, TypeVar, cast
 
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
 
 T = TypeVar("T")
 

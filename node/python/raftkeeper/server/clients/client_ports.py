@@ -14,16 +14,16 @@ from typing import Protocol
 
 from raftkeeper._engine import ClientServer, Engine
 from raftkeeper.protocol.addresses import host_of
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.connection_limit import ConnectionLimit
-from raftkeeper.server.listening import bind, close_all
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.rejection_log import ClientRejectionLog
-from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.basics.scheduler import Cancel, Lane, Scheduler
+from raftkeeper.server.clients.connection_limit import ConnectionLimit
+from raftkeeper.server.clients.startup_responder import StartupResponder
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.logs.rejection_log import ClientRejectionLog
+from raftkeeper.server.ports.listening import bind, close_all
+from raftkeeper.server.ports.tls import ClientTls
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.startup_responder import StartupResponder
-from raftkeeper.server.tls import ClientTls
 from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 
 log = get_logger(__name__)

@@ -5,10 +5,10 @@ import sys
 from dataclasses import dataclass
 from typing import Final
 
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory.budget import MemoryBudget
-from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.client_sections import Client
 
 log = get_logger(__name__)

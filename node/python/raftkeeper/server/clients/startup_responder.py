@@ -5,8 +5,8 @@ import socket
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
-from raftkeeper.server import limits
-from raftkeeper.server.listening import accept
+from raftkeeper.server.basics import limits
+from raftkeeper.server.ports.listening import accept
 
 NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
 

@@ -20,7 +20,7 @@ from typing import Final
 
 from raftkeeper._engine import Engine
 from raftkeeper.private_files import create_private
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.storage.layout import SUPERUSER_TOKEN, temporary_path
 
 log = get_logger(__name__)

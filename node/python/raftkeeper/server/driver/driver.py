@@ -15,31 +15,24 @@ from dataclasses import dataclass, field
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Message, RaftCore, Ready, Role
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
-from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
 from raftkeeper.server.ensemble.disk_latency import DiskLatency
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
 from raftkeeper.server.ensemble.leases import Leases
+from raftkeeper.server.ensemble.non_voter_memory import NonVoterMemory
 from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.reconfig_requests import ReconfigRequests
-from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.ensemble.serving_gate import ServingGate
+from raftkeeper.server.ensemble.snapshot_installer import SnapshotInstaller
 from raftkeeper.server.ensemble.views import (
     EnsembleStatus,
     MemberStatus,
     describe_role,
     list_members,
 )
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.memory.alarm import MemoryAlarm
-from raftkeeper.server.memory.non_voter import NonVoterMemory
-from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
-from raftkeeper.server.write_path.applier import Applier
-from raftkeeper.server.write_path.barriers import Barriers
-from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
-from raftkeeper.server.write_path.driver_metrics import DriverMetrics
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.interfaces import (
     WANTS_ACTIONS,
     WANTS_BARRIER,
     WANTS_BATCH,
@@ -48,7 +41,14 @@ from raftkeeper.server.write_path.interfaces import (
     Clients,
     PeerLinks,
 )
-from raftkeeper.server.write_path.serving_gate import ServingGate
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.memory.alarm import MemoryAlarm
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
+from raftkeeper.server.state.consistency_check import ConsistencyCheck
+from raftkeeper.server.write_path.applier import Applier
+from raftkeeper.server.write_path.barriers import Barriers
+from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
+from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.server.write_path.storage_health import StorageHealth

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from raftkeeper.raft import NO_MEMBER, Change, MemberId, NotLeader
-from raftkeeper.server import limits
-from raftkeeper.server.write_path.driver import Driver
+from raftkeeper.server.basics import limits
+from raftkeeper.server.driver.driver import Driver
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,9 +5,8 @@ run per event loop iteration.
 """
 
 from raftkeeper.raft import Append, InvalidMessage, MemberId, Message
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.driver.driver import Driver
+from raftkeeper.server.interfaces import (
     Capacity,
     ControlMessage,
     Demand,
@@ -20,6 +19,7 @@ from raftkeeper.server.write_path.interfaces import (
     ReconfigResult,
     Touches,
 )
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.storage import SnapshotMeta
 
 log = get_logger(__name__)
@@ -28,7 +28,7 @@ log = get_logger(__name__)
 class PeerMessageHandler:
     """Passes messages and connection events from the peer transport to the driver's components.
 
-    It implements `write_path.interfaces.PeerHandler`.
+    It implements `server.interfaces.PeerHandler`.
     """
 
     def __init__(self, driver: Driver) -> None:

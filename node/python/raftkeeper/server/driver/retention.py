@@ -25,15 +25,15 @@ from pathlib import Path
 from typing import Final
 
 from raftkeeper.raft import FollowerState, InvariantViolation
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.driver.driver import Driver
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory.budget import WARNING_PERCENT
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state import disk_budget
 from raftkeeper.server.state.disk_budget import DiskSpace, RetentionPlan
 from raftkeeper.server.state.history_bases import Base, find_bases, first_timestamp_ms
 from raftkeeper.server.state.snapshotter import Snapshotter
-from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.storage import DataDirectory, SnapshotMeta, StorageError
 from raftkeeper.storage.commit_marker import read_commit_marker, write_commit_marker
 from raftkeeper.storage.hard_state import EMPTY_LOG, LogPosition

@@ -6,11 +6,11 @@ nor expires sessions.
 
 from raftkeeper.progress import ProgressTracker
 from raftkeeper.protocol.serving_state import IS_CATCHING_UP, ServingState
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.server.write_path.interfaces import Loop
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.driver.driver import Driver
+from raftkeeper.server.interfaces import Loop
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

@@ -1,11 +1,11 @@
-"""Cluster-level behavior: bootstrap, leadership, membership changes and consistency checks.
+"""The driver's components that concern this member's place in the ensemble: leadership, membership and catching up.
 
-Except for `bootstrap` and `operations`, these modules are synchronous and get their network, clock
-and randomness through `write_path.interfaces`, so the simulator runs the same code.
+These modules are synchronous and get their network, clock and randomness through `server.interfaces`, so the
+simulator runs the same code.
 
 - Failover. If the leader's connections are reset, followers start a pre-vote immediately. A hung leader is detected by
   the election timeout. A member that is replaying its log or loading a snapshot campaigns last, and hands over if it
-  wins (`write_path/ticker.py`).
+  wins (`driver/ticker.py`).
 - Slow disks and links (ADR 14). Elections wait for votes in progress, bulk data is flow-controlled, and a member with a
   slow disk avoids leadership.
 - Membership. It is stored in the log, and changed by joint consensus with compare-and-swap. IDs are never reused. A
@@ -15,10 +15,10 @@ and randomness through `write_path.interfaces`, so the simulator runs the same c
 - Catch-up. A member that is far behind downloads a snapshot over a separate connection. It disconnects its clients and
   fails readiness while it cannot apply committed entries.
 - Upgrades (ADR 10). Finalizing an upgrade raises the feature level. A change to a replicated format, or to the result
-  of applying an entry, needs a new level in `feature_level`. Always read the new format, but write it only when the
-  level is in use.
+  of applying an entry, needs a new level in `basics/feature_level.py`. Always read the new format, but write it only
+  when the level is in use.
 - Divergence. Members compare state digests every thousand entries, after catching up at startup, and about once a
   minute when idle. A member that differs stops serving, records that on disk, and installs a snapshot from the
-  majority.
+  majority (`state/consistency_check.py`).
 - Restored disks (ADR 36). A member whose committed entries differ from the leader's stops. No message stops a leader.
 """

@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from concurrent.futures import Future
 
 from raftkeeper.raft import DiskRead, Entry, MemberId, RaftCore, Role
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.write_path.interfaces import Loop
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.interfaces import Loop
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.storage import Record, StorageFull, Writer
 

@@ -9,9 +9,9 @@ nor the operator moves leadership back to it.
 
 from raftkeeper.raft import MemberId, RaftCore
 from raftkeeper.raft.quorum import majority
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.interfaces import DiskReport, PeerLinks
+from raftkeeper.server.basics import limits
+from raftkeeper.server.interfaces import DiskReport, PeerLinks
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

@@ -6,10 +6,10 @@ members. Failed transfers are retried. A member that would give up leadership al
 """
 
 from raftkeeper.raft import NO_MEMBER, NotLeader, RaftCore, Role, TransferRejected
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.interfaces import PeerLinks
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.interfaces import PeerLinks
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

@@ -15,13 +15,13 @@ from functools import partial
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.ensemble.peering import Peering
-from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.interfaces import LeaseGrant, Touches
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 from raftkeeper.server.write_path.barriers import Barriers
-from raftkeeper.server.write_path.interfaces import LeaseGrant, Touches
 from raftkeeper.server.write_path.storage_health import StorageHealth
 
 log = get_logger(__name__)

@@ -5,7 +5,7 @@ and the peer addresses that the transport has verified (ADR 35).
 """
 
 from raftkeeper.raft import ChangeRejected, Member, MemberId, RaftCore, RecordAddresses, Role
-from raftkeeper.server.write_path.interfaces import PeerLinks
+from raftkeeper.server.interfaces import PeerLinks
 from raftkeeper.storage import Writer
 
 

@@ -14,10 +14,10 @@ does not fit, so it skips that part with a snapshot.
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Append, RaftCore, SnapshotOffer
 from raftkeeper.server.ensemble.peering import Peering
+from raftkeeper.server.ensemble.serving_gate import ServingGate
+from raftkeeper.server.ensemble.snapshot_installer import SnapshotInstaller
 from raftkeeper.server.memory.alarm import MemoryAlarm, read_needed_bytes, why_too_small
-from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
 from raftkeeper.server.write_path.applier import Applier
-from raftkeeper.server.write_path.serving_gate import ServingGate
 
 
 class NonVoterMemory:

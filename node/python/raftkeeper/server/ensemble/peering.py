@@ -17,14 +17,21 @@ from raftkeeper.raft import (
     Ready,
     Role,
 )
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.ensemble.leader_placement import UNLINKED
 from raftkeeper.server.ensemble.member_addresses import MemberAddresses
 from raftkeeper.server.ensemble.restart_check import RestartCheck
-from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.voter_links import VoterLinks, decode_members, encode_members
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.interfaces import (
+    Eligibility,
+    ForwardedBatch,
+    Loop,
+    PeerLinks,
+    RandInt,
+)
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 from raftkeeper.server.write_path.batchers import (
     Batcher,
     ForwardingBatcher,
@@ -32,13 +39,6 @@ from raftkeeper.server.write_path.batchers import (
     NoBatcher,
 )
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionMetrics
-from raftkeeper.server.write_path.interfaces import (
-    Eligibility,
-    ForwardedBatch,
-    Loop,
-    PeerLinks,
-    RandInt,
-)
 from raftkeeper.server.write_path.write_deadlines import WriteDeadlines
 from raftkeeper.storage import Writer
 

@@ -10,11 +10,11 @@ from typing import NamedTuple
 from raftkeeper._engine import Engine
 from raftkeeper.protocol.addresses import is_address
 from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore, Role
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.ensemble.zookeeper_config import render_config
+from raftkeeper.server.interfaces import PeerLinks, ReconfigRequest, ReconfigResult
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
-from raftkeeper.server.write_path.interfaces import PeerLinks, ReconfigRequest, ReconfigResult
 
 UNIMPLEMENTED = -6
 RECONFIG_IN_PROGRESS = -14

@@ -14,7 +14,7 @@ from collections.abc import Callable
 
 from raftkeeper.raft import MemberId, RaftCore
 from raftkeeper.server.ensemble.voter_links import decode_members
-from raftkeeper.server.write_path.interfaces import Eligibility, PeerLinks
+from raftkeeper.server.interfaces import Eligibility, PeerLinks
 
 
 class RestartCheck:

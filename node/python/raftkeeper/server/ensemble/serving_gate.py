@@ -13,15 +13,15 @@ from collections.abc import Callable
 from raftkeeper._engine import Engine, Histogram
 from raftkeeper.protocol.serving_state import Serving, ServingState
 from raftkeeper.raft import NO_MEMBER, RaftCore, Role
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.ensemble.peering import Peering
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
+from raftkeeper.server.ensemble.snapshot_installer import SnapshotInstaller
+from raftkeeper.server.interfaces import Clients
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.state.consistency_check import ConsistencyCheck
 from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.barriers import Barriers
-from raftkeeper.server.write_path.interfaces import Clients
 
 log = get_logger(__name__)
 

@@ -13,13 +13,13 @@ from raftkeeper._engine import Engine
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import Membership, RaftCore
 from raftkeeper.raft import SnapshotMeta as CoreMeta
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.basics.threads import read_ahead
+from raftkeeper.server.interfaces import Clients, DataFaults, Loop, PeerLinks, Snapshots
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.state.recovered_state import restore_in_steps
-from raftkeeper.server.threads import read_ahead
 from raftkeeper.server.write_path.applier import Applier
-from raftkeeper.server.write_path.interfaces import Clients, DataFaults, Loop, PeerLinks, Snapshots
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.storage import DataFault, SnapshotMeta, SnapshotStore, StorageFull, Writer
 

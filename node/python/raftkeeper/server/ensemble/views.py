@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from raftkeeper.raft import Grant, Membership, RaftCore, Role
 from raftkeeper.raft.progress import REPLICATE
-from raftkeeper.server.write_path.interfaces import PeerLinks
+from raftkeeper.server.interfaces import PeerLinks
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,8 +17,8 @@ import struct
 from collections.abc import Iterable
 
 from raftkeeper.raft import MemberId, RaftCore
-from raftkeeper.server import limits
-from raftkeeper.server.write_path.interfaces import PeerLinks
+from raftkeeper.server.basics import limits
+from raftkeeper.server.interfaces import PeerLinks
 
 _MEMBER_ID = struct.Struct(">I")
 

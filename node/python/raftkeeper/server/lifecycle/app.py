@@ -16,29 +16,25 @@ from typing import Protocol
 
 from raftkeeper._engine import Engine, EngineError, Inspector
 from raftkeeper.raft import AcknowledgedEntryLost, ConflictingHistory, MembershipTooNew
-from raftkeeper.server import limits
-from raftkeeper.server.audit_log import AuditLog, open_audit_log
-from raftkeeper.server.clients import Clients, FourLetterCommands
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.connection_limit import establish_connection_limit
-from raftkeeper.server.ensemble.bootstrap import warn_on_member_config_mismatch
-from raftkeeper.server.ensemble.operations import Operations
-from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
-from raftkeeper.server.event_file import EventFile
-from raftkeeper.server.listening import bind
-from raftkeeper.server.logs import get_logger, history, report_suppressed, set_up_logging
-from raftkeeper.server.long_work import watch_progress
-from raftkeeper.server.node_error import EXIT_FAILED, EXIT_OK, CorruptData, NodeError
-from raftkeeper.server.peers import PeerTransport
-from raftkeeper.server.peers.peer_snapshots import Snapshots
-from raftkeeper.server.reloading_files import watch_files, watched
-from raftkeeper.server.sasl import SaslAuthenticator, open_mechanisms
-from raftkeeper.server.settings.config import Config
-from raftkeeper.server.settings.node_settings import build_settings, build_transport
-from raftkeeper.server.settings.public import public_settings
-from raftkeeper.server.settings.reloading import ConfigReloader
-from raftkeeper.server.shutdown import StopRequest, drain, waiting_for
-from raftkeeper.server.startup import (
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK, CorruptData, NodeError
+from raftkeeper.server.clients.client_ports import Clients, FourLetterCommands
+from raftkeeper.server.clients.connection_limit import establish_connection_limit
+from raftkeeper.server.clients.sasl import SaslAuthenticator, open_mechanisms
+from raftkeeper.server.clients.superuser_token import SuperuserToken, remove_token
+from raftkeeper.server.driver.driver import Driver
+from raftkeeper.server.driver.operations import Operations
+from raftkeeper.server.driver.peer_message_handler import PeerMessageHandler
+from raftkeeper.server.driver.retention import Retention
+from raftkeeper.server.driver.ticker import Ticker
+from raftkeeper.server.ensemble.snapshot_installer import SnapshotsInThread
+from raftkeeper.server.lifecycle.bootstrap import warn_on_member_config_mismatch
+from raftkeeper.server.lifecycle.config_reloading import ConfigReloader
+from raftkeeper.server.lifecycle.long_work import watch_progress
+from raftkeeper.server.lifecycle.node_settings import build_settings, build_transport
+from raftkeeper.server.lifecycle.shutdown import StopRequest, drain, waiting_for
+from raftkeeper.server.lifecycle.startup import (
     OpenData,
     build_first_entry,
     lock_data,
@@ -46,16 +42,20 @@ from raftkeeper.server.startup import (
     mark_history_conflict,
     open_data,
 )
-from raftkeeper.server.state.retention import Retention
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
+from raftkeeper.server.lifecycle.wiring import build_driver
+from raftkeeper.server.logs.audit_log import AuditLog, open_audit_log
+from raftkeeper.server.logs.event_file import EventFile
+from raftkeeper.server.logs.logger import get_logger, history, report_suppressed, set_up_logging
+from raftkeeper.server.peers import PeerTransport
+from raftkeeper.server.peers.peer_snapshots import Snapshots
+from raftkeeper.server.ports.listening import bind
+from raftkeeper.server.ports.reloading_files import watch_files, watched
+from raftkeeper.server.ports.tls import why_unusable
+from raftkeeper.server.settings.config import Config
+from raftkeeper.server.settings.public import public_settings
 from raftkeeper.server.state.sequence_counters import CounterWarning
-from raftkeeper.server.state.snapshot_installer import SnapshotsInThread
 from raftkeeper.server.state.snapshotter import Snapshotter
-from raftkeeper.server.superuser_token import SuperuserToken, remove_token
-from raftkeeper.server.tls import why_unusable
-from raftkeeper.server.view import NodeParts, NodeView
-from raftkeeper.server.wiring import build_driver
-from raftkeeper.server.write_path.driver import Driver
-from raftkeeper.server.write_path.ticker import Ticker
 from raftkeeper.storage import DataDirectory, SnapshotStore, StorageError, Writer
 from raftkeeper.storage.wakeup import CLOSED, WakeupChannel
 

@@ -14,9 +14,9 @@ from collections.abc import Callable
 from typing import Protocol
 
 from raftkeeper.raft import Member, Membership
-from raftkeeper.server import limits
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers.handshake import Hello
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery

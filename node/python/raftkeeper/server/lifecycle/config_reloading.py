@@ -10,8 +10,8 @@ import signal
 from collections.abc import Callable
 
 from raftkeeper.daemon_threads import run_in_daemon_thread
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.settings import PERMISSIVE_BY_DEFAULT, RELOADABLE
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError

@@ -7,10 +7,10 @@ from contextlib import asynccontextmanager
 
 from raftkeeper.progress import Progress, ProgressTracker, no_progress
 from raftkeeper.protocol.serving_state import Service
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.serving import assess_serving
-from raftkeeper.server.view import NodeView
+from raftkeeper.server.basics import limits
+from raftkeeper.server.lifecycle.serving import assess_serving
+from raftkeeper.server.lifecycle.view import NodeView
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

@@ -4,17 +4,17 @@ from pathlib import Path
 
 from raftkeeper._engine import __version__, crc32c
 from raftkeeper.protocol.sasl import AuthenticationFailed
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.ensemble.bootstrap import parse_members
-from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.lifecycle.bootstrap import parse_members
 from raftkeeper.server.memory.budget import read_budget
-from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.peers import PeerSettings, PeerTransport
 from raftkeeper.server.peers.authentication import Tickets, ensure_user_secret
-from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.ports.tls import PeerTlsSettings
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import Peer
-from raftkeeper.server.tls import PeerTlsSettings
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 
 
 def build_transport(config: Config, clock: SystemClock, scheduler: Scheduler) -> PeerTransport:

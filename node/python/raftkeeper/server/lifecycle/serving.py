@@ -2,9 +2,9 @@
 
 from raftkeeper.protocol.serving_state import BEHIND, Serving, ServingState
 from raftkeeper.raft import NO_MEMBER
+from raftkeeper.server.ensemble.serving_gate import explain_no_leader
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
 from raftkeeper.server.peers.locator import GUIDE
-from raftkeeper.server.view import NodeParts, NodeView
-from raftkeeper.server.write_path.serving_gate import explain_no_leader
 
 NO_LEASE = (
     "the leader has not renewed this member's lease: check the network between the members, "

@@ -14,10 +14,10 @@ from typing import Any, TypeVar
 
 from raftkeeper.raft import NO_MEMBER, Role
 from raftkeeper.raft.quorum import has_quorum
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.long_work import stall_timeout
-from raftkeeper.server.view import NodeParts
+from raftkeeper.server.basics import limits
+from raftkeeper.server.lifecycle.long_work import stall_timeout
+from raftkeeper.server.lifecycle.view import NodeParts
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

@@ -19,12 +19,13 @@ from raftkeeper.raft import (
     RaftConfig,
     RaftCore,
 )
-from raftkeeper.server.clock import Clock, SystemClock
-from raftkeeper.server.ensemble.bootstrap import Discovery, find_identity, resume_bootstrap
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics.clock import Clock, SystemClock
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.node_error import CorruptData, NodeError
+from raftkeeper.server.basics.threads import finish_in_thread
+from raftkeeper.server.lifecycle.bootstrap import Discovery, find_identity, resume_bootstrap
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory.budget import read_budget, response_limit
-from raftkeeper.server.node_error import CorruptData, NodeError
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.server.state.disk_budget import largest_request_bytes, measure_volumes
@@ -37,7 +38,6 @@ from raftkeeper.server.state.forced_recovery import (
 )
 from raftkeeper.server.state.recovered_state import build_core, restart_term_at
 from raftkeeper.server.state.snapshot_loader import recover_and_load
-from raftkeeper.server.threads import finish_in_thread
 from raftkeeper.storage import (
     CORRUPTION_HINT,
     DataDirectory,

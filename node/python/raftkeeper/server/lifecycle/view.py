@@ -11,22 +11,22 @@ from time import gmtime, strftime
 from raftkeeper import _engine
 from raftkeeper._engine import Engine, __version__
 from raftkeeper.raft import RaftCore
-from raftkeeper.server.audit_log import AuditLog
-from raftkeeper.server.clients import Clients
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.connection_limit import ConnectionLimit
-from raftkeeper.server.ensemble.operations import Operations
-from raftkeeper.server.log_level import LogLevel
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.clients.client_ports import Clients
+from raftkeeper.server.clients.connection_limit import ConnectionLimit
+from raftkeeper.server.clients.superuser_token import SuperuserToken
+from raftkeeper.server.driver.driver import Driver
+from raftkeeper.server.driver.operations import Operations
+from raftkeeper.server.driver.retention import Retention
+from raftkeeper.server.logs.audit_log import AuditLog
+from raftkeeper.server.logs.log_level import LogLevel
 from raftkeeper.server.memory.budget import read_budget
 from raftkeeper.server.memory.monitor import MemoryMonitor
 from raftkeeper.server.peers import PeerTransport
-from raftkeeper.server.scheduler import Scheduler
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state.loading_progress import LoadingProgress
-from raftkeeper.server.state.retention import Retention
 from raftkeeper.server.state.snapshotter import Snapshotter
-from raftkeeper.server.superuser_token import SuperuserToken
-from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.storage import DataDirectory, Identity, Writer
 
 

@@ -5,27 +5,27 @@ from collections.abc import Callable
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import RaftCore
-from raftkeeper.server.clock import Clock
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.driver.driver import Driver
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
-from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
 from raftkeeper.server.ensemble.disk_latency import DiskLatency
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
 from raftkeeper.server.ensemble.leases import Leases
+from raftkeeper.server.ensemble.non_voter_memory import NonVoterMemory
 from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.reconfig_requests import ReconfigRequests
-from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.ensemble.serving_gate import ServingGate
+from raftkeeper.server.ensemble.snapshot_installer import SnapshotInstaller
+from raftkeeper.server.interfaces import Clients, Loop, PeerLinks, RandInt, Snapshots
 from raftkeeper.server.memory.alarm import MemoryAlarm
-from raftkeeper.server.memory.non_voter import NonVoterMemory
 from raftkeeper.server.peers import PeerSettings, PeerTransport
-from raftkeeper.server.scheduler import Scheduler
-from raftkeeper.server.state.snapshot_installer import SnapshotInstaller
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
+from raftkeeper.server.state.consistency_check import ConsistencyCheck
 from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.barriers import Barriers
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
-from raftkeeper.server.write_path.driver import Driver
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
-from raftkeeper.server.write_path.interfaces import Clients, Loop, PeerLinks, RandInt, Snapshots
-from raftkeeper.server.write_path.serving_gate import ServingGate
 from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.server.write_path.storage_health import StorageHealth

@@ -16,11 +16,11 @@ from threading import Event
 
 from raftkeeper._engine import Engine
 from raftkeeper.daemon_threads import start_in_daemon_thread
-from raftkeeper.server import limits
-from raftkeeper.server.background_writer import BackgroundWriter
-from raftkeeper.server.log_limiter import truncate
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.logs.background_writer import BackgroundWriter
+from raftkeeper.server.logs.log_limiter import truncate
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.storage.files import NO_SPACE
 
 log = get_logger(__name__)

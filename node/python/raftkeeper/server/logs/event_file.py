@@ -14,9 +14,9 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from raftkeeper.server.event_history import EventHistory, RecordedEvent
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.threads import finish_in_thread
+from raftkeeper.server.basics.threads import finish_in_thread
+from raftkeeper.server.logs.event_history import EventHistory, RecordedEvent
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.storage.layout import EVENTS, temporary_path
 
 log = get_logger(__name__)

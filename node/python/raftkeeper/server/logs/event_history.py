@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from itertools import count, islice
 from operator import attrgetter
 
-from raftkeeper.server import limits
-from raftkeeper.server.log_limiter import truncate
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.log_limiter import truncate
 
 MESSAGES: dict[str, dict[str, str]] = {
     "election": {

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 
 @dataclass(slots=True)

@@ -14,11 +14,11 @@ from collections.abc import Callable, MutableMapping
 from functools import partial
 from typing import Any
 
-from raftkeeper.server import limits
-from raftkeeper.server.background_writer import queue_standard_error
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.event_history import EventHistory
-from raftkeeper.server.log_limiter import LogLimiter, truncate
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.logs.background_writer import queue_standard_error
+from raftkeeper.server.logs.event_history import EventHistory
+from raftkeeper.server.logs.log_limiter import LogLimiter, truncate
 
 # structlog imports the rich package if available, which costs 4 MB of memory. Hide rich during the
 # import, so that structlog falls back to plain tracebacks.

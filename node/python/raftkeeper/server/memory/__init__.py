@@ -1,9 +1,8 @@
 """Memory management, based on a single budget that is derived from the container's memory limit (ADR 15).
 
 `system` reads the limit and the current use, and `budget` divides the limit. `alarm` replicates how much state each
-voter can hold, and `non_voter` stops any other member that is too small. `monitor`
-measures the running process and returns free memory to the operating system. `guard` protects a container from a
-command that loads a tree.
+voter can hold, and `ensemble/non_voter_memory.py` stops any other member that is too small. `monitor` measures the
+running process and returns free memory to the operating system.
 
 The budget has shares for the state, clients, replication and snapshots. The state machine rejects growth beyond the
 smallest capacity of any voter (`machine/capacity.rs`), so all members reject the same requests. Small writes, such as

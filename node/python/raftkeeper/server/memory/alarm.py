@@ -2,7 +2,8 @@
 
 Every member reports its capacity to the leader. When a voter's capacity changes, the leader appends the table of the
 voters' capacities to the log. The state machine enforces the table (`crates/engine/src/machine/capacity.rs`). Other
-members must not be able to stop writes, so they are left out, and protect themselves (`non_voter`).
+members must not be able to stop writes, so they are left out, and protect themselves
+(`ensemble/non_voter_memory.py`).
 
 This module never rejects a write itself: members with different limits would decide differently and diverge.
 """
@@ -12,10 +13,10 @@ from typing import Final, Literal
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore, Role
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.interfaces import Capacity, Demand, PeerLinks
 from raftkeeper.server.memory.budget import MIB, WARNING_PERCENT
-from raftkeeper.server.write_path.interfaces import Capacity, Demand, PeerLinks
 from raftkeeper.wording import format_size
 
 PRESSURE_EXPIRY_US: Final = 5_000_000

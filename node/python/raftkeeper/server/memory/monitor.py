@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Final
 
 from raftkeeper._engine import Engine
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory import system
 from raftkeeper.server.memory.alarm import MemoryAlarm, read_alarm
 from raftkeeper.server.memory.budget import MIB, PRESSURE_PERCENT, RELIEF_PERCENT, MemoryBudget

@@ -1,6 +1,6 @@
 """Connections between members: TCP, TLS, handshakes, messages and snapshots. Contains no Raft logic.
 
-The driver and `app` use `transport`, which is built on:
+The driver and `lifecycle.app` use `transport`, which is built on:
 
 - `link_table`, which keeps at most one `link` per member.
 - `peer_connection`, which dials, `listener`, which accepts, and `authentication`, which authenticates both ends.

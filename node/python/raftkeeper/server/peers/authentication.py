@@ -29,8 +29,8 @@ from typing import Final, Protocol
 
 from raftkeeper.private_files import create_private
 from raftkeeper.protocol.sasl import AuthenticationFailed
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import codec, link_limits
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (
@@ -43,8 +43,8 @@ from raftkeeper.server.peers.handshake import (
     printable,
 )
 from raftkeeper.server.peers.peer_connection import PeerConnection
-from raftkeeper.server.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
-from raftkeeper.server.tls import PeerTls
+from raftkeeper.server.ports.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
+from raftkeeper.server.ports.tls import PeerTls
 from raftkeeper.storage.files import RealFiles, UnsupportedFileSystem, sync_to_disk
 
 log = get_logger(__name__)

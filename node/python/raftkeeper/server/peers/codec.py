@@ -13,7 +13,7 @@ import msgpack  # type: ignore[import-untyped]
 from raftkeeper._engine import MessageCodec
 from raftkeeper.raft import Entry, Membership
 from raftkeeper.raft.messages import BATCH, CONFIG, MESSAGES, NOOP
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.interfaces import (
     Capacity,
     ControlMessage,
     Demand,

@@ -8,8 +8,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 
 from raftkeeper.raft import MemberId
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers.authentication import Credentials
 from raftkeeper.server.peers.handshake import Hello
 from raftkeeper.server.peers.link import Link

@@ -13,8 +13,8 @@ from typing import Any, Final, NamedTuple
 
 from raftkeeper.protocol.addresses import is_address
 from raftkeeper.raft import BASE_LEVEL, NO_MEMBER
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL, why_incompatible, why_too_low
-from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL, why_incompatible, why_too_low
+from raftkeeper.server.basics.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
 from raftkeeper.server.peers import codec, link_limits
 
 NO_CLUSTER: Final = bytes(16)

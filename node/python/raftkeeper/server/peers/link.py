@@ -20,18 +20,18 @@ from typing import Self
 
 from raftkeeper._engine import FrameReader, MessageStream
 from raftkeeper.raft import Append, Message
-from raftkeeper.server.peers import link_limits
-from raftkeeper.server.peers.codec import MESSAGE_CODEC, Fragment, FragmentAck, NodeMessage
-from raftkeeper.server.peers.handshake import Hello, printable
-from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.peers.send_window import SendWindow
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.interfaces import (
     ControlMessage,
     Eligibility,
     ForwardedBatch,
     PeerHandler,
     ReconfigRequest,
 )
+from raftkeeper.server.peers import link_limits
+from raftkeeper.server.peers.codec import MESSAGE_CODEC, Fragment, FragmentAck, NodeMessage
+from raftkeeper.server.peers.handshake import Hello, printable
+from raftkeeper.server.peers.peer_metrics import PeerMetrics
+from raftkeeper.server.peers.send_window import SendWindow
 from raftkeeper.storage.storage_options import ENTRY_BYTES_MAX
 
 BULK_MESSAGES = (Append, ForwardedBatch, ReconfigRequest)

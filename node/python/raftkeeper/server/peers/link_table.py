@@ -10,7 +10,8 @@ from dataclasses import dataclass, replace
 
 from raftkeeper.protocol.addresses import host_of
 from raftkeeper.raft import BASE_LEVEL, Member
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.interfaces import PeerHandler
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import Credentials, dial_handshake
 from raftkeeper.server.peers.codec import CodecError
@@ -36,7 +37,6 @@ from raftkeeper.server.peers.peer_connection import (
     PeerConnection,
 )
 from raftkeeper.server.peers.peer_metrics import PeerError, PeerMetrics
-from raftkeeper.server.write_path.interfaces import PeerHandler
 
 log = get_logger(__name__)
 

@@ -11,15 +11,15 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from raftkeeper.protocol.addresses import host_of
-from raftkeeper.server.listening import accept, choose_eviction, close_all, wait_readable
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics.scheduler import Lane, Scheduler
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import AcceptedPeer, Credentials, accept_handshake
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import Rejection, RejectionCause, encode_rejection
 from raftkeeper.server.peers.peer_connection import ConnectionClosed, PeerConnection, prepare
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.scheduler import Lane, Scheduler
+from raftkeeper.server.ports.listening import accept, choose_eviction, close_all, wait_readable
 
 log = get_logger(__name__)
 

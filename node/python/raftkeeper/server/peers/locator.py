@@ -27,7 +27,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from raftkeeper.raft import Member, MemberId, Membership
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.handshake import (
     NO_RUN,

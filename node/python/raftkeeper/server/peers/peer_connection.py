@@ -18,9 +18,9 @@ from raftkeeper.protocol.addresses import (
     format_address,
     host_of,
 )
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import link_limits
-from raftkeeper.server.tls import PeerTls
+from raftkeeper.server.ports.tls import PeerTls
 
 log = get_logger(__name__)
 

@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from typing import Protocol, TypeVar
 
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import codec, link_limits
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import Rejection, RejectionCause, encode_rejection

@@ -1,4 +1,4 @@
-"""The peer transport, which implements `write_path.interfaces.PeerLinks`.
+"""The peer transport, which implements `server.interfaces.PeerLinks`.
 
 Call `start` with the bound port, then `wait` if the node is not in an ensemble yet, then `serve`,
 and finally `stop`. Peers that connect before `wait` or `serve` are told to retry.
@@ -19,8 +19,14 @@ from functools import partial
 from pathlib import Path
 
 from raftkeeper.raft import BASE_LEVEL, NO_MEMBER, Member, MemberId, Membership, Message
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.interfaces import (
+    ControlMessage,
+    ForwardedBatch,
+    PeerHandler,
+)
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.authentication import (
     AcceptedPeer,
@@ -62,13 +68,7 @@ from raftkeeper.server.peers.peer_snapshots import (
     SnapshotUnavailable,
 )
 from raftkeeper.server.peers.resolver import LookUp, Resolver, look_up_in_thread
-from raftkeeper.server.scheduler import Scheduler
-from raftkeeper.server.tls import PeerTls, PeerTlsSettings
-from raftkeeper.server.write_path.interfaces import (
-    ControlMessage,
-    ForwardedBatch,
-    PeerHandler,
-)
+from raftkeeper.server.ports.tls import PeerTls, PeerTlsSettings
 from raftkeeper.storage import Identity
 
 log = get_logger(__name__)

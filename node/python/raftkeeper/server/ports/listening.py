@@ -9,16 +9,15 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
-from raftkeeper.protocol.addresses import format_address
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.protocol.addresses import ANY_ADDRESS, ANY_ADDRESS_V4, format_address
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 
 T = TypeVar("T")
 
-ANY_ADDRESS, ANY_ADDRESS_V4 = "::", "0.0.0.0"
 NOT_LOCAL_ERRNOS = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
 """Errors from binding to an address that this host does not have, such as `::` on a host without IPv6."""
 

@@ -21,8 +21,8 @@ from typing import Any, Generic, TypeVar
 from weakref import WeakValueDictionary
 
 from raftkeeper.daemon_threads import start_in_daemon_thread
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

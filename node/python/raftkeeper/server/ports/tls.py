@@ -19,18 +19,18 @@ from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 from raftkeeper._engine import TlsConfig, certificate_dates
-from raftkeeper.server import limits
-from raftkeeper.server.certificate_check import (
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.ports.certificate_check import (
     NO_CHECK_TIME,
     HandshakeFailed,
     issuers_in_ca_file,
     may_list_only_peers,
     shake_hands,
 )
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.node_error import NodeError
-from raftkeeper.server.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
+from raftkeeper.server.ports.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
 from raftkeeper.server.settings.client_sections import Client
 
 log = get_logger(__name__)

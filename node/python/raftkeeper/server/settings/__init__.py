@@ -1,4 +1,4 @@
-"""Node configuration: the schema, its sources, and the settings derived from it.
+"""Node configuration: the schema, its validation and its sources. It imports nothing that runs, not even the log.
 
 A setting is one field. Its TOML key, environment variable, flag and reference entry are generated from it. A name that
 ends in `_ms`, `_bytes` or `bytes_max` accepts units.

@@ -6,8 +6,8 @@ from typing import Final, Literal, Self
 from pydantic import Field, ValidationInfo, field_validator, model_validator
 
 from raftkeeper.protocol.addresses import is_address
-from raftkeeper.server.sasl.name_rules import parse_rules
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
+from raftkeeper.server.settings.name_rules import parse_rules
 from raftkeeper.server.settings.section import KIB, MIB, Port, Section
 from raftkeeper.storage.storage_options import REQUEST_BYTES_MAX
 

@@ -9,8 +9,14 @@ from typing import Literal, Self
 
 from pydantic import Field, model_validator
 
-from raftkeeper.protocol.addresses import format_address, host_of, is_address, is_loopback
-from raftkeeper.server.listening import ANY_ADDRESS, ANY_ADDRESS_V4
+from raftkeeper.protocol.addresses import (
+    ANY_ADDRESS,
+    ANY_ADDRESS_V4,
+    format_address,
+    host_of,
+    is_address,
+    is_loopback,
+)
 from raftkeeper.server.settings.client_sections import Auth, Client, Features, FourLetter, Session
 from raftkeeper.server.settings.ensemble_sections import Ensemble, Peer
 from raftkeeper.server.settings.section import KIB, MIB, Port, Section

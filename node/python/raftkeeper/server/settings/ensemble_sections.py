@@ -6,8 +6,8 @@ from typing import Self
 from pydantic import Field, field_validator, model_validator
 
 from raftkeeper.protocol.addresses import is_address
-from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
-from raftkeeper.server.limits import OUTAGE_TOLERANCE_MS
+from raftkeeper.server.basics.limits import OUTAGE_TOLERANCE_MS
+from raftkeeper.server.basics.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
 from raftkeeper.server.settings.section import MIB, Port, Section
 
 BOOTSTRAP_MEMBERS_MAX = 9

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from raftkeeper.raft import longest_timeout_ticks
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Taking snapshots of a member's state, and replacing that state during snapshot installation and recovery.
+"""A member's state as a whole: taking snapshots of it, comparing its digest, and loading or replacing it.
 
 The state lives in the engine's memory and in the data directory. The process can be killed at any point, and the files
 on disk must always yield one consistent state. The terms follow etcd and ZooKeeper:
@@ -10,7 +10,7 @@ on disk must always yield one consistent state. The terms follow etcd and ZooKee
     recover   read a data directory; a forced recovery also turns it into a new ensemble
     swap      atomically replace the contents of a data directory
 
-1. At run time: `snapshot_installer`. Names in capitals are values of its `InstallStage` enum.
+1. At run time: `ensemble/snapshot_installer.py`. Names in capitals are values of its `InstallStage` enum.
 
     The leader has compacted                The state differs from the majority's.
     entries that we need.                   Disconnect clients, write the file `diverged`.
@@ -30,7 +30,7 @@ on disk must always yield one consistent state. The terms follow etcd and ZooKee
 
     A non-voter that skips entries for lack of memory takes the path on the right, without the file `diverged`.
 
-2. At startup: `recovered_state`, called by `server/startup.py`.
+2. At startup: `recovered_state`, called by `server/lifecycle/startup.py`.
 
     finish any swap ───► recover ───► restore ───► replay ───► catch up ───► accept clients
 

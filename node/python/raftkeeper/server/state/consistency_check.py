@@ -15,10 +15,10 @@ from collections.abc import Callable
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Index, MemberId, Membership, RaftCore
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.ensemble.digests import Digests, State
-from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.write_path.interfaces import Digest, PeerLinks
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.interfaces import Digest, PeerLinks
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
+from raftkeeper.server.state.digests import Digests, State
 
 
 class ConsistencyCheck:

@@ -9,8 +9,8 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from raftkeeper.raft import MemberId, Membership
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

@@ -18,8 +18,8 @@ from typing import Protocol
 from raftkeeper._engine import Engine, EngineError
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import Member, Membership
-from raftkeeper.server import limits
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.server.state.recovered_state import load_state
 from raftkeeper.storage import (
     DataDirectory,

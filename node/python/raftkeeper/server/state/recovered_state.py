@@ -18,7 +18,7 @@ from raftkeeper.raft import (
     RaftConfig,
     RaftCore,
 )
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.storage import CORRUPTION_HINT, Record, Recovered, StorageError
 
 TERM_CLOCK_START_S = 1_767_225_600

@@ -3,7 +3,7 @@
 from typing import Final
 
 from raftkeeper._engine import Engine
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.logs.logger import get_logger
 
 WARNING_PERCENT: Final = 75
 """The share of its limit at which a counter is reported. At 100 creates per second, this leaves two months."""

@@ -11,11 +11,11 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from raftkeeper._engine import Engine, EngineError
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics.node_error import CorruptData
+from raftkeeper.server.basics.threads import finish_in_thread, read_ahead
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory.system import release_free_memory, tune_allocator
-from raftkeeper.server.node_error import CorruptData
 from raftkeeper.server.state.recovered_state import restore_in_steps
-from raftkeeper.server.threads import finish_in_thread, read_ahead
 from raftkeeper.storage import DataDirectory, Recovered, SnapshotMeta, SnapshotStore, StorageError
 
 log = get_logger(__name__)

@@ -15,9 +15,9 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from raftkeeper._engine import Engine, Histogram
 from raftkeeper.progress import ProgressTracker
 from raftkeeper.raft import InvariantViolation, RaftCore
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.settings.config import Snapshot
 from raftkeeper.server.state.disk_budget import find_turn
 from raftkeeper.storage import (

@@ -1,9 +1,11 @@
-"""The path of a write from request to response. The steps are those of "Life of a write" in ARCHITECTURE.md.
+"""The driver's components that a write passes through, and those that notice when writes make no progress.
+
+The steps are those of "Life of a write" in ARCHITECTURE.md.
 
 1.  An I/O thread reads its ready sockets, takes the engine lock once and feeds it the bytes.
 2.  The engine splits the frames and adds the request to the current batch, without validating it against the tree.
     Later reads on this connection queue behind it.
-3.  The I/O thread wakes the event loop, and `driver` runs the remaining stages.
+3.  The I/O thread wakes the event loop, and `server.driver` runs the remaining stages.
 4.  After a short wait if the load is high, `batchers` has the engine encode this batch and those forwarded by followers
     as one timestamped entry, which is opaque to Python.
 5.  The Raft core assigns the entry an index and a term, and returns the work to do in a `Ready`.
@@ -27,8 +29,8 @@ new connection, writes from the old one fail with SESSIONMOVED.
 Commit offers (ADR 27). A follower with waiting clients may commit entries as soon as they are durable on its own disk:
 with three voters after the leader's fsync, because those two are a majority, and otherwise after the leader's commit.
 It responds in step 9 without waiting for step 10, so the write takes one round trip, as it does at the leader
-(`node/tests/unit/server/test_message_delays.py`). Its commit index can therefore be ahead of the leader's. The other
-followers learn of a commit with the next append, or within 2 ms.
+(`node/tests/unit/server/driver/test_message_delays.py`). Its commit index can therefore be ahead of the leader's. The
+other followers learn of a commit with the next append, or within 2 ms.
 
 Stalls (ADR 41). Step 11 also waits for the member's own disk, unless that is stalled (`stall_buffer`).
 

@@ -20,12 +20,12 @@ from itertools import chain
 from raftkeeper._engine import Engine
 from raftkeeper.raft import Entry, Index
 from raftkeeper.raft.messages import BATCH
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.interfaces import Clients, Loop
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.state.consistency_check import ConsistencyCheck
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
-from raftkeeper.server.write_path.interfaces import Clients, Loop
 from raftkeeper.storage import StorageFull
 
 log = get_logger(__name__)

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import NotLeader, RaftCore, ReadGrant
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 OnPassed = Callable[[bool], None]
 

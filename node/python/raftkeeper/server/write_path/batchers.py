@@ -20,17 +20,17 @@ from typing import Protocol
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.driver_metrics import DriverMetrics
-from raftkeeper.server.write_path.entry_interval import EntryInterval
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.interfaces import (
     WANTS_WHOLE_BATCH,
     ForwardedBatch,
     Loop,
     PeerLinks,
 )
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.write_path.driver_metrics import DriverMetrics
+from raftkeeper.server.write_path.entry_interval import EntryInterval
 from raftkeeper.server.write_path.write_deadlines import WriteDeadlines
 from raftkeeper.storage import Writer
 

@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 
 from raftkeeper._engine import Histogram
 from raftkeeper.raft import NO_MEMBER, MemberId
-from raftkeeper.server import limits
-from raftkeeper.server.logs import get_logger
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 

@@ -16,7 +16,7 @@ Averages lag behind a burst, and the more so the longer the queue becomes. `ENTR
 from collections.abc import Callable
 
 from raftkeeper.raft import Index
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 ALL_QUEUEING_US = 4_000
 """The interval for commits that are nothing but queueing, before its limit. A greater one saves CPU time."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from raftkeeper.server.write_path.interfaces import Loop
+from raftkeeper.server.interfaces import Loop
 
 
 class StepRunner:

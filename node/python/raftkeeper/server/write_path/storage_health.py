@@ -24,10 +24,10 @@ from typing import Protocol
 
 from raftkeeper.protocol.serving_state import STALLED_DISK
 from raftkeeper.raft import Index
-from raftkeeper.server import limits
-from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.interfaces import LeaseGrant
+from raftkeeper.server.basics import limits
+from raftkeeper.server.interfaces import LeaseGrant
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 
 log = get_logger(__name__)
 

@@ -22,10 +22,10 @@ earlier ones, and the member resends those that it still wants.
 
 from raftkeeper._engine import Engine
 from raftkeeper.raft import NO_MEMBER, MemberId, RaftCore
-from raftkeeper.server import limits
-from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.write_path.interfaces import PeerLinks
+from raftkeeper.server.basics import limits
+from raftkeeper.server.interfaces import PeerLinks
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 
 log = get_logger(__name__)
 

@@ -9,7 +9,7 @@ Nothing but metrics depends on this module.
 
 from typing import NamedTuple
 
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 
 
 class WriteOutage(NamedTuple):

@@ -11,8 +11,8 @@ from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.container.own_address import find_own_host
 from raftkeeper.migration.container.settings import load_settings
 from raftkeeper.migration.container.variants import VARIANTS
-from raftkeeper.server.node_error import NodeError
-from raftkeeper.server.sasl.digest_md5 import read_users
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.clients.sasl.digest_md5 import read_users
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError
 

@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from tests.unit.headroom.test_resource_checks import exhaust
 from tests.unit.migration.conversion.test_raftkeeper_cpp_source import write_raftkeeper
 from tests.unit.migration.conversion.test_zookeeper_source import (
     load,
@@ -27,19 +28,18 @@ from tests.unit.migration.conversion.zookeeper_files import (
     read_snapshot,
     snapshot,
 )
-from tests.unit.server.test_resource_checks import exhaust
 
 from raftkeeper._engine import IMPORT_EPOCH_BITS, next_import_epoch
 from raftkeeper.backup.inspection import Inspector
 from raftkeeper.cli.main import main
+from raftkeeper.headroom.resource_checks import ZNODE_BYTES_MIN
 from raftkeeper.migration.conversion.content import CHUNK_BYTES, ConversionError, ignore_progress
 from raftkeeper.migration.conversion.detection import detect_source
 from raftkeeper.migration.conversion.report import Outage, unsupported_scheme_warnings
 from raftkeeper.migration.conversion.zookeeper_source import ZookeeperSource
-from raftkeeper.server.node_error import NodeError
-from raftkeeper.server.resource_checks import ZNODE_BYTES_MIN
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.lifecycle.startup import lock_data
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.startup import lock_data
 
 
 @pytest.fixture

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from raftkeeper.cli.main import main
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.lifecycle.startup import lock_data
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.startup import lock_data
 
 ADVICE = ("ClickHouse Keeper data", "raftkeeper migrate", "raftkeeper config translate")
 

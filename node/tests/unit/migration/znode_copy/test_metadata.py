@@ -23,7 +23,7 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply
 from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
 from raftkeeper.protocol import wire
-from raftkeeper.server.clock import SystemClock
+from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.transfer import import_format
 from raftkeeper.transfer.findings import Findings
 from raftkeeper.transfer.importer import Importer

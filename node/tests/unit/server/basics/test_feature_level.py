@@ -1,6 +1,6 @@
 """Tests of feature level compatibility between adjacent releases."""
 
-from raftkeeper.server.ensemble.feature_level import (
+from raftkeeper.server.basics.feature_level import (
     FEATURE_LEVEL,
     LEVELS,
     LOWEST_LEVEL,

@@ -12,10 +12,10 @@ from harness.cluster.ports import free_port
 from harness.engines import engine_with
 from harness.memory_nodes import FakeClock
 from harness.polling import async_wait_until
-from raftkeeper.server import limits
-from raftkeeper.server.clients import Clients
-from raftkeeper.server.connection_limit import ConnectionLimit
-from raftkeeper.server.scheduler import Lane, Scheduler
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.scheduler import Lane, Scheduler
+from raftkeeper.server.clients.client_ports import Clients
+from raftkeeper.server.clients.connection_limit import ConnectionLimit
 from raftkeeper.server.settings.config import Config
 
 

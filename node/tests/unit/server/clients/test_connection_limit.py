@@ -5,10 +5,10 @@ import resource
 import pytest
 from structlog.testing import capture_logs
 
-from raftkeeper.server import limits
-from raftkeeper.server.connection_limit import ConnectionLimit, establish_connection_limit
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.clients.connection_limit import ConnectionLimit, establish_connection_limit
 from raftkeeper.server.memory.budget import MIB, MemoryBudget
-from raftkeeper.server.node_error import NodeError
 from raftkeeper.server.settings.client_sections import Client
 
 MANY_FILES = 1_048_576

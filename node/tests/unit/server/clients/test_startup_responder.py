@@ -7,9 +7,9 @@ from contextlib import ExitStack, closing
 import pytest
 
 from raftkeeper.protocol.wire import buffer
-from raftkeeper.server import limits
-from raftkeeper.server.listening import bind
-from raftkeeper.server.startup_responder import NOT_SERVING, StartupResponder
+from raftkeeper.server.basics import limits
+from raftkeeper.server.clients.startup_responder import NOT_SERVING, StartupResponder
+from raftkeeper.server.ports.listening import bind
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ from harness.polling import async_wait_until
 from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.protocol import wire
-from raftkeeper.server import superuser_token
-from raftkeeper.server.superuser_token import SuperuserToken, read_token
+from raftkeeper.server.clients import superuser_token
+from raftkeeper.server.clients.superuser_token import SuperuserToken, read_token
 from raftkeeper.storage.layout import SUPERUSER_TOKEN
 
 LISTENER = ("127.0.0.1", 2181)

@@ -16,9 +16,9 @@ from tests.unit.server.fakes import FakeEngine, FakeWriter
 from harness.memory_nodes import FakeClock, running_nodes
 from raftkeeper.protocol import wire
 from raftkeeper.raft import HardState, InitialState, Membership, RaftConfig, RaftCore
-from raftkeeper.server import limits
-from raftkeeper.server.wiring import build_driver
-from raftkeeper.server.write_path.ticker import Ticker
+from raftkeeper.server.basics import limits
+from raftkeeper.server.driver.ticker import Ticker
+from raftkeeper.server.lifecycle.wiring import build_driver
 from raftkeeper.storage import StorageFailed
 
 

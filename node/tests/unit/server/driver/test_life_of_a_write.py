@@ -10,7 +10,7 @@ from harness.frames import parse_responses
 from harness.memory_nodes import running_nodes
 from raftkeeper.protocol import wire
 
-ARCHITECTURE = Path(__file__).resolve().parents[4] / "ARCHITECTURE.md"
+ARCHITECTURE = Path(__file__).resolve().parents[5] / "ARCHITECTURE.md"
 STEP = re.compile(r"^\| \d+ \| (leader|follower) \| `([\w/]+\.py)` \|", re.MULTILINE)
 
 

@@ -10,7 +10,7 @@ from tests.unit.server.ensemble.fakes import FakeCore
 
 from harness.polling import TIMEOUT_S
 from raftkeeper.raft import Membership, NotLeader
-from raftkeeper.server.ensemble.operations import Operations
+from raftkeeper.server.driver.operations import Operations
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
 
 

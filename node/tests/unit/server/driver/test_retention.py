@@ -19,11 +19,11 @@ from harness.faulty_files import CountingWakeup, FaultyDisk, FaultyFiles, Inline
 from harness.memory_nodes import FakeClock
 from harness.polling import TIMEOUT_S
 from raftkeeper.raft import AppendReply, EntryKind, FollowerState, Membership, RaftConfig
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
+from raftkeeper.server.driver.retention import MEASURE_EVERY_US, Retention
 from raftkeeper.server.settings.config import Config, Snapshot
 from raftkeeper.server.state.disk_budget import DiskSpace
 from raftkeeper.server.state.recovered_state import build_core
-from raftkeeper.server.state.retention import MEASURE_EVERY_US, Retention
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.server.write_path.stall_buffer import StallBuffer
 from raftkeeper.storage import DataDirectory, Identity, SnapshotMeta, StorageOptions

@@ -7,7 +7,7 @@ from typing import Any
 
 from harness.faulty_files import InlineExecutor
 from raftkeeper.raft import NO_MEMBER, Member, Membership, Message, NotLeader, RaftCore, Role
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.interfaces import (
     ControlMessage,
     Digest,
     Eligibility,

@@ -11,7 +11,7 @@ from tests.unit.server.ensemble.fakes import FakeCore, FakeLogWriter
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import DiskRead
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
 
 RATE = 1_000_000

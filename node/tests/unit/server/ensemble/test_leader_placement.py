@@ -8,10 +8,10 @@ from tests.unit.server.ensemble.fakes import FakeCore
 from harness.memory_nodes import FakeClock
 from harness.scenarios.cluster_runner import ClusterScenario
 from raftkeeper.raft import NO_MEMBER, RaftCore
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.scheduler import Scheduler
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
 from raftkeeper.server.peers import PeerSettings, PeerTransport
-from raftkeeper.server.scheduler import Scheduler
 
 PAUSE_US = int(limits.TRANSFER_PAUSE_S * 1_000_000)
 

@@ -8,10 +8,10 @@ from tests.unit.server.ensemble.fakes import BatchEngine, RecordingLinks
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import Membership, ReadGrant
 from raftkeeper.server.ensemble.leases import Leases
-from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.voter_links import VoterLinks
+from raftkeeper.server.interfaces import LeaseGrant
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 from raftkeeper.server.write_path.barriers import Barriers
-from raftkeeper.server.write_path.interfaces import LeaseGrant
 from raftkeeper.server.write_path.storage_health import StorageHealth
 
 

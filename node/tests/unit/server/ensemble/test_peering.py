@@ -25,15 +25,15 @@ from raftkeeper.raft import (
 )
 from raftkeeper.raft.membership_change import decide_change
 from raftkeeper.raft.messages import SnapshotFetch
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
+from raftkeeper.server.driver.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.ensemble.leader_placement import UNLINKED
-from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
 from raftkeeper.server.ensemble.peering import Peering
-from raftkeeper.server.ensemble.settings import EnsembleSettings
 from raftkeeper.server.ensemble.voter_links import encode_members
+from raftkeeper.server.interfaces import WANTS_WHOLE_BATCH, Eligibility, ForwardedBatch
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.server.write_path.entry_interval import ENTRIES_UNPACED
-from raftkeeper.server.write_path.interfaces import WANTS_WHOLE_BATCH, Eligibility, ForwardedBatch
 
 
 class Fixture:

@@ -6,7 +6,7 @@ import pytest
 from tests.unit.server.ensemble.fakes import FakeCore, RecordingLinks
 
 from harness.memory_nodes import FakeClock
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.ensemble.reconfig_requests import ReconfigRequests
 from raftkeeper.server.write_path.condition_waiters import ConditionWaiters
 

@@ -6,7 +6,7 @@ from typing import Any, cast
 from raftkeeper.raft import Membership
 from raftkeeper.server.ensemble.restart_check import RestartCheck
 from raftkeeper.server.ensemble.voter_links import encode_members
-from raftkeeper.server.write_path.interfaces import Eligibility
+from raftkeeper.server.interfaces import Eligibility
 
 
 def leader(unproven: tuple[int, ...] = (), down: tuple[int, ...] = ()) -> RestartCheck:

@@ -19,8 +19,8 @@ from tests.unit.server.ensemble.fakes import (
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import SnapshotMeta as CoreMeta
-from raftkeeper.server import limits
-from raftkeeper.server.state.snapshot_installer import SnapshotInstaller, SnapshotsInThread
+from raftkeeper.server.basics import limits
+from raftkeeper.server.ensemble.snapshot_installer import SnapshotInstaller, SnapshotsInThread
 from raftkeeper.storage import DataFault, SnapshotMeta, StorageFull
 
 MAJORITY = frozenset({2, 3})

@@ -12,13 +12,13 @@ from structlog.testing import capture_logs
 from harness.faulty_files import FaultyFiles
 from harness.polling import async_wait_until
 from raftkeeper.raft import Member
-from raftkeeper.server import limits
-from raftkeeper.server.ensemble.bootstrap import (
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.lifecycle.bootstrap import (
     find_identity,
     resume_bootstrap,
     warn_on_member_config_mismatch,
 )
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
 from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
@@ -177,7 +177,7 @@ def test_default_zone_and_priority_are_not_logged_as_a_mismatch() -> None:
 async def test_initial_feature_level_is_the_highest_that_all_members_support(
     directory: DataDirectory, level: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("raftkeeper.server.ensemble.bootstrap.FEATURE_LEVEL", 2)
+    monkeypatch.setattr("raftkeeper.server.lifecycle.bootstrap.FEATURE_LEVEL", 2)
     network = Network()
     network.identities = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
     network.levels = {"c:1": level}

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from raftkeeper.server.clock import SystemClock
-from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.basics.clock import SystemClock
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.lifecycle.node_settings import build_settings, build_transport
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import RecoverySetting, parse_recovery
-from raftkeeper.server.settings.node_settings import build_settings, build_transport
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
 

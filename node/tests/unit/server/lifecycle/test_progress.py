@@ -7,8 +7,8 @@ import pytest
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.progress import ProgressTracker
-from raftkeeper.server import limits
-from raftkeeper.server.shutdown import drain
+from raftkeeper.server.basics import limits
+from raftkeeper.server.lifecycle.shutdown import drain
 from raftkeeper.server.state.loading_progress import LoadingProgress
 
 

@@ -11,9 +11,9 @@ from structlog.testing import capture_logs
 
 from harness.polling import wait_until
 from raftkeeper.backup.local_engine import empty_engine
-from raftkeeper.server import limits
-from raftkeeper.server.audit_log import AuditLog, open_audit_log
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.logs.audit_log import AuditLog, open_audit_log
 
 LINE = re.compile(
     r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3} "

@@ -14,13 +14,15 @@ from harness.full_pipe import fill_pipe
 
 PRELUDE = """
 import os, sys
-from raftkeeper.server import background_writer, limits, logs
+from raftkeeper.server.logs import background_writer
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs import logger
 background_writer.LINES_MAX = 10
 limits.LOG_BURST_LINES = 1000
-logs.set_up_logging("info", "json")
+logger.set_up_logging("info", "json")
 def flood():
     for number in range(100):
-        logs.get_logger("test").info("flood", number=number)
+        logger.get_logger("test").info("flood", number=number)
 """
 PATIENT_EXIT = "import atexit; atexit.register(background_writer.flush_standard_error, 60)\n"
 

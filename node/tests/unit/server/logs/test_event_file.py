@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 
 from harness.polling import async_wait_until
-from raftkeeper.server import event_file, limits
-from raftkeeper.server.event_file import EventFile
-from raftkeeper.server.event_history import EventHistory
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs import event_file
+from raftkeeper.server.logs.event_file import EventFile
+from raftkeeper.server.logs.event_history import EventHistory
 
 
 class Run:

@@ -6,8 +6,8 @@ from typing import get_args
 
 import raftkeeper
 from raftkeeper.protocol.admin_models.member import EventKind
-from raftkeeper.server import limits
-from raftkeeper.server.event_history import MESSAGES, EventHistory
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.event_history import MESSAGES, EventHistory
 
 
 def test_flood_of_one_event_does_not_evict_others() -> None:

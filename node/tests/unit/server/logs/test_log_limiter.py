@@ -5,25 +5,26 @@ import subprocess
 import sys
 
 from harness.memory_nodes import FakeClock
-from raftkeeper.server import limits
-from raftkeeper.server.log_limiter import LogLimiter
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.log_limiter import LogLimiter
 
 FLOOD = """
 import asyncio, logging
-from raftkeeper.server import limits, logs
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs import logger
 
 async def main():
-    reporting = asyncio.create_task(logs.report_suppressed())
+    reporting = asyncio.create_task(logger.report_suppressed())
     await asyncio.sleep(0)
     for n in range(100):
         long = f"{n}" + "x" * 100_000
-        logs.get_logger("ours").warning("flood", text=long, nested=[long.encode()])
+        logger.get_logger("ours").warning("flood", text=long, nested=[long.encode()])
         logging.getLogger("aiohttp.server").error("failed", exc_info=ValueError(long))
         asyncio.get_running_loop().call_exception_handler({"message": long})
-    logs.get_logger("ours").warning("rare", members=[1, 2])
+    logger.get_logger("ours").warning("rare", members=[1, 2])
 
 limits.LOG_LINE_INTERVAL_US = 10**12
-logs.set_up_logging("info", "json")
+logger.set_up_logging("info", "json")
 asyncio.run(main())
 """
 

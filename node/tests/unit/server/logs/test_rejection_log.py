@@ -6,12 +6,12 @@ from pathlib import Path
 
 from structlog.testing import capture_logs
 
-from raftkeeper.server import limits
-from raftkeeper.server.event_history import MESSAGES
-from raftkeeper.server.rejection_log import EXPLANATIONS, ClientRejectionLog
+from raftkeeper.server.basics import limits
+from raftkeeper.server.logs.event_history import MESSAGES
+from raftkeeper.server.logs.rejection_log import EXPLANATIONS, ClientRejectionLog
 from raftkeeper.server.settings.config import Config
 
-ENGINE_SOURCE = Path(__file__).parents[3] / "crates/engine/src/front/rejections.rs"
+ENGINE_SOURCE = Path(__file__).parents[4] / "crates/engine/src/front/rejections.rs"
 INTERVAL_US = limits.REJECTION_LOG_INTERVAL_US
 
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.server.peers.authentication import (
     Role,
     SecretFile,

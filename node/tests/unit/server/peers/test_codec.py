@@ -27,8 +27,7 @@ from raftkeeper.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from raftkeeper.server.peers.codec import MESSAGE_CODEC, NODE_MESSAGES, Fragment, FragmentAck
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.interfaces import (
     Capacity,
     Demand,
     Digest,
@@ -40,6 +39,7 @@ from raftkeeper.server.write_path.interfaces import (
     ReconfigResult,
     Touches,
 )
+from raftkeeper.server.peers.codec import MESSAGE_CODEC, NODE_MESSAGES, Fragment, FragmentAck
 
 NUMBERS = st.integers(0, (1 << 63) - 1)
 VALUES: dict[object, st.SearchStrategy[Any]] = {

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftkeeper.server.ensemble.feature_level import FEATURE_LEVEL
-from raftkeeper.server.ensemble.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.codec import CodecError
 from raftkeeper.server.peers.handshake import (

@@ -7,12 +7,7 @@ from tests.unit.server.fakes import FakeTransport
 
 from raftkeeper._engine import frame_body
 from raftkeeper.raft.messages import Append, Heartbeat
-from raftkeeper.server.peers import link_limits
-from raftkeeper.server.peers.codec import MESSAGE_CODEC, Fragment, FragmentAck
-from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
-from raftkeeper.server.peers.link import Link, LinkContext, Loss
-from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.write_path.interfaces import (
+from raftkeeper.server.interfaces import (
     Digest,
     Eligibility,
     ForwardedBatch,
@@ -20,6 +15,11 @@ from raftkeeper.server.write_path.interfaces import (
     ReconfigResult,
     Touches,
 )
+from raftkeeper.server.peers import link_limits
+from raftkeeper.server.peers.codec import MESSAGE_CODEC, Fragment, FragmentAck
+from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
+from raftkeeper.server.peers.link import Link, LinkContext, Loss
+from raftkeeper.server.peers.peer_metrics import PeerMetrics
 
 frame = MESSAGE_CODEC.frame
 PEER = LocalMember(b"c" * 16, 2, b"2" * 16, 7, address="host:1", software="test")

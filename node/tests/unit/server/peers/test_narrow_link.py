@@ -7,11 +7,11 @@ import pytest
 
 from harness.sim.loop import SimLoop
 from raftkeeper.raft import Append, Entry, EntryKind, Heartbeat
+from raftkeeper.server.interfaces import ForwardedBatch
 from raftkeeper.server.peers import link_limits
 from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
 from raftkeeper.server.peers.link import Link, LinkContext
 from raftkeeper.server.peers.peer_metrics import PeerMetrics
-from raftkeeper.server.write_path.interfaces import ForwardedBatch
 
 ELECTION_TIMEOUT_US = 250_000
 HEARTBEAT_US = 25_000

@@ -15,9 +15,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID
 from structlog.testing import capture_logs
 
-from raftkeeper.server import limits
-from raftkeeper.server.node_error import NodeError
-from raftkeeper.server.tls import PeerTls, PeerTlsSettings, why_unusable
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.ports.tls import PeerTls, PeerTlsSettings, why_unusable
 
 SERVER = ExtendedKeyUsageOID.SERVER_AUTH
 CLIENT = ExtendedKeyUsageOID.CLIENT_AUTH

@@ -9,9 +9,9 @@ import pytest
 
 from harness.cluster.ports import free_port
 from harness.polling import TIMEOUT_S
-from raftkeeper.server import listening
-from raftkeeper.server.listening import accept, bind, close_all
-from raftkeeper.server.node_error import NodeError
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.ports import listening
+from raftkeeper.server.ports.listening import accept, bind, close_all
 
 
 def is_reachable(sock: socket.socket, address: str) -> bool:

@@ -10,8 +10,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from harness.polling import async_wait_until
-from raftkeeper.server import limits, reloading_files
-from raftkeeper.server.reloading_files import ReloadingFiles, watch_files
+from raftkeeper.server.basics import limits
+from raftkeeper.server.ports import reloading_files
+from raftkeeper.server.ports.reloading_files import ReloadingFiles, watch_files
 
 
 class FailingFile:

@@ -13,9 +13,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from harness.cluster.certificates import CertificateAuthority, openssl
-from raftkeeper.server import limits
-from raftkeeper.server.settings.client_sections import Client
-from raftkeeper.server.tls import (
+from raftkeeper.server.basics import limits
+from raftkeeper.server.ports.tls import (
     AdminTls,
     ClientTls,
     PeerTls,
@@ -23,6 +22,7 @@ from raftkeeper.server.tls import (
     check_certificate_dates,
     dates_of,
 )
+from raftkeeper.server.settings.client_sections import Client
 
 SUBJECT = "/O=ZooKeeper/CN=zookeeper.apache.org"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raftkeeper.server.sasl.name_rules import NameRules, parse_rules
+from raftkeeper.server.settings.name_rules import NameRules, parse_rules
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,8 @@
 from tests.unit.server.ensemble.fakes import BatchEngine, FakeCore, RecordingLinks
 
 from harness.memory_nodes import FakeClock
-from raftkeeper.server.ensemble.consistency_check import ConsistencyCheck
-from raftkeeper.server.ensemble.settings import EnsembleSettings
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
+from raftkeeper.server.state.consistency_check import ConsistencyCheck
 
 GOOD, BAD = 0x600D, 0xBAD
 EVERY, EVERY_S = 1000, 60.0

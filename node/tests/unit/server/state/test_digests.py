@@ -1,8 +1,8 @@
 """Tests that a member counts as diverged only if a majority of voters agree on a different state."""
 
 from raftkeeper.raft import Membership
-from raftkeeper.server import limits
-from raftkeeper.server.ensemble.digests import Digests
+from raftkeeper.server.basics import limits
+from raftkeeper.server.state.digests import Digests
 
 THREE = Membership.of(voters=[1, 2, 3], learners=[4])
 GOOD, BAD = 0x600D, 0xBAD

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from raftkeeper._engine import EngineError
-from raftkeeper.server.node_error import CorruptData
+from raftkeeper.server.basics.node_error import CorruptData
 from raftkeeper.server.state import snapshot_loader
 from raftkeeper.server.state.snapshot_loader import LoadedState, recover_and_load
 from raftkeeper.storage import StorageError

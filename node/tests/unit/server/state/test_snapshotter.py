@@ -13,7 +13,7 @@ import pytest
 from harness.memory_nodes import FakeClock
 from harness.polling import async_wait_until
 from raftkeeper.raft import InvariantViolation, Membership
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.settings.config import Snapshot
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.storage import StorageError

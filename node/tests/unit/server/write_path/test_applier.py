@@ -8,7 +8,7 @@ from tests.unit.server.fakes import FakeEngine
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import Entry, EntryKind
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.write_path.applier import Applier
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics
 from raftkeeper.storage import StorageFull

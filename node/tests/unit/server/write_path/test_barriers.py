@@ -3,7 +3,7 @@
 from tests.unit.server.ensemble.fakes import BatchEngine, FakeCore
 
 from raftkeeper.raft import ReadGrant
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.write_path.barriers import Barriers
 
 

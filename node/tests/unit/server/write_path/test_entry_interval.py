@@ -2,7 +2,7 @@
 
 import pytest
 
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.write_path.entry_interval import (
     FASTEST_WINDOW_US,
     EntryInterval,

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from raftkeeper.server.ensemble.settings import EnsembleSettings
-from raftkeeper.server.write_path.interfaces import LeaseGrant
+from raftkeeper.server.interfaces import LeaseGrant
+from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 from raftkeeper.server.write_path.storage_health import StorageHealth
 
 

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from tests.unit.server.ensemble.test_peering import Fixture
 
-from raftkeeper.server.ensemble.peer_message_handler import PeerMessageHandler
-from raftkeeper.server.write_path.interfaces import ForwardedBatch, ReconfigRequest
+from raftkeeper.server.driver.peer_message_handler import PeerMessageHandler
+from raftkeeper.server.interfaces import ForwardedBatch, ReconfigRequest
 
 PATIENCE_US = 3_500_000
 

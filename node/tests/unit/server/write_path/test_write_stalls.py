@@ -1,6 +1,6 @@
 """Tests of how a member measures the time in which it cannot write."""
 
-from raftkeeper.server import limits
+from raftkeeper.server.basics import limits
 from raftkeeper.server.write_path.write_stalls import WriteOutage, WriteStalls
 
 SECOND_US = 1_000_000

@@ -4,6 +4,6 @@
 ACLs: it reports the authenticated name to the engine.
 """
 
-from raftkeeper.server.sasl.authenticator import SaslAuthenticator, open_mechanisms
+from raftkeeper.server.clients.sasl.authenticator import SaslAuthenticator, open_mechanisms
 
 __all__ = ["SaslAuthenticator", "open_mechanisms"]

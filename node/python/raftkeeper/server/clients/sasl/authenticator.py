@@ -16,15 +16,15 @@ from typing import TYPE_CHECKING, NamedTuple
 from raftkeeper._engine import Engine
 from raftkeeper.daemon_threads import run_in_daemon_thread
 from raftkeeper.protocol.sasl import AuthenticationFailed
-from raftkeeper.server import limits
-from raftkeeper.server.clock import Clock
-from raftkeeper.server.logs import get_logger
-from raftkeeper.server.node_error import NodeError
-from raftkeeper.server.reloading_files import UNUSABLE
-from raftkeeper.server.sasl.digest_md5 import PasswordMechanism
-from raftkeeper.server.sasl.mechanism import Exchange, Mechanism, StepResult
-from raftkeeper.server.sasl.name_rules import NameRules, parse_rules
-from raftkeeper.server.scheduler import Cancel, Lane, Scheduler
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.basics.node_error import NodeError
+from raftkeeper.server.basics.scheduler import Cancel, Lane, Scheduler
+from raftkeeper.server.clients.sasl.digest_md5 import PasswordMechanism
+from raftkeeper.server.clients.sasl.mechanism import Exchange, Mechanism, StepResult
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.ports.reloading_files import UNUSABLE
+from raftkeeper.server.settings.name_rules import NameRules, parse_rules
 
 if TYPE_CHECKING:
     from raftkeeper.server.settings.client_sections import Auth
@@ -47,7 +47,7 @@ def open_mechanisms(auth: "Auth") -> Mechanisms:
         if auth.sasl_users_file:
             password = PasswordMechanism(Path(auth.sasl_users_file))
         if auth.kerberos_keytab:
-            from raftkeeper.server.sasl.kerberos import KerberosMechanism
+            from raftkeeper.server.clients.sasl.kerberos import KerberosMechanism
 
             rules = NameRules(
                 auth.kerberos_remove_host,

@@ -17,8 +17,8 @@ from raftkeeper.protocol.sasl import (
     parse_fields,
     prove,
 )
-from raftkeeper.server.reloading_files import ReloadingFiles
-from raftkeeper.server.sasl.mechanism import StepResult
+from raftkeeper.server.clients.sasl.mechanism import StepResult
+from raftkeeper.server.ports.reloading_files import ReloadingFiles
 
 
 class PasswordMechanism:

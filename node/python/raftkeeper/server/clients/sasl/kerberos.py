@@ -9,8 +9,8 @@ from pathlib import Path
 import gssapi
 
 from raftkeeper.protocol.sasl import AuthenticationFailed
-from raftkeeper.server.sasl.mechanism import StepResult
-from raftkeeper.server.sasl.name_rules import NameRules
+from raftkeeper.server.clients.sasl.mechanism import StepResult
+from raftkeeper.server.settings.name_rules import NameRules
 
 NO_LAYER = b"\x01\0\0\0"
 """The server's offer of SASL security layers, which contains only "no security layer".

@@ -8,10 +8,10 @@ from harness.memory_nodes import FakeClock
 from harness.polling import async_wait_until
 from raftkeeper._engine import Engine
 from raftkeeper.protocol.sasl import AuthenticationFailed
-from raftkeeper.server import limits
-from raftkeeper.server.sasl.authenticator import Mechanisms, SaslAuthenticator
-from raftkeeper.server.sasl.mechanism import StepResult
-from raftkeeper.server.scheduler import Scheduler
+from raftkeeper.server.basics import limits
+from raftkeeper.server.basics.scheduler import Scheduler
+from raftkeeper.server.clients.sasl.authenticator import Mechanisms, SaslAuthenticator
+from raftkeeper.server.clients.sasl.mechanism import StepResult
 
 TOKENS_PER_TURN = 20
 

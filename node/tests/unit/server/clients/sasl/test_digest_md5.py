@@ -7,8 +7,12 @@ from pathlib import Path
 import pytest
 
 from raftkeeper.protocol.sasl import AuthenticationFailed, parse_fields, prove
-from raftkeeper.server.reloading_files import watched
-from raftkeeper.server.sasl.digest_md5 import PasswordExchange, PasswordMechanism, read_users
+from raftkeeper.server.clients.sasl.digest_md5 import (
+    PasswordExchange,
+    PasswordMechanism,
+    read_users,
+)
+from raftkeeper.server.ports.reloading_files import watched
 
 USERS = {"chris": "secret", "zoë": "œuf"}
 

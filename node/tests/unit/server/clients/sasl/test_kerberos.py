@@ -7,9 +7,9 @@ from types import ModuleType, SimpleNamespace
 
 import pytest
 
-from raftkeeper.server.sasl.name_rules import NameRules
+from raftkeeper.server.settings.name_rules import NameRules
 
-MODULE = "raftkeeper.server.sasl.kerberos"
+MODULE = "raftkeeper.server.clients.sasl.kerberos"
 
 
 @pytest.fixture
