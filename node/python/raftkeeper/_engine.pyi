@@ -364,14 +364,14 @@ class Engine:
     def have_all_leases_ended(self, now_us: int) -> bool:
         """Return whether this member may no longer serve any session, however long its timeout is."""
 
-    def check_leases(self, now_us: int, grace_us: int, tolerance_us: int, stalled_us: int) -> None:
+    def check_leases(self, now_us: int, grace_us: int, tolerance_us: int, paused_us: int) -> None:
         """Close the connections whose session lease has expired (`front/session/lease.rs`).
 
         Args:
             now_us: The current time.
             grace_us: How long a member of a healthy ensemble may go without a renewal.
             tolerance_us: How long a session with a long timeout is served without a renewal.
-            stalled_us: For how long this member has not run since the previous call.
+            paused_us: For how long this member has not run since the previous call.
         """
 
     def suspend_leases(self, suspended: bool) -> None:

@@ -185,7 +185,7 @@ def test_session_on_follower_expires_without_activity_reports(ensemble: Ensemble
     conn = ensemble.client()
     leader, follower = ensemble.leader, ensemble.follower
     follower.engine.require_leases(True, follower.now_us)
-    follower.engine.check_leases(follower.now_us, grace_us=5_000_000, tolerance_us=0, stalled_us=0)
+    follower.engine.check_leases(follower.now_us, grace_us=5_000_000, tolerance_us=0, paused_us=0)
     for _ in range(3):
         leader.tick(50)
         follower.tick(50)
@@ -232,7 +232,7 @@ def test_read_only_mode_lasts_until_the_lease_is_renewed() -> None:
     assert outcomes(written) == [(1, NOT_READ_ONLY), (2, NOT_READ_ONLY)]
     grant = ensemble.leader.engine.merge_touches(engine.take_touches(member.now_us), 0)
     engine.renew_leases(grant, member.now_us)
-    engine.check_leases(member.now_us, grace_us=0, tolerance_us=0, stalled_us=0)
+    engine.check_leases(member.now_us, grace_us=0, tolerance_us=0, paused_us=0)
     assert [action[:2] for action in engine.take_actions()] == [(rejected, CLOSE), (conn, CLOSE)]
     assert not engine.read_only
 

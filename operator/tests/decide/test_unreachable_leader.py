@@ -15,7 +15,7 @@ from tests.decide.states import (
 )
 
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.quorum import may_force_quorum
+from raftkeeper_operator.decide.quorum import needs_recovery
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
@@ -48,9 +48,9 @@ def test_leader_that_the_followers_name_is_reported_as_unreachable() -> None:
 
 @pytest.mark.parametrize("is_ready", [True, False])
 def test_no_recovery_may_be_forced_while_a_voter_follows_a_leader(is_ready: bool) -> None:
-    for leader_id, may_force in ((1, False), (0, True)):
+    for leader_id, is_needed in ((1, False), (0, True)):
         state = change_pod(with_two_lost_disks(silent_leader(leader_id)), "x-1", ready=is_ready)
-        assert may_force_quorum(Facts(state)) == may_force
+        assert needs_recovery(Facts(state)) == is_needed
 
 
 def test_node_that_never_campaigns_is_believed_only_while_it_is_ready() -> None:

@@ -352,9 +352,9 @@ impl Engine {
         self.with(|front| front.suspend_leases(suspended));
     }
 
-    fn check_leases(&mut self, now_us: i64, grace_us: i64, tolerance_us: i64, stalled_us: i64) {
+    fn check_leases(&mut self, now_us: i64, grace_us: i64, tolerance_us: i64, paused_us: i64) {
         let timing = LeaseTiming { grace_us, tolerance_us };
-        self.with(|front| front.check_leases(now_us, timing, stalled_us));
+        self.with(|front| front.check_leases(now_us, timing, paused_us));
     }
 
     fn have_all_leases_ended(&mut self, now_us: i64) -> bool {

@@ -104,7 +104,7 @@ class FakeEngine:
     def require_leases(self, required: bool, now_us: int) -> None:
         pass
 
-    def check_leases(self, now_us: int, grace_us: int, tolerance_us: int, stalled_us: int) -> None:
+    def check_leases(self, now_us: int, grace_us: int, tolerance_us: int, paused_us: int) -> None:
         pass
 
     def suspend_leases(self, suspended: bool) -> None:

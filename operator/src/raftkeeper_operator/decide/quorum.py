@@ -26,7 +26,7 @@ from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS
 from raftkeeper_operator.decide.address_change import explain_moved_volumes, has_reported
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.decide.sites import explain_isolation
+from raftkeeper_operator.decide.sites import explain_partition
 from raftkeeper_operator.observe.ensemble import Member, NodeStatus
 
 
@@ -163,7 +163,7 @@ def truncation_blocks_election(facts: Facts) -> bool:
     return could_elect and not _anyone_can_win(facts, nodes, absent_vote=False)
 
 
-def may_force_quorum(facts: Facts) -> bool:
+def needs_recovery(facts: Facts) -> bool:
     """Return whether the lack of a leader justifies a forced recovery, if an administrator requests one."""
     return majority_is_lost(facts) or truncation_blocks_election(facts)
 
@@ -290,7 +290,7 @@ def explain_leaderless(facts: Facts) -> Plan | None:
         return _explain_bootstrap(facts)
     if facts.members_unreachable:
         return wait("MembersUnreachable", facts.members_unreachable, recheck_ms=2_000)
-    if plan := explain_isolation(facts) or explain_truncation(facts):
+    if plan := explain_partition(facts) or explain_truncation(facts):
         return plan
     lines = evidence(facts)
     if majority_is_lost(facts):

@@ -75,7 +75,7 @@ def why_sites_differ(facts: Facts) -> str:
     return ""
 
 
-def explain_isolation(facts: Facts) -> Plan | None:
+def explain_partition(facts: Facts) -> Plan | None:
     """Report that no leader can be reached from this site. It cannot tell an outage from a partition."""
     if not facts.has_other_sites:
         return None

@@ -26,7 +26,7 @@ from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.quorum import (
     known_voters,
     logged_voters,
-    may_force_quorum,
+    needs_recovery,
     why_unavailable,
     why_volume_lost,
 )
@@ -90,7 +90,7 @@ def recovery_options(facts: Facts) -> RecoveryOptions:
         copy for copy in copies if copy.state == "Unknown" and _is_voter_pod(facts, copy.pod)
     ]
     waiting_for = ", ".join(f"{copy.pod} ({copy.problem})" for copy in unknown)
-    if not (facts.is_isolated or moved_nodes(facts) or may_force_quorum(facts)):
+    if not (facts.is_isolated or moved_nodes(facts) or needs_recovery(facts)):
         why = (
             "a majority of the voters' volumes is not known to be lost, so the ensemble can still "
             f"recover without data loss; see docs/runbook/quorum-lost.md. {IF_RESTORED}"

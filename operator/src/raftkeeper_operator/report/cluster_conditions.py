@@ -26,7 +26,7 @@ from raftkeeper_operator.decide.quorum import (
     explain_cluster_id_mismatch,
     explain_truncation,
     majority_is_lost,
-    may_force_quorum,
+    needs_recovery,
     peer_errors,
     why_unavailable,
 )
@@ -107,9 +107,9 @@ def phase_of(facts: Facts) -> str:
 def _phase_without_leader(facts: Facts) -> str:
     if not facts.known_cluster_id:
         return "Bootstrapping" if facts.state.pods else "Pending"
-    if facts.is_waking and not may_force_quorum(facts):
+    if facts.is_waking and not needs_recovery(facts):
         return "Waking"
-    lost = may_force_quorum(facts) or facts.leaderless_too_long
+    lost = needs_recovery(facts) or facts.leaderless_too_long
     return "QuorumLost" if lost and not facts.members_unreachable else "Repairing"
 
 
@@ -157,9 +157,9 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     if not facts.known_cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
     lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
-    if facts.is_waking and not may_force_quorum(facts):
+    if facts.is_waking and not needs_recovery(facts):
         return no(C.READY, R.WAKING, lines)
-    if may_force_quorum(facts) or facts.leaderless_too_long:
+    if needs_recovery(facts) or facts.leaderless_too_long:
         return no(C.READY, R.QUORUM_LOST, lines)
     return no(C.READY, R.NO_LEADER, lines)
 

@@ -418,11 +418,11 @@ impl Front {
 
     /// Closes connections whose lease has expired, and returns how many connections it examined.
     ///
-    /// `stalled_us` is for how long this member has not run since the previous call.
-    pub fn check_leases(&mut self, now_us: i64, timing: LeaseTiming, stalled_us: i64) -> usize {
+    /// `paused_us` is for how long this member has not run since the previous call.
+    pub fn check_leases(&mut self, now_us: i64, timing: LeaseTiming, paused_us: i64) -> usize {
         self.observe(now_us);
         self.sessions.set_lease_timing(timing);
-        self.sessions.excuse_stall(stalled_us, now_us);
+        self.sessions.excuse_pause(paused_us, now_us);
         let mut examined = 0;
         while examined < LEASE_CHECKS_MAX
             && let Some(id) = self.sessions.next_due_check(now_us)

@@ -74,9 +74,9 @@ class Leases:
         """
         core, engine = self._core, self._engine
         # While the process was paused or short of CPU time, it could neither ask for a grant nor read one.
-        stalled_us = max(0, now_us - self._ticked_us - self._tick_us)
+        paused_us = max(0, now_us - self._ticked_us - self._tick_us)
         self._ticked_us = now_us
-        engine.check_leases(now_us, self._grace_us, self._tolerance_us, stalled_us)
+        engine.check_leases(now_us, self._grace_us, self._tolerance_us, paused_us)
         while self._deferred and self._may_grant:
             self._acknowledge(*self._deferred.popleft())
         if not self._peering.has_others or core.leader_id == NO_MEMBER:

@@ -72,7 +72,7 @@ def test_only_the_lateness_of_a_tick_is_reported_as_a_stall() -> None:
     member.engine.check_leases = lambda _now_us, *timing: checks.append(timing)
     for elapsed_us in (100_000, 150_000, 5_250_000, 5_350_000):
         member.leases.tick(FakeClock().now_us() + elapsed_us)
-    assert checks == [(2_500_000, 10_000_000, stalled_us) for stalled_us in (0, 0, 5_000_000, 0)]
+    assert checks == [(2_500_000, 10_000_000, paused_us) for paused_us in (0, 0, 5_000_000, 0)]
 
 
 def test_only_a_grant_of_the_current_leader_is_echoed() -> None:

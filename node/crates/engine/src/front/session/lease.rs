@@ -68,7 +68,7 @@ pub struct MemberLease {
     /// When the leader last acknowledged a report of client activity from this member.
     renewed_us: i64,
     /// For how long this member has not run since `renewed_us`.
-    stalled_us: i64,
+    paused_us: i64,
     timing: LeaseTiming,
     /// The scheduled lease checks, as (time, connection ID). A renewal leaves this schedule unchanged. When a check
     /// finds that the lease is still valid, it schedules the next check.
@@ -110,7 +110,7 @@ impl MemberLease {
             // This client needs no time to move its session, because any disconnect ends it.
             return self.member_deadline_us();
         }
-        let wait_us = self.timing.patience_us(connection.timeout_ms) + self.stalled_us;
+        let wait_us = self.timing.patience_us(connection.timeout_ms) + self.paused_us;
         self.after_renewal_us(wait_us).min(self.member_deadline_us())
     }
 
@@ -123,7 +123,7 @@ impl MemberLease {
 
     const fn renew(&mut self, now_us: i64) {
         self.renewed_us = now_us;
-        self.stalled_us = 0;
+        self.paused_us = 0;
     }
 
     pub fn schedule_check(&mut self, connection: &mut Connection, check_us: i64) {
@@ -190,11 +190,11 @@ impl Sessions {
         self.lease.timing = timing;
     }
 
-    /// Postpones the availability deadlines, because this member has not run for `stalled_us` until `now_us`.
-    pub fn excuse_stall(&mut self, stalled_us: i64, now_us: i64) {
-        // A grant may have been read since the stall. The time before a renewal must not lengthen that renewal.
+    /// Postpones the availability deadlines, because this member has not run for `paused_us` until `now_us`.
+    pub fn excuse_pause(&mut self, paused_us: i64, now_us: i64) {
+        // A grant may have been read since the pause. The time before a renewal must not lengthen that renewal.
         let unrenewed_us = now_us - self.lease.renewed_us;
-        self.lease.stalled_us = (self.lease.stalled_us + stalled_us).min(unrenewed_us).max(0);
+        self.lease.paused_us = (self.lease.paused_us + paused_us).min(unrenewed_us).max(0);
     }
 
     /// Removes the earliest lease check that is due and returns its connection ID, or `None` if none is due.

@@ -67,7 +67,7 @@ impl Sessions {
         self.tracker.len()
     }
 
-    /// Returns the time on the clock that measures session timeouts, which excludes periods when this node was stalled.
+    /// Returns the time on the clock that measures session timeouts, which excludes periods when this node was paused.
     pub const fn clock_us(&self) -> i64 {
         self.tracker.now_us()
     }

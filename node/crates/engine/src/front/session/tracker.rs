@@ -1,7 +1,7 @@
 //! Tracks session deadlines in a timer wheel.
 //!
 //! Timeouts are measured on a separate *session clock*, which advances by at most one tick interval per tick. Time
-//! during which the node was stalled therefore does not count against sessions.
+//! during which the node was paused therefore does not count against sessions.
 //!
 //! Sessions with nearby deadlines share a bucket. Activity only records a timestamp. When a bucket is due, sessions
 //! that were active in the meantime move to the bucket of their new deadline.
@@ -101,7 +101,7 @@ impl SessionTracker {
         }
     }
 
-    /// Returns the time on the clock that measures session timeouts, which excludes periods when this node was stalled.
+    /// Returns the time on the clock that measures session timeouts, which excludes periods when this node was paused.
     pub const fn now_us(&self) -> i64 {
         self.now_us
     }
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn node_stall_does_not_expire_sessions() {
+    fn node_pause_does_not_expire_sessions() {
         let mut clock = clock();
         clock.open(7, 1000);
         assert_eq!(tick(&mut clock, 3_600_000_000, None), []);
