@@ -19,7 +19,7 @@ from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.basics import limits
 from raftkeeper.server.ensemble.serving_gate import describe_truncation
-from raftkeeper.server.lifecycle.view import NodeView
+from raftkeeper.server.lifecycle.view import NodeParts, NodeView
 from raftkeeper.server.memory import budget
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.ports.reloading_files import watched
@@ -39,17 +39,31 @@ CONNECTIONS_WARNING_PERCENT: Final = 90
 
 def find_problems(view: NodeView) -> list[Problem]:
     """Return the current problems of this member, of its copy of the state, and of its followers if it leads."""
+    parts = view.parts
+    if parts is None:  # The member is still loading its data.
+        return _own(view, *_resources(view), *_files(view))
+    findings = (
+        *_truncation(parts),
+        *_links(parts),
+        *_disk(parts),
+        *_resources(view),
+        *_connections(view, parts),
+        *_files(view),
+    )
+    return [
+        *_own(view, *findings),
+        *_followers(parts),
+        *_grant(view, parts),
+        *_state(view, parts.engine),
+    ]
+
+
+def _own(view: NodeView, *findings: tuple[Runbook, str]) -> list[Problem]:
+    """Turn findings about this member into problems. Each is a runbook page, and a phrase that follows its name."""
     member_id = view.identity.member_id if view.identity else view.member_id
-    findings = (*_truncation(view), *_links(view), *_disk(view), *_resources(view), *_files(view))
-    own = [
+    return [
         Problem(runbook=runbook, message=f"member {member_id} {phrase}", member_id=member_id)
         for runbook, phrase in findings
-    ]
-    return [
-        *own,
-        *_followers(view),
-        *_grant(view),
-        *(_state(view, view.parts.engine) if view.parts else ()),
     ]
 
 
@@ -83,27 +97,24 @@ def disk_warnings(view: NodeView) -> Iterator[str]:
         yield view.parts.retention.warning
 
 
-def _truncation(view: NodeView) -> Iterator[tuple[Runbook, str]]:
-    core = view.parts.core if view.parts else None
+def _truncation(parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
+    core = parts.core
     # With a leader, the member merely catches up.
-    if core is not None and core.has_lost_entries and core.leader_id == NO_MEMBER:
+    if core.has_lost_entries and core.leader_id == NO_MEMBER:
         yield Runbook.LOG_TRUNCATED, describe_truncation(core)
 
 
-def _links(view: NodeView) -> Iterator[tuple[Runbook, str]]:
+def _links(parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
     # Without a leader, the lost quorum is the problem. The leader's own missing links appear as members that are down.
-    if view.parts is None or view.parts.core.leader_id in {
-        NO_MEMBER,
-        view.parts.core.config.member_id,
-    }:
+    if parts.core.leader_id in {NO_MEMBER, parts.core.config.member_id}:
         return
-    for voter in sorted(view.parts.driver.peering.voter_links.missing()):
+    for voter in sorted(parts.driver.peering.voter_links.missing()):
         yield Runbook.NO_LEADER, f"{HAS_NO_LINK} to member {voter}, which an election may need"
 
 
-def _followers(view: NodeView) -> Iterator[Problem]:
+def _followers(parts: NodeParts) -> Iterator[Problem]:
     """Yield why the members that follow this leader are behind. Their own client ports may be closed."""
-    for member in view.parts.driver.members() if view.parts else ():
+    for member in parts.driver.members():
         # Only the leader knows who is active. It knows no more than the tools about a member that is not.
         if member.role == "leader" or not (member.active and member.link_up):
             continue
@@ -119,12 +130,12 @@ def _followers(view: NodeView) -> Iterator[Problem]:
         yield Problem(runbook=runbook, message=f"member {member.id} {phrase}", member_id=member.id)
 
 
-def _disk(view: NodeView) -> Iterator[tuple[Runbook, str]]:
+def _disk(parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
     # If most disks hang, the state of every member shows only the effect: its log is stalled, or it has no leader.
-    health = view.parts.driver.storage_health if view.parts else None
-    if health and health.hung_write:
+    health = parts.driver.storage_health
+    if health.hung_write:
         yield Runbook.STORAGE_STALL, HAS_STALLED_DISK
-    elif health and health.is_disk_late:
+    elif health.is_disk_late:
         yield Runbook.STORAGE_STALL, "has a disk that takes several seconds to store an entry"
 
 
@@ -134,10 +145,10 @@ def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
     used, limit = view.memory.used_bytes, view.memory.limit.limit_bytes
     if limit and used * 100 > limit * budget.WARNING_PERCENT:
         yield Runbook.MEMORY_NEARLY_FULL, f"uses {used / limit:.0%} of its memory limit"
-    connected, limit = (
-        view.parts.clients.connected if view.parts else 0,
-        view.connection_limit.total,
-    )
+
+
+def _connections(view: NodeView, parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
+    connected, limit = parts.clients.connected, view.connection_limit.total
     if limit and connected * 100 >= limit * CONNECTIONS_WARNING_PERCENT:
         phrase = f"has {connected:,} client connections, and rejects new clients at {limit:,}"
         yield Runbook.CONNECTION_LIMIT, phrase
@@ -170,8 +181,8 @@ def _files(view: NodeView) -> Iterator[tuple[Runbook, str]]:
                 yield Runbook.RENEWAL_DUE, f"{phrase} expires in {left}"
 
 
-def _grant(view: NodeView) -> Iterator[Problem]:
-    grant = view.parts.core.membership.grant if view.parts else None
+def _grant(view: NodeView, parts: NodeParts) -> Iterator[Problem]:
+    grant = parts.core.membership.grant
     if grant is not None and (age_ms := grant_age_ms(view)) >= GRANT_STUCK_MS:
         message = f"{grant.holder} has held the disruption grant for member {grant.member}"
         yield Problem(runbook=Runbook.GRANT_HELD, message=f"{message} for {duration(age_ms)}")
