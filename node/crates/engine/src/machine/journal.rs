@@ -1,4 +1,8 @@
-//! Tracks what a running ensemble lacks of a `StateImport` that keeps changing.
+//! Records which changes a takeover has yet to send to its target ensemble.
+//!
+//! During a takeover, the migration tool keeps its own copy of ZooKeeper's tree and sessions in a `StateImport`, and
+//! applies each of ZooKeeper's transactions to it. Meanwhile it sends that copy to the RaftKeeper ensemble, in small
+//! parts. The journal is the difference between the two: at first the whole tree, and later the recent changes.
 //!
 //! A list of all changes would grow for as long as the first copy takes. The journal holds only paths and session IDs,
 //! and reads their values when they are sent, so a znode that changes a thousand times is sent once.

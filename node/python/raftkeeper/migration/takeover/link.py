@@ -1,4 +1,9 @@
-"""One connection to the quorum port of ZooKeeper's leader."""
+"""One connection to the quorum port of ZooKeeper's leader, over which the leader streams its transactions.
+
+The stream does not say whether more transactions are on their way. To find out, a link sends a *marker*: a write that
+changes nothing, such as a `setData` with an impossible version. The leader orders it like any other write. When the
+marker appears in the stream, the link has therefore received every transaction that the leader had ordered before it.
+"""
 
 import asyncio
 import math
@@ -56,8 +61,18 @@ class LeaderLink(asyncio.Protocol, Generic[R]):
         await self.until(lambda: self.role.is_synchronized)
 
     async def mark(self, *, with_digest: bool = False) -> int:
-        """Send a marker, and return its zxid once an observer has seen its commit, or a follower its proposal."""
-        # The first byte of a real session's ID is its server's ID, and the next five are a time.
+        """Send a marker, wait until it appears in the stream, and return its zxid.
+
+        An observer's stream has only committed transactions. A follower's has the marker as soon as it is proposed.
+
+        Args:
+            with_digest: Use a marker that carries the leader's digest of the tree, which a failed write does not.
+
+        Raises:
+            ClientError: The link has ended.
+        """
+        # The marker is recognized by a session ID that no client has. The first byte of a real ID is its server's ID,
+        # and the next five are a time.
         return await self._send_marker(1 + secrets.randbits(48), with_digest=with_digest)
 
     async def close_session(self, session: int) -> None:
