@@ -86,9 +86,8 @@ def open_snapshot(
     try:
         with opened(files, files.open(file)) as fd:
             meta, chunks = read_contents(files, fd, file, progress, stage)
-            with closing(
-                read_ahead(chunks)
-            ) as ahead:  # The thread must end before the file is closed.
+            # The thread must end before the file is closed.
+            with closing(read_ahead(chunks)) as ahead:
                 yield meta, ahead
     except OSError as error:
         raise BackupError(f"cannot read {file}: {error.strerror}") from error

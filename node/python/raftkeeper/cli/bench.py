@@ -68,9 +68,8 @@ def build_servers(
                 Path(client.tls_certificate),
                 Path(client.tls_key or client.tls_certificate),
             )
-    tls = (
-        Tls(ca, certificate, key) if server.tls else None
-    )  # the load generator reads the files itself
+    # The load generator reads the files itself.
+    tls = Tls(ca, certificate, key) if server.tls else None
     return Servers(server.addresses, server.identities, tls, timeout_s)
 
 

@@ -197,9 +197,8 @@ def reconcile_budget(facts: Facts) -> Plan | None:
         # A single site's budget is safe by itself, so it stays as it is if the operator cannot reach the members.
         # One site of several can no longer tell whether it has the grant. An unusable Secret closes any budget: it
         # may be the very reason why the members cannot be reached.
-        must_close = bool(facts.desired.site or facts.why_secrets_unusable) and is_budget_open(
-            facts
-        )
+        is_unsafe = bool(facts.desired.site or facts.why_secrets_unusable)
+        must_close = is_unsafe and is_budget_open(facts)
         return _set_budget(facts, is_open=False) if must_close else None
     return _set_budget(facts, is_open=_may_be_open(facts, ensemble))
 

@@ -136,9 +136,8 @@ class Volume:
         if may_found and root_users:
             with respond_to_probes(self.config):
                 self._found(_new_tree(root_users), b"", notify)
-            return self.prepare(
-                convert_from, root_users, notify
-            )  # another ensemble may have appeared
+            # Another ensemble may have appeared.
+            return self.prepare(convert_from, root_users, notify)
         # Bootstrapping is safe on a node that already has data: it can only resume an interrupted bootstrap.
         return may_found or self._has_data()
 

@@ -241,9 +241,8 @@ class PeerTls(TlsFiles[_Contexts]):
         used = {ssl.PEM_cert_to_DER_cert(one.public_bytes()) for one in verified}
         periods_s = []
         for certificate in (*used.intersection(loaded.chain), *issuers):
-            with suppress(
-                ValueError
-            ):  # OpenSSL accepts some certificates that the engine cannot parse
+            # OpenSSL accepts some certificates that the engine cannot parse.
+            with suppress(ValueError):
                 periods_s.append(certificate_dates(certificate))
         return replace(
             loaded, issuers=issuers, periods_s=tuple(periods_s), has_peer_name=not wrong_name
