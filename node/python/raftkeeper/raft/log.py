@@ -138,7 +138,9 @@ class RaftLog:
         """
         start = first - self.first_cached
         if start < 0:
-            raise_violation(f"entry {first} is cached")
+            raise_violation(
+                f"entry {first} must be cached, but the cache starts at {self.first_cached}"
+            )
         stop = last + 1 - self.first_cached
         if bytes_max and first < last:
             for position in range(start, stop):

@@ -59,7 +59,9 @@ def test_reading_entries_respects_the_byte_limit_but_returns_at_least_one() -> N
     log = log_of((6, 2), (7, 2), (8, 2), snapshot=(5, 2))
     counts = [len(log.entries(6, 8, bytes_max)) for bytes_max in (1, 199, 200, 300, 0)]
     assert counts == [1, 1, 2, 3, 3]
-    with pytest.raises(InvariantViolation, match="is cached"):
+    with pytest.raises(
+        InvariantViolation, match="entry 5 must be cached, but the cache starts at 6"
+    ):
         log.entries(5, 8)
 
 
