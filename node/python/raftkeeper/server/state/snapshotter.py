@@ -152,18 +152,18 @@ class Snapshotter:
         if self.is_available:
             self.start()
 
-    async def take(self, timeout_s: float | None = None) -> bool:
-        """Take a snapshot, or wait for the one in progress.
+    async def take(self) -> bool:
+        """Take a snapshot, or wait for the one in progress. Canceling the call does not abort the snapshot.
 
         Returns:
-            Whether the snapshot became durable, within `timeout_s` if that is given.
+            Whether the snapshot became durable.
         """
         if not self.running and self.start() is None:
             return False
         task = self._task
         assert task is not None
-        done, _ = await asyncio.wait({task}, timeout=timeout_s)
-        return bool(done) and not task.cancelled() and task.result()
+        await asyncio.wait({task})
+        return not task.cancelled() and task.result()
 
     async def close(self) -> None:
         """Abort the snapshot in progress and stop the worker threads."""

@@ -180,7 +180,7 @@ async def member(new_member: Member) -> Member:
     """Return a member that has taken three snapshots, and has deleted nothing."""
     for index in SNAPSHOT_INDEXES:
         new_member.append_until(index)
-        assert await new_member.snapshotter.take(TIMEOUT_S)
+        assert await asyncio.wait_for(new_member.snapshotter.take(), TIMEOUT_S)
     new_member.append_until(LAST_INDEX)
     return new_member
 
@@ -220,7 +220,7 @@ async def test_log_is_not_deleted_up_to_a_snapshot_that_is_not_durable(member: M
 
     member.append_until(160)
     member.files.on_step = fail_directory_sync
-    assert not await member.snapshotter.take(TIMEOUT_S)
+    assert not await asyncio.wait_for(member.snapshotter.take(), TIMEOUT_S)
     assert member.snapshot_indexes == [120, 160]
     retention.check_soon()
     await retention.check()
@@ -237,7 +237,7 @@ async def test_corrupt_snapshot_is_replaced_instead_of_becoming_the_only_one(
     assert 80 in member.snapshot_indexes
     assert member.has_log_after(80)
     assert member.snapshotter.running
-    assert await member.snapshotter.take(TIMEOUT_S)
+    assert await asyncio.wait_for(member.snapshotter.take(), TIMEOUT_S)
     assert member.snapshot_indexes == [LAST_INDEX]
 
 
@@ -251,7 +251,7 @@ async def test_snapshot_that_is_not_durable_does_not_hide_a_corrupt_one(member: 
     member.files.rot(durable, len(member.files.content(durable)) - 1, 0)
     member.append_until(160)
     member.files.on_step = fail_directory_sync
-    assert not await member.snapshotter.take(TIMEOUT_S)
+    assert not await asyncio.wait_for(member.snapshotter.take(), TIMEOUT_S)
     retention = await member.start_retention()
     await retention.check()
     assert 80 in member.snapshot_indexes
@@ -327,7 +327,7 @@ async def test_volume_is_measured_again_only_if_it_may_have_changed(
     elif cause == "segment":
         member.append_until(LAST_INDEX + 16)
     else:
-        assert await member.snapshotter.take(TIMEOUT_S)
+        assert await asyncio.wait_for(member.snapshotter.take(), TIMEOUT_S)
     await retention.check()
     assert 80 not in member.snapshot_indexes
 
@@ -476,7 +476,7 @@ async def test_spare_segment_is_given_up_for_a_snapshot_that_has_no_room(
     new_member.file_thread.run()
     new_member.settle()
     await retention.check()
-    assert await new_member.snapshotter.take(TIMEOUT_S)
+    assert await asyncio.wait_for(new_member.snapshotter.take(), TIMEOUT_S)
     assert not new_member.has_log_after(0)
 
 

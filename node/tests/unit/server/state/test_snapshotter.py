@@ -134,7 +134,7 @@ class FakeJob:
 
 async def test_snapshot_is_written_in_worker_thread() -> None:
     fixture = Fixture()
-    assert await fixture.snapshotter.take(DEADLINE_S)
+    assert await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     assert fixture.jobs[0].published
     assert fixture.snapshotter.last_index == 7
     await fixture.snapshotter.close()
@@ -143,7 +143,7 @@ async def test_snapshot_is_written_in_worker_thread() -> None:
 async def test_snapshot_waits_for_a_partially_applied_entry_to_finish() -> None:
     fixture = Fixture()
     fixture.entry_in_progress = True
-    taken = asyncio.create_task(fixture.snapshotter.take(DEADLINE_S))
+    taken = asyncio.create_task(asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S))
     for _ in range(50):
         await asyncio.sleep(0)
     await async_wait_until(fixture.stop_requested.is_set, "the applier is asked to stop")
@@ -157,19 +157,20 @@ async def test_snapshot_waits_for_a_partially_applied_entry_to_finish() -> None:
 async def test_snapshot_is_not_published_while_it_is_ahead_of_the_log() -> None:
     fixture = Fixture()
     fixture.core.persisted_index = fixture.applied_index - 1
-    assert not await fixture.snapshotter.take(0.2)
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(fixture.snapshotter.take(), 0.2)
     assert not any(job.published for job in fixture.jobs)
     fixture.core.persisted_index += 1
-    assert await fixture.snapshotter.take(DEADLINE_S)
+    assert await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     assert [job.published for job in fixture.jobs] == [True]
     await fixture.snapshotter.close()
 
 
 async def test_no_snapshot_is_taken_while_snapshots_are_blocked() -> None:
     fixture = Fixture()
-    assert await fixture.snapshotter.take(DEADLINE_S)
+    assert await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     fixture.held = "the state has diverged"
-    assert not await fixture.snapshotter.take(DEADLINE_S)
+    assert not await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     assert fixture.snapshotter.start() is None
     assert len(fixture.jobs) == 1
     await fixture.snapshotter.close()
@@ -217,7 +218,7 @@ async def test_snapshot_interrupted_while_starting_closes_its_write_job() -> Non
 async def test_storage_error_fails_the_snapshot_but_is_not_fatal(where: str) -> None:
     fixture = Fixture()
     setattr(fixture, where, StorageError(Path("x"), "does not read", "Try again"))
-    assert not await fixture.snapshotter.take(DEADLINE_S)
+    assert not await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     assert (fixture.snapshotter.failed, fixture.fatal) == (1, [])
     await fixture.snapshotter.close()
 
@@ -225,7 +226,7 @@ async def test_storage_error_fails_the_snapshot_but_is_not_fatal(where: str) -> 
 async def test_invariant_violation_during_log_compaction_is_fatal() -> None:
     fixture = Fixture()
     fixture.purge_error = InvariantViolation("index 2 is already applied")
-    assert not await fixture.snapshotter.take(DEADLINE_S)
+    assert not await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     assert fixture.fatal == [fixture.purge_error]
     await fixture.snapshotter.close()
 
@@ -233,7 +234,7 @@ async def test_invariant_violation_during_log_compaction_is_fatal() -> None:
 async def test_peer_requested_snapshot_backs_off_after_failure() -> None:
     fixture = Fixture()
     fixture.newest_error = StorageError(Path("x"), "no space", "Free some disk space")
-    assert not await fixture.snapshotter.take(DEADLINE_S)
+    assert not await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     fixture.newest_error = None
     fixture.snapshotter.start_if_available()
     assert not fixture.snapshotter.running
@@ -259,7 +260,7 @@ async def test_voters_take_turns_wherever_their_last_snapshots_were(
             assert index - snapshotter.last_index < 1.5 * interval + 10
             if snapshotter.running:
                 assert index - snapshotter.last_index >= interval / 2
-                assert await snapshotter.take(DEADLINE_S)
+                assert await asyncio.wait_for(snapshotter.take(), DEADLINE_S)
                 taken.append(index)
         await snapshotter.close()
     assert min(after - before for before, after in pairwise(sorted(taken))) >= gap_min
@@ -292,7 +293,7 @@ async def test_chunks_are_prepared_during_a_write_until_the_queue_is_full() -> N
         await asyncio.sleep(0)
     assert len(fixture.chunks) == 10 - QUEUED_CHUNKS
     resume.set()
-    assert await fixture.snapshotter.take(DEADLINE_S)
+    assert await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     assert b"".join(fixture.jobs[0].frames) == bytes(range(10))
     await fixture.snapshotter.close()
 
@@ -306,7 +307,7 @@ async def test_one_failed_write_fails_the_snapshot(failing: int) -> None:
     fixture = Fixture()
     fixture.state = whole_chunks(QUEUED_CHUNKS + 2)
     fixture.before_append = fail_once
-    assert not await fixture.snapshotter.take(DEADLINE_S)
+    assert not await asyncio.wait_for(fixture.snapshotter.take(), DEADLINE_S)
     await fixture.snapshotter.close()
     assert fixture.jobs[0].closed
     assert not fixture.jobs[0].published
