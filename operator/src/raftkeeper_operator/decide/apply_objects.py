@@ -15,6 +15,7 @@ from raftkeeper_operator.decide.plan import (
     UpdateStatefulSet,
     act,
 )
+from raftkeeper_operator.decide.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.sites import why_sites_differ
 from raftkeeper_operator.observe.observed_state import DriftedObject
 
@@ -29,7 +30,7 @@ def missing_prerequisite(facts: Facts) -> str:
     for resource in facts.state.drifted:
         if resource.missing and resource.kind in POD_PREREQUISITES:
             return f"{resource.kind} {resource.name} does not exist yet"
-    return facts.why_secrets_unusable or why_sites_differ(facts)
+    return why_secrets_unusable(facts) or why_sites_differ(facts)
 
 
 def adopt_objects(facts: Facts) -> Plan | None:

@@ -27,6 +27,12 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.rejoining import (
+    gets_new_files,
+    stop_ruling,
+    why_cannot_rejoin,
+    why_secrets_unusable,
+)
 from raftkeeper_operator.observe.ensemble import OPERATOR_HOLDER, Ensemble, Member
 
 LEADER_SETTLE_MS: Final = 5_000
@@ -52,7 +58,7 @@ def disrupt(
     facts: Facts, ensemble: Ensemble, member: Member, plan: Plan, *, removal: bool = False
 ) -> Plan:
     """Return `plan`, which stops or removes `member`, if it may run now. Otherwise return what must come first."""
-    verdict = member.removal if removal else facts.stop_ruling(member)
+    verdict = member.removal if removal else stop_ruling(facts, member)
     if verdict.safe and (plan.action is None or facts.backoff(plan)):
         return plan  # do not take a grant that cannot be used
     if first := _obtain_grant(facts, ensemble, member, removal=removal):
@@ -70,7 +76,7 @@ def _obtain_grant(
     facts: Facts, ensemble: Ensemble, member: Member, *, removal: bool = False
 ) -> Plan | None:
     """Return the plan that requests the grant or waits for it, or None if the member may be disrupted."""
-    verdict, grant = member.removal if removal else facts.stop_ruling(member), ensemble.grant
+    verdict, grant = member.removal if removal else stop_ruling(facts, member), ensemble.grant
     why = "" if verdict.safe else verdict.reason
     if not why and verdict.needs_grant:
         if grant is not None and grant.holder != OPERATOR_HOLDER:
@@ -93,7 +99,7 @@ def _obtain_grant(
     if grant is not None or not verdict.needs_grant:
         return None
     return act(
-        RequestGrant(member.id, removal, ensemble.config_index, facts.gets_new_files(member)),
+        RequestGrant(member.id, removal, ensemble.config_index, gets_new_files(facts, member)),
         "RequestingGrant",
         f"requesting the ensemble's permission to {verb} {member.pod}",
         member.pod,
@@ -179,7 +185,7 @@ def _why_grant_is_needed(facts: Facts, ensemble: Ensemble, member: Member) -> st
         return f"it must be healthy for {facts.desired.min_healthy_ms // 1000}s first"
     if facts.desired.site and facts.terminating is not None:
         return f"{facts.terminating.name} is stopping"  # the open budget lets any of its pods be evicted
-    is_evictable = facts.stop_ruling(member).safe and member == _next_to_evict(facts, ensemble)
+    is_evictable = stop_ruling(facts, member).safe and member == _next_to_evict(facts, ensemble)
     return "its node is cordoned" if is_evictable and _is_drain_turn(facts) else ""
 
 
@@ -197,7 +203,7 @@ def reconcile_budget(facts: Facts) -> Plan | None:
         # A single site's budget is safe by itself, so it stays as it is if the operator cannot reach the members.
         # One site of several can no longer tell whether it has the grant. An unusable Secret closes any budget: it
         # may be the very reason why the members cannot be reached.
-        is_unsafe = bool(facts.desired.site or facts.why_secrets_unusable)
+        is_unsafe = bool(facts.desired.site or why_secrets_unusable(facts))
         must_close = is_unsafe and is_budget_open(facts)
         return _set_budget(facts, is_open=False) if must_close else None
     return _set_budget(facts, is_open=_may_be_open(facts, ensemble))
@@ -235,7 +241,7 @@ def is_budget_open(facts: Facts) -> bool:
 def why_voter_cannot_rejoin(facts: Facts, ensemble: Ensemble) -> str:
     """Return why one of this cluster's voters could not rejoin after an eviction, or ''."""
     for voter in ensemble.voters:
-        if why := facts.why_cannot_rejoin(voter):
+        if why := why_cannot_rejoin(facts, voter):
             return f"{voter.pod} could not rejoin after a restart: {why}"
     return ""
 
@@ -249,7 +255,7 @@ def _why_closed(facts: Facts, ensemble: Ensemble) -> str:
             return f"{voter.pod} is not healthy"
         if (pod := facts.pod_of(voter)) and pod.node and pod.node.draining:
             return f"{voter.pod} is being removed"
-        ruling = facts.stop_ruling(voter)
+        ruling = stop_ruling(facts, voter)
         if not ruling.safe and ensemble.granted in (None, voter):
             return ruling.reason
     return ""

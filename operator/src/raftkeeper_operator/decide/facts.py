@@ -14,7 +14,7 @@ from raftkeeper_operator.api.placement import members_per_zone
 from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.observe.desired_state import DesiredState
-from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus, Ruling
+from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
 from raftkeeper_operator.observe.observed_state import (
     Backoff,
     ObservedState,
@@ -439,43 +439,6 @@ class Facts:
 
         votes = (sum(is_linked(candidate, voter) for voter in healthy) for candidate in healthy)
         return max(votes, default=0) >= quorum(len(ensemble.voters))
-
-    @cached_property
-    def why_secrets_unusable(self) -> str:
-        """Why a new pod could not start or rejoin with the Secrets as they are now, or ''.
-
-        The members cannot tell in time. A new pod gets a changed Secret at once, and a running one a minute later.
-        """
-        state = self.state
-        issued = (
-            f"the certificate in Secret {certificate.name} is missing or has expired"
-            for certificate in state.certificates
-            if state.now_ms >= certificate.not_after_ms
-        )
-        return next(iter((*state.unusable_certificates, *state.unusable_credentials, *issued)), "")
-
-    def gets_new_files(self, member: Member) -> bool:
-        """Return whether the member's next pod will do without a Secret that its current pod mounts.
-
-        The member's own files then say nothing about its restart, which may be the repair.
-        """
-        pod = self.state.pod(member.pod)
-        stateful_set = self.state.stateful_set(pod.stateful_set) if pod else None
-        return bool(pod and stateful_set and pod.secret_mounts - stateful_set.secret_mounts)
-
-    def why_cannot_rejoin(self, member: Member) -> str:
-        """Return why a member of this cluster could not rejoin if its pod were recreated now, or ''."""
-        if not self.is_ours(member):
-            return ""
-        if self.why_secrets_unusable:
-            return self.why_secrets_unusable
-        if member.restart_blocker and not self.gets_new_files(member):
-            return f"member {member.id} {member.restart_blocker}"
-        return ""
-
-    def stop_ruling(self, member: Member) -> Ruling:
-        """Return the leader's verdict on recreating the member's pod."""
-        return member.stop_with_new_files if self.gets_new_files(member) else member.stop
 
     def volume_is_free(self, volume: Volume, ensemble: Ensemble) -> bool:
         """Return whether no current member uses this volume, checking both its member label and its pod ordinal.

@@ -18,6 +18,7 @@ from raftkeeper_operator.decide.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.learners import why_disk_unusable
 from raftkeeper_operator.decide.plan import EvictPod, Plan, RemoveMember, act, wait
+from raftkeeper_operator.decide.rejoining import why_cannot_rejoin
 from raftkeeper_operator.decide.scale import drain_and_remove, grow
 from raftkeeper_operator.decide.target_template import healthy_ms, target_revision
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
@@ -111,7 +112,7 @@ def restart_observers(facts: Facts) -> Plan | None:
     if any(member.votes for member in facts.state.ensemble.at(pod.name)):
         return None  # this observer was promoted manually, and will be removed as a surplus voter
     for observer in facts.state.ensemble.at(pod.name):
-        if why := facts.why_cannot_rejoin(observer):
+        if why := why_cannot_rejoin(facts, observer):
             message = (
                 f"observer {pod.name} is outdated, but could not rejoin after a restart: {why}"
             )

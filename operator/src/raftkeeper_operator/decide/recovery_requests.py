@@ -29,6 +29,7 @@ from raftkeeper_operator.api.recovery_request import FORMAT, RecoveryRequest
 from raftkeeper_operator.api.status import RequestResult
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import Plan, RemoveRecoveryRequest, StartRecovery, act, wait
+from raftkeeper_operator.decide.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.restored_volumes import isolate
 from raftkeeper_operator.decide.survivors import RecoveryOptions, recovery_options, why_no_request
 from raftkeeper_operator.observe.observed_state import BootstrapConfig
@@ -131,8 +132,8 @@ def _why_not_isolate(facts: Facts) -> str:
     if facts.is_isolated:
         return "the members are already isolated; name a survivor to finish the recovery"
     # The Secrets of a recreated cluster are not issued until it wakes, but it has no pod to restart.
-    if facts.state.pods and facts.why_secrets_unusable:
-        return f"the isolation restarts every pod, but {facts.why_secrets_unusable}"
+    if facts.state.pods and why_secrets_unusable(facts):
+        return f"the isolation restarts every pod, but {why_secrets_unusable(facts)}"
     return why_no_request(facts)
 
 

@@ -26,6 +26,7 @@ from raftkeeper_operator.decide.disruptions import disrupt
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.leadership import best_new_leader, stays
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
+from raftkeeper_operator.decide.rejoining import stop_ruling, why_cannot_rejoin
 from raftkeeper_operator.decide.sites import is_forming
 from raftkeeper_operator.decide.target_template import (
     healthy_ms,
@@ -152,7 +153,7 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
         by_pod,
         key=lambda item: (
             facts.healthy(item[1]),
-            not (facts.healthy(item[1]) or facts.stop_ruling(item[1]).safe),
+            not (facts.healthy(item[1]) or stop_ruling(facts, item[1]).safe),
             item[1].id == ensemble.leader_id,
             item[1].votes,
             item[0].stateful_set,
@@ -210,7 +211,7 @@ def _restart(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member, target:
     )
     if ensemble.voters == (member,) and ensemble.settled and not joining:
         # The leader never lets its only voter stop, so its verdict is not asked. The outage must still end.
-        if blocker := facts.why_cannot_rejoin(member):
+        if blocker := why_cannot_rejoin(facts, member):
             return _blocked(pod, blocker)
         return act(
             DeletePod(pod.name, pod.uid),

@@ -30,6 +30,7 @@ from raftkeeper_operator.decide.quorum import (
     why_unavailable,
     why_volume_lost,
 )
+from raftkeeper_operator.decide.rejoining import why_secrets_unusable
 from raftkeeper_operator.observe.ensemble import NodeStatus
 
 IF_RESTORED = "If the volumes were restored from copies, see docs/operating/restoring-volumes.md"
@@ -81,9 +82,9 @@ def recovery_options(facts: Facts) -> RecoveryOptions:
     """Return the copies from which a forced recovery could start now, or why there can be none."""
     if why := why_no_request(facts) or _why_not_needed(facts):
         return RecoveryOptions(blocked_by=why)
-    if facts.why_secrets_unusable:
+    if why_secrets_unusable(facts):
         # The operator may be about to issue the certificate, as when a recreated cluster wakes.
-        why = f"it restarts every pod, but {facts.why_secrets_unusable}"
+        why = f"it restarts every pod, but {why_secrets_unusable(facts)}"
         return RecoveryOptions(why, "usable Secrets")
     copies = _read_copies(facts)
     unknown = [

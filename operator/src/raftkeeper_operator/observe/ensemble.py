@@ -58,7 +58,7 @@ class Member:
     restart_blocker: str = ""
     """Why the member could not rejoin after a restart with its current files, as a phrase that follows its name."""
     stop: Ruling = Ruling()
-    """The verdict on a restart with the member's current files. The rules use `Facts.stop_ruling`."""
+    """The verdict on a restart with the member's current files. The rules use `rejoining.stop_ruling`."""
     stop_with_new_files: Ruling = Ruling()
     removal: Ruling = Ruling()
     is_foreign: bool = False

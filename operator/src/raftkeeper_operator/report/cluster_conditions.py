@@ -31,6 +31,7 @@ from raftkeeper_operator.decide.quorum import (
     why_unavailable,
 )
 from raftkeeper_operator.decide.recovery import explain_stalled_recovery
+from raftkeeper_operator.decide.rejoining import stop_ruling
 from raftkeeper_operator.decide.restored_volumes import explain_restore
 from raftkeeper_operator.decide.target_template import (
     failed_start,
@@ -359,7 +360,8 @@ def _disruption(facts: Facts) -> Verdict:
         present = [pod for pod in pods if pod is not None and not pod.terminating]
         reason = R.MEMBER_LAGGING if len(present) == len(unhealthy) else R.MEMBER_DOWN
         return no(kind, reason, f"not healthy: {names(unhealthy)}")
-    if refused := [one.reason for one in map(facts.stop_ruling, ensemble.voters) if not one.safe]:
+    rulings = (stop_ruling(facts, voter) for voter in ensemble.voters)
+    if refused := [one.reason for one in rulings if not one.safe]:
         return no(kind, R.CHANGE_IN_PROGRESS, refused[0])
     return yes(kind, R.ALL_VOTERS_HEALTHY, "all voters are healthy, so one can be disrupted")
 
