@@ -1156,7 +1156,8 @@ spec:
                   linearizableReads:
                     type: boolean
                     description: Make every read observe all previously acknowledged writes, on any member.
-                      Adds a round trip to the leader to each read.
+                      Adds a round trip to the leader to each read. Read-only sessions may still see stale
+                      data.
                     default: false
                   readOnlyMode:
                     type: boolean

@@ -161,7 +161,7 @@ class KeeperSpec(ApiModel):
     linearizable_reads: bool = False
     """Make every read observe all previously acknowledged writes, on any member.
 
-    Adds a round trip to the leader to each read.
+    Adds a round trip to the leader to each read. Read-only sessions may still see stale data.
     """
     read_only_mode: bool = False
     """While there is no leader, keep serving reads to clients that have opted in to read-only mode."""

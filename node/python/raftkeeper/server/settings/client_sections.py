@@ -127,7 +127,7 @@ class Client(Section):
         False,
         description="Make every read observe all acknowledged writes, at the cost of a round trip to the "
         "leader. If false, reads are served from local state, and clients can call `sync` "
-        "first for the same guarantee.",
+        "first for the same guarantee. Read-only sessions may see stale data either way.",
     )
     read_only_mode: bool = Field(
         False,
