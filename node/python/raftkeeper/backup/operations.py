@@ -319,10 +319,9 @@ def _fetch_new_snapshot(
 
 def is_source(status: Status) -> bool:
     """Return whether a member's data may be backed up."""
-    # Under overload, every member may be behind. One that still replays its log or loads a snapshot has a much older
-    # state, which a backup would present as current.
-    is_behind = status["state"] == ServingState.CATCHING_UP and status["reason"] == BEHIND
-    return status["state"] in _SOURCES or is_behind
+    # Under overload, every member may be behind, and a backup must remain possible. One that is catching up after a
+    # start or with a snapshot is left out, because its state may be much older than one that it has already served.
+    return status["state"] in _SOURCES or status["reason"].startswith(BEHIND)
 
 
 def _rank_as_source(status: Status) -> tuple[bool, bool, bool, int]:

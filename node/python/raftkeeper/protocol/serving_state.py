@@ -19,8 +19,8 @@ STALLED_DISK = "a disk write is stalled"
 IS_CATCHING_UP = "it is catching up"
 """The start of another such reason. The member's progress may follow."""
 
-BEHIND = "catching up with entries that are several seconds old"
-"""The reason for `catching_up` of a member that had caught up, and now applies entries later than they commit."""
+BEHIND = "catching up after falling behind"
+"""The reason for `catching_up` of a member that has its state, but applies entries late. Its progress may follow."""
 
 
 class Service(IntEnum):

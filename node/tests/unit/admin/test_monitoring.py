@@ -10,6 +10,8 @@ from tests.unit.admin.fake_node import build_view
 from raftkeeper.admin.four_letter import FourLetter
 from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.prometheus import render_metrics
+from raftkeeper.backup.operations import is_source
+from raftkeeper.protocol.serving_state import Serving, ServingState
 from raftkeeper.raft import Membership, Role, TimeoutNow, TransferRejected
 from raftkeeper.server.lifecycle.serving import assess_serving
 from raftkeeper.server.lifecycle.view import NodeView
@@ -121,6 +123,27 @@ def test_state_of_a_member_with_several_conditions(conditions: str, state: str) 
     assert assess_serving(view).state == state
     has_mode = "Mode: " in (FourLetter(view).execute(b"srvr") or "")
     assert has_mode == (state in {"serving", "buffering", "read_only"})
+
+
+@pytest.mark.parametrize("has_progress", [False, True])
+def test_member_that_has_fallen_behind_can_be_backed_up_but_not_one_that_starts(
+    *, has_progress: bool
+) -> None:
+    view = view_of(FakeEnsemble(own=2, leader=1))
+    parts = cast("Any", view.parts)
+    parts.engine.read_only, parts.driver.storage_health.behind = True, "behind"
+    if has_progress:
+        view.loading.sample_replay(applied_index=5, needed_index=10)
+
+    def can_be_backed_up() -> bool:
+        serving = assess_serving(view)
+        assert serving.state is ServingState.CATCHING_UP
+        return is_source(cast("Any", {"state": serving.state, "reason": serving.reason}))
+
+    assert can_be_backed_up()
+    replaying = Serving(ServingState.CATCHING_UP, "replaying the log: entry 5")
+    parts.driver.serving_gate = SimpleNamespace(why_closed=lambda: replaying)
+    assert not can_be_backed_up()
 
 
 def test_leader_command_reports_the_current_leader() -> None:

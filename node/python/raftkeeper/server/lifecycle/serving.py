@@ -42,7 +42,7 @@ def assess_serving(view: NodeView) -> Serving:
         return Serving(ServingState.STARTING, "opening the client port")
     serving = _assess_open(view.parts, read_only_mode=view.config.client.read_only_mode)
     if serving.state is ServingState.CATCHING_UP and view.loading.latest.is_active:
-        return Serving(serving.state, _with_progress("catching up", view))
+        return Serving(serving.state, _with_progress(serving.reason, view))
     return serving
 
 
