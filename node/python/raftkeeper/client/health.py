@@ -250,7 +250,8 @@ def probe_ensemble(
         found = list(pool.map(lambda peer: _probe(peers[peer], peer, timeout_s, peer_tls), others))
     # If every advertised address refuses, the caller is probably behind a tunnel or a firewall that rejects. Members
     # that are really down or catching up are still reported, by the leader.
-    if len(found) > 1 and all(report.refused for report in found):
+    is_any_reachable = any(report.responded and report.address in ids for report in reports)
+    if len(found) > 1 and all(report.refused for report in found) and not is_any_reachable:
         for report in found:
             report.refused = False
     reports += found

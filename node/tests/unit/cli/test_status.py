@@ -78,11 +78,16 @@ def test_status_is_degraded_if_a_member_in_sync_refuses_connections(
 def test_status_is_healthy_through_a_tunnel_that_reaches_no_advertised_address(
     servers: Servers, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    servers["zk-1:2181"] = servers["zk-2:2181"]
-    servers["zk-2:2181"] = servers["zk-3:2181"] = {"refuses": True}
-    assert status(capsys)[0].startswith("Healthy")
-    servers["zk-1:2181"]["synced_followers"] = 1
-    assert status(capsys)[0].startswith("Degraded")
+    def verdict(address: str) -> str:
+        assert main(["status", "--server", address]) == 0
+        return capsys.readouterr().out.split(":")[0]
+
+    leader = servers["to-2:2181"] = servers["zk-2:2181"]
+    servers["zk-1:2181"] = servers["zk-3:2181"] = {"refuses": True}
+    assert verdict("to-2:2181") == "Healthy"
+    assert verdict("zk-2:2181") == "Degraded", "an advertised address responds"
+    leader["synced_followers"] = 1
+    assert verdict("to-2:2181") == "Degraded"
 
 
 def test_closed_port_counts_as_a_refusal() -> None:
