@@ -53,7 +53,7 @@ def send(port: int, data: bytes) -> None:
 def test_no_listener_logs_a_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # Lift the log's rate limit in the node and in its console, or it would hide most lines.
     (tmp_path / "sitecustomize.py").write_text(
-        "from raftkeeper.server import limits\nlimits.LOG_BURST_LINES = 10**9\n"
+        "from raftkeeper.server.basics import limits\nlimits.LOG_BURST_LINES = 10**9\n"
     )
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     (users := tmp_path / "users").write_text("ann:password\n")

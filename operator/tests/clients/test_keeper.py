@@ -123,7 +123,7 @@ async def test_finalization_raises_the_level_of_a_real_node(
 ) -> None:
     pytest.importorskip("raftkeeper._engine", reason="the node is not built in this environment")
     (tmp_path / "sitecustomize.py").write_text(
-        "from raftkeeper.server.ensemble import feature_level\nfeature_level.FEATURE_LEVEL += 1\n"
+        "from raftkeeper.server.basics import feature_level\nfeature_level.FEATURE_LEVEL += 1\n"
     )
     with cluster.Node(tmp_path / "node", admin=True) as upgraded:
         upgraded.kill()

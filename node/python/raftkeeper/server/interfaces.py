@@ -62,7 +62,7 @@ class LeaseGrant(NamedTuple):
     granted_us: int = 0
     """The time of the grant on the leader's monotonic clock. The receiver only echoes it."""
     in_contact: bytes = b""
-    """The other voters that the leader is in contact with. See `voter_links.py`."""
+    """The other voters that the leader is in contact with. See `ensemble/voter_links.py`."""
 
 
 class Touches(NamedTuple):
@@ -108,9 +108,9 @@ class Eligibility(NamedTuple):
     ineligible: str
     """The reason, or '' if the member is eligible."""
     unlinked: bytes = b""
-    """The voters to which the member lacks a link. See `voter_links.py`."""
+    """The voters to which the member lacks a link. See `ensemble/voter_links.py`."""
     unusable_files: str = ""
-    """Why the member could not start with the files on its disk, or ''. See `restart_check.py`."""
+    """Why the member could not start with the files on its disk, or ''. See `ensemble/restart_check.py`."""
     unproven: bytes = b""
     """The voters with which the member's reloaded peer credentials are not known to work."""
 

@@ -63,7 +63,7 @@ WANTS_SERVICE = WANTS_ACTIONS | WANTS_BARRIER | WANTS_RECONFIGS | WANTS_SASL
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class Driver:
-    """Drives the Raft core and the engine of one node. `wiring.build_driver` creates it.
+    """Drives the Raft core and the engine of one node. `lifecycle.wiring.build_driver` creates it.
 
     It runs on every tick, on every peer message, and when a client thread or the log writer wakes
     the loop.

@@ -1,4 +1,6 @@
-"""Keeps a member within its disk budget, by starting snapshots and deleting old files. `disk_budget` has the rules.
+"""Keeps a member within its disk budget, by starting snapshots and deleting old files.
+
+`state/disk_budget.py` has the rules.
 
 Deleting a file cannot be undone, so a check that is in doubt deletes nothing, and the next one starts over. Invariants:
 

@@ -66,7 +66,7 @@ def test_session_activity_reports_are_rate_limited() -> None:
     assert len(member.links.touches) == 2
 
 
-def test_only_the_lateness_of_a_tick_is_reported_as_a_stall() -> None:
+def test_only_the_lateness_of_a_tick_is_reported_as_a_pause() -> None:
     member = Member(leader_id=2)
     checks: list[tuple[int, ...]] = []
     member.engine.check_leases = lambda _now_us, *timing: checks.append(timing)
