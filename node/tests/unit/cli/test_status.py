@@ -83,7 +83,10 @@ def test_status_is_healthy_through_a_tunnel_that_reaches_no_advertised_address(
         return capsys.readouterr().out.split(":")[0]
 
     leader = servers["to-2:2181"] = servers["zk-2:2181"]
-    servers["zk-1:2181"] = servers["zk-3:2181"] = {"refuses": True}
+    servers["to-1:2181"], servers["zk-3:2181"] = servers["zk-1:2181"], {"refuses": True}
+    assert verdict("to-2:2181") == "Degraded", "only one of the other two refuses"
+    assert verdict("to-1:2181,to-2:2181") == "Degraded", "one refusal says nothing about the others"
+    servers["zk-1:2181"] = {"refuses": True}
     assert verdict("to-2:2181") == "Healthy"
     assert verdict("zk-2:2181") == "Degraded", "an advertised address responds"
     leader["synced_followers"] = 1
