@@ -6,6 +6,7 @@ the members that serve must share one history, and a forced recovery must bring 
 
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
+from unittest.mock import patch
 
 from harness.engines import engine_with
 from harness.faulty_files import FaultyFiles, Survival
@@ -15,6 +16,7 @@ from harness.sim.core_node import ROOT
 from harness.sim.full_node import RECORD_BYTES_MAX, SEGMENT_BYTES
 from harness.sim.loop import WALL_START_MS
 from harness.sim.machine import Machine
+from raftkeeper.server.state import forced_recovery
 from raftkeeper.server.state.forced_recovery import Survivor, recover_as_sole_member
 from raftkeeper.server.state.recovered_state import TERM_CLOCK_START_S
 from raftkeeper.storage import DataDirectory
@@ -122,7 +124,9 @@ class Restores:
             ROOT, options, files=survivor.files, random_bytes=self._rng.octets
         )
         try:
-            recover_as_sole_member(data, engine_with(), Survivor(1, survivor.address))
+            # The new zxids and session IDs come from the wall clock. The host's would make every run differ.
+            with patch.object(forced_recovery, "SystemClock", survivor.clock):
+                recover_as_sole_member(data, engine_with(), Survivor(1, survivor.address))
             identity = data.identity
         finally:
             data.close()
