@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("level", LEVELS)
-@pytest.mark.parametrize("seed", [3, 17])
+@pytest.mark.parametrize("seed", [2, 17])  # seed 2 includes a forced recovery
 def test_simulation_is_deterministic(seed: int, level: str) -> None:
     first = run_seed(seed, level=level, keep="all")
     second = run_seed(seed, level=level, keep="all")
