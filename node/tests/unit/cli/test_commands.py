@@ -1,5 +1,6 @@
 """Tests for the `server`, `config`, `secret` and `version` commands, and for startup behavior."""
 
+import json
 import re
 import subprocess
 import sys
@@ -109,6 +110,28 @@ def test_ctrl_c_during_imports_exits_without_traceback(module: str, argument: st
     command = [sys.executable, "-c", INTERRUPTED, module, argument]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (130, "", "")
+
+
+WITH_RUNNING_THREAD = """
+import os, sys, threading
+from raftkeeper.__main__ import main
+
+class CrashesInTheTeardown:
+    def __del__(self, end=os._exit):
+        end(99)
+
+crash = CrashesInTheTeardown()
+threading.Thread(target=threading.Event().wait, daemon=True).start()
+sys.exit(main())
+"""
+
+
+def test_command_with_a_running_thread_exits_with_its_own_code_and_output() -> None:
+    words = ["status", "--server", "127.0.0.1:1", "--json"]
+    command = [sys.executable, "-c", WITH_RUNNING_THREAD, *words]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert json.loads(done.stdout)["health"] == "unavailable"
 
 
 @pytest.mark.parametrize(
