@@ -1,6 +1,5 @@
 """Tests for the `server`, `config`, `secret` and `version` commands, and for startup behavior."""
 
-import json
 import re
 import subprocess
 import sys
@@ -126,12 +125,21 @@ sys.exit(main())
 """
 
 
-def test_command_with_a_running_thread_exits_with_its_own_code_and_output() -> None:
-    words = ["status", "--server", "127.0.0.1:1", "--json"]
-    command = [sys.executable, "-c", WITH_RUNNING_THREAD, *words]
+@pytest.mark.parametrize(
+    ("words", "code", "text"),
+    [
+        ("--version", 0, metadata.version("raftkeeper")),
+        ("status --server 127.0.0.1:1", 1, "cannot reach"),
+    ],
+    ids=["success", "failure"],
+)
+def test_command_with_a_running_thread_exits_with_its_own_code_and_output(
+    words: str, code: int, text: str
+) -> None:
+    command = [sys.executable, "-c", WITH_RUNNING_THREAD, *words.split()]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode == 1
-    assert json.loads(done.stdout)["health"] == "unavailable"
+    assert done.returncode == code
+    assert text in done.stdout + done.stderr
 
 
 @pytest.mark.parametrize(
