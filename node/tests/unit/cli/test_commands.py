@@ -112,14 +112,10 @@ def test_ctrl_c_during_imports_exits_without_traceback(module: str, argument: st
 
 
 WITH_RUNNING_THREAD = """
-import os, sys, threading
+import atexit, os, sys, threading
 from raftkeeper.__main__ import main
 
-class CrashesInTheTeardown:
-    def __del__(self, end=os._exit):
-        end(99)
-
-crash = CrashesInTheTeardown()
+atexit.register(os._exit, 99)  # This runs just before the teardown, and stands for a crash in it.
 threading.Thread(target=threading.Event().wait, daemon=True).start()
 sys.exit(main())
 """
