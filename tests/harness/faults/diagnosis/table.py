@@ -79,6 +79,8 @@ TABLE = {
     "isolated": Row(DOWN, "ensemble.no_leader", NOT_SERVING),
     "tolerance exceeded": Row(DOWN + CUT_OFF, "peer.disconnected", NOT_SERVING, may_fire=NO_LEADER),
     "one link cut": Row(CUT_OFF, "peer.disconnected", LEADERLESS),
+    # Every member still serves. Only the next election may suffer.
+    "followers' link cut": Row(CUT_OFF, "peer.disconnected"),
     "inbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
     "outbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
     "slow links": Row(HEALTHY),

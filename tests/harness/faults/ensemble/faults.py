@@ -133,11 +133,19 @@ async def exceed_tolerance(context: FaultContext) -> None:
         ensemble.testbed.heal()
 
 
-async def cut_one_link(context: FaultContext) -> None:
-    """Partition two nodes from each other. Both can still reach the third."""
-    slots = context.rng.sample(sorted(context.ensemble.members), 2)
+async def cut_link_to_leader(context: FaultContext) -> None:
+    await _cut_link(context, [await context.pick_leader(), await context.pick_follower()])
+
+
+async def cut_link_between_followers(context: FaultContext) -> None:
+    slots = context.rng.sample(await context.ensemble.followers(), 2)
     context.note(f"between slots {slots[0]} and {slots[1]}")
     context.victims += slots
+    await _cut_link(context, slots)
+
+
+async def _cut_link(context: FaultContext, slots: list[int]) -> None:
+    """Partition two nodes from each other. Both can still reach the third."""
     context.ensemble.testbed.partition(slots[:1], slots[1:])
     await context.hold()
     context.ensemble.testbed.heal()
@@ -427,7 +435,8 @@ FAULTS = (
     Fault("follower partitioned", partition_follower),
     Fault("isolated", isolate),
     Fault("tolerance exceeded", exceed_tolerance),
-    Fault("one link cut", cut_one_link),
+    Fault("one link cut", cut_link_to_leader),
+    Fault("followers' link cut", cut_link_between_followers),
     Fault("inbound packets dropped", drop_inbound),
     Fault("outbound packets dropped", drop_outbound),
     Fault("slow links", slow_links),
