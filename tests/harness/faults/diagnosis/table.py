@@ -77,7 +77,7 @@ TABLE = {
     "leader partitioned": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
     "follower partitioned": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
     "isolated": Row(DOWN, "ensemble.no_leader", NOT_SERVING),
-    "tolerance exceeded": Row(DOWN + CUT_OFF, "peer.disconnected", NOT_SERVING, may_fire=NO_LEADER),
+    "tolerance exceeded": Row(DOWN + CUT_OFF, "lease.expired", NOT_SERVING, may_fire=NO_LEADER),
     "one link cut": Row(CUT_OFF, "peer.disconnected", LEADERLESS),
     # Every member still serves. Only the next election may suffer.
     "followers' link cut": Row(CUT_OFF, "peer.disconnected"),
