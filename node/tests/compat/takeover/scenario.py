@@ -170,7 +170,8 @@ def main(directory: Path, setup: Setup) -> None:
             check(setup, directory, writers, is_raftkeeper=is_raftkeeper)
         output = workstation.log_path.read_text()
         assert "4 of 4 sessions resumed" in output
-        (verified,) = re.findall("now lead to the target: (.*)", output)
+        # The terminal wraps the list, so read up to the next step.
+        (verified,) = re.findall("now lead to the target:(.*?)stopping", output, re.DOTALL)
         for host, port in product(setup.hosts, filter(None, (setup.port, setup.tls_port))):
             assert f"{host}:{port}" in verified
 
