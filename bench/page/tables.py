@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from clickhouse import report as clickhouse_report
 from failover.availability import budget
 from failover.availability.events import EVENTS
 from failover.availability.measure import Data, find_effects
@@ -68,6 +69,10 @@ def failover(data: dict[str, Any]) -> str:
         ["Transfers its leadership", transfers, "not available"],
     ]
     return _table(["The leader", *SYSTEMS], rows)
+
+
+def clickhouse(data: clickhouse_report.Data) -> str:
+    return _table(["", *SYSTEMS], clickhouse_report.rows(data))
 
 
 def availability(data: Data) -> str:
@@ -163,7 +168,15 @@ def tree_migrations(zookeeper: Steps) -> str:
     )
 
 
-def readme(zones: Part, local: Part, gaps: dict[str, Any], member: Steps, zookeeper: Steps) -> str:
+def readme(
+    zones: Part,
+    local: Part,
+    gaps: dict[str, Any],
+    member: Steps,
+    zookeeper: Steps,
+    *,
+    inserts: clickhouse_report.Data,
+) -> str:
     znodes = _largest(zookeeper)
     # A JVM's resident memory includes garbage, and depends on its heap limit.
     memory = (
@@ -176,6 +189,7 @@ def readme(zones: Part, local: Part, gaps: dict[str, Any], member: Steps, zookee
         ["Latency at 1,000 writes per second, p50 / p99", *_latencies(zones, _at(1_000))],
         throughput_row("Writes per second, saturated by 30 clients", zones),
         ["CPU per write, at 1,000 per second", *cpu],
+        clickhouse_report.summary_row(inserts),
         ["One zone and a local disk: 1,000 writes per second", *_latencies(local, _at(1_000))],
         ["Failover of a killed leader, median / worst", *_gaps(gaps, "kills")],
         ["Failover of a frozen leader, median / worst", *_gaps(gaps, "freezes")],

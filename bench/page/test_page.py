@@ -40,6 +40,12 @@ def test_trees_run_of_another_commit_is_published_under_that_commit(
     assert "0123abcd" in page.partition("## Memory and scale")[2]
 
 
+def test_clickhouse_run_of_another_commit_is_published_under_that_commit(tmp_path: Path) -> None:
+    runs = _copy_with_newer_run(tmp_path, "clickhouse", "0123abcd")
+    page = text.render(text.load_runs(runs))[text.PAGE]
+    assert "0123abcd" in page.partition("## ClickHouse")[2].partition("\n## ")[0]
+
+
 def test_figures_of_a_failed_step_are_not_published() -> None:
     step = {"name": "roll", "znodes": 1000, "figures": {"wall_s": 12.0}, "failures": []}
     assert "| Rolling restart | 12 s |" in tables.tree_ensemble([step])

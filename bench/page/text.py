@@ -21,7 +21,7 @@ README = REPOSITORY / "README.md"
 README_TABLE = re.compile(r"(?<=^## Compared with ZooKeeper\n\n)(\|.*\n)+", re.MULTILINE)
 
 TREES = ("trees-member", "trees-ensemble", "trees-zookeeper")
-INDEPENDENT = ("availability", *TREES)
+INDEPENDENT = ("availability", "clickhouse", *TREES)
 """The benchmarks that may be of any commit, because their sections name it."""
 NAMES = (*(part.name for part in PUBLISHED_PARTS), "failover", "clients", *INDEPENDENT)
 """The benchmarks that the page shows."""
@@ -71,6 +71,8 @@ def render(runs: Runs) -> dict[Path, str]:
         failover=tables.failover(data["failover"]),
         **describe_availability(runs["availability"]),
         **describe_trees(runs),
+        clickhouse=tables.clickhouse(data["clickhouse"]),
+        clickhouse_run=_origin(runs["clickhouse"]),
         sessions=f"{clients['sessions']:,}",
         sessions_lost=f"{clients['sessions_lost']:,}",
         disconnects=f"{clients['disconnects']:,}",
@@ -79,7 +81,9 @@ def render(runs: Runs) -> dict[Path, str]:
         member_mib=f"{max(clients['resident_bytes']) / tables.MIB:,.0f}",
     )
     member, zookeeper = data["trees-member"]["steps"], data["trees-zookeeper"]["steps"]
-    table = tables.readme(data["zones"], local, data["failover"], member, zookeeper)
+    table = tables.readme(
+        data["zones"], local, data["failover"], member, zookeeper, inserts=data["clickhouse"]
+    )
     return {PAGE: page, README: README_TABLE.sub(f"{table}\n", README.read_text("utf-8"))}
 
 
@@ -94,10 +98,7 @@ def describe_trees(runs: Runs) -> dict[str, str]:
         "tree_migrations": tables.tree_migrations(zookeeper),
     }
     for name in TREES:
-        run = runs[name]
-        date = run["date"].partition("T")[0]
-        origin = f"commit {run['commit']}, on {date} ({run['machine']['processor']})"
-        values[f"{name.removeprefix('trees-')}_run"] = origin
+        values[f"{name.removeprefix('trees-')}_run"] = _origin(runs[name])
     return values
 
 
@@ -123,3 +124,8 @@ def describe_availability(run: dict[str, Any]) -> dict[str, str]:
         "isolated_ours": tables.longest_stall(data, RAFTKEEPER, "isolate", "Curator"),
         "isolated_theirs": tables.longest_stall(data, ZOOKEEPER, "isolate", "Curator"),
     }
+
+
+def _origin(run: dict[str, Any]) -> str:
+    date = run["date"].partition("T")[0]
+    return f"commit {run['commit']}, on {date} ({run['machine']['processor']})"
