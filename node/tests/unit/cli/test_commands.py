@@ -138,6 +138,34 @@ def test_command_with_a_running_thread_exits_with_its_own_code_and_output(
     assert text in done.stdout + done.stderr
 
 
+WITH_OTHER_COMMAND = """
+import sys, threading
+import raftkeeper.cli.main
+from raftkeeper.__main__ import main
+
+raftkeeper.cli.main.main = lambda: eval(sys.argv[1])
+threading.Thread(target=threading.Event().wait, daemon=True).start()
+sys.exit(main())
+"""
+
+
+@pytest.mark.parametrize(
+    ("expression", "code", "error"),
+    [("1 / 0", 1, "ZeroDivisionError"), ("print('lost') or 0", 120, "No space left on device")],
+    ids=["exception", "unwritable output"],
+)
+def test_running_thread_does_not_hide_a_failure_that_the_interpreter_reports(
+    expression: str, code: int, error: str
+) -> None:
+    # -E keeps PYTHONUNBUFFERED from making the command itself fail.
+    command = [sys.executable, "-E", "-c", WITH_OTHER_COMMAND, expression]
+    with Path("/dev/full").open("w") as full:
+        done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, check=False)
+    assert done.returncode == code
+    assert error in done.stderr
+    assert "atexit" not in done.stderr
+
+
 @pytest.mark.parametrize(
     "command",
     [
