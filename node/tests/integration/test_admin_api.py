@@ -181,11 +181,9 @@ def test_leadership_can_be_transferred_by_api_or_four_letter_command(
 ) -> None:
     admin = ensemble.client()
     target = next(number for number in (1, 2, 3) if number != ensemble.leader())
-    assert admin.transfer(target) == {
-        "operation": "transfer",
-        "leader_id": target,
-        "changed": True,
-    }
+    # The transfer is rejected until the followers have connected to each other.
+    moved = wait_until(lambda: admin.transfer(target), retry_on=(AdminError,))
+    assert moved == {"operation": "transfer", "leader_id": target, "changed": True}
     client.create("/after-transfer")
     wait_until(lambda: ensemble.leader() == target, "the target is the leader")
     requester = next(number for number in (1, 2, 3) if number != target)

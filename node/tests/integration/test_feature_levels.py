@@ -88,7 +88,7 @@ def test_feature_level_rises_only_when_the_upgrade_is_finalized(tmp_path: Path) 
     install(old, CURRENT_LEVEL)
     with ensemble:
         for leader in (1, ODD):
-            _make_leader(ensemble, leader)
+            ensemble.make_leader(leader)
             _call(ensemble, leader, "create", f"/led-by-{leader}", b"")
         for number in ensemble.nodes:
             status = ensemble.status(number)
@@ -109,7 +109,7 @@ def test_feature_level_rises_only_when_the_upgrade_is_finalized(tmp_path: Path) 
         for level in (NEXT_LEVEL, CURRENT_LEVEL):  # an upgrade and its rollback
             install(old, level)
             old.start()
-            _make_leader(ensemble, ODD)
+            ensemble.make_leader(ODD)
             _call(ensemble, ODD, "create", f"/release-{level}", b"")
             old.terminate()
         install(old, NEXT_LEVEL)
@@ -227,12 +227,6 @@ def _mutual_rejections(ensemble: MixedEnsemble) -> list[dict[str, Any]]:
 
 def _finalize(ensemble: MixedEnsemble) -> models.ChangeResult:
     return ensemble.client().change(routes.FINALIZE_UPGRADE, models.FinalizeUpgrade(), None)
-
-
-def _make_leader(ensemble: MixedEnsemble, number: int) -> None:
-    if ensemble.leader() != number:
-        ensemble.client().change(routes.TRANSFER_LEADERSHIP, models.Transfer(to=number), None)
-        wait_until(lambda: ensemble.leader() == number, "leadership has been transferred")
 
 
 def _call(ensemble: MixedEnsemble, number: int, method: str, *arguments: object) -> Any:

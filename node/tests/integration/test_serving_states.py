@@ -85,7 +85,7 @@ def following_a_leader_without_a_quorum(directory: Path) -> Iterator[Node]:
     # This leader keeps sending heartbeats for 15 s before it steps down.
     ensemble.nodes[4].settings |= {"ensemble_tick_ms": 150, "ensemble_election_ticks": 100}
     with ensemble:
-        wait_until(lambda: ensemble.client().transfer(4), retry_on=(AdminError,))
+        ensemble.make_leader(4)
         ensemble.nodes[1].freeze()
         ensemble.nodes[3].freeze()
         yield ensemble.nodes[2]
@@ -99,7 +99,7 @@ def restarted_without_a_link_to_a_follower(directory: Path) -> Iterator[Node]:
     Path(first).write_text(f"{SECRET}\n{other_secret}\n")
     ensemble.nodes[1].settings["ensemble_priority"] = 2
     with ensemble:
-        wait_until(lambda: ensemble.client().transfer(1), retry_on=(AdminError,))
+        ensemble.make_leader(1)
         ensemble.nodes[2].kill()
         Path(second).write_text(other_secret)
         yield ensemble.nodes[2].launch()

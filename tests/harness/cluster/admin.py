@@ -38,6 +38,18 @@ class AdminEnsemble(Ensemble[Node]):
         """Return a member's status."""
         return self.client().ask(self.endpoint(number), "GET", "/v1/status")
 
+    def make_leader(self, number: int) -> None:
+        """Transfer leadership to a member, and wait until it leads.
+
+        A member is ready before it has a link to every voter, and a transfer to it is rejected until then.
+        """
+
+        def leads() -> bool:
+            self.client().transfer(number)
+            return self.leader() == number
+
+        wait_until(leads, f"member {number} is the leader", retry_on=(AdminError,))
+
     def start_waiting(self, number: int) -> str:
         """Start an empty node that waits to be added to the ensemble, and return its peer address."""
         peer_port = free_port()
