@@ -1,5 +1,6 @@
 """Tests of the operator during node drains, and with thousands of unrelated pods."""
 
+import itertools
 import threading
 import time
 from functools import partial
@@ -17,6 +18,7 @@ from e2e.framework.images import NEXT_NODE_IMAGE, NODE_IMAGE
 from e2e.framework.provider import Provider
 from e2e.framework.shell import run
 from e2e.load import Load
+from harness.eviction import PodState, allows_eviction
 from harness.polling import wait_until
 
 DRAIN_TIMEOUT_S = 240
@@ -101,11 +103,42 @@ def evict_next(ensemble: Ensemble, remaining: set[str]) -> str | None:
     leader = ensemble.leader()
     name = min(remaining, key=lambda pod: (pod == leader, pod))
     pod = next((pod for pod in ensemble.pods() if name_of(pod) == name), None)
-    # The budget does not protect a pod that is still starting, so its eviction would test nothing.
+    # A pod that is still starting is the one disruption, so its eviction would test nothing.
     if pod is None or not is_ready(pod) or not ensemble.api.evict(pod):
         return None
     print(time.strftime("%H:%M:%S"), "evicted", name, "(the leader)" if name == leader else "")
     return name
+
+
+def test_modeled_eviction_agrees_with_the_api_server(api: Api, namespace: str) -> None:
+    """The pods have no node, so no kubelet corrects the status that this test gives them."""
+    states: tuple[PodState, ...] = ("ready", "ready", "unready", "pending")
+    pods = [api.create("pods", namespace, unrelated_pod(number)) for number in range(len(states))]
+    selector = {"matchLabels": {"app": "foreign"}}
+    budget = {"metadata": {"name": "all"}, "spec": {"selector": selector, "minAvailable": 0}}
+    api.create("poddisruptionbudgets", namespace, budget)
+
+    def has_counted(ready: int) -> bool:
+        found = api.get("poddisruptionbudgets", namespace, "all")
+        is_current = found["status"].get("observedGeneration") == found["metadata"]["generation"]
+        return bool(is_current and found["status"]["currentHealthy"] == ready)
+
+    for ready in (2, 1, 0):
+        for pod, state in zip(pods, states, strict=True):
+            condition = {"type": "Ready", "status": str(state == "ready")}
+            phase = "Pending" if state == "pending" else "Running"
+            status = {"phase": phase, "conditions": [condition]}
+            api.patch("pods", namespace, name_of(pod), {"status": status}, "status")
+        for count, policy in itertools.product(range(4), ("IfHealthyBudget", "AlwaysAllow")):
+            spec = {"minAvailable": count, "unhealthyPodEvictionPolicy": policy}
+            api.patch("poddisruptionbudgets", namespace, "all", {"spec": spec})
+            wait_until(partial(has_counted, ready), "the budget's status")
+            modeled = [
+                allows_eviction(state, ready_pods=ready, min_available=count, policy=policy)
+                for state in states
+            ]
+            assert [api.evict(pod, dry_run=True) for pod in pods] == modeled, (states, spec)
+        states = (*states[1:], "unready")
 
 
 def test_scaling_works_with_thousands_of_unrelated_pods(

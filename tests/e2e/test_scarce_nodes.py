@@ -1,10 +1,10 @@
-"""Tests of scaling with the default placement, when the Kubernetes cluster has too few nodes (ADR 44)."""
+"""Tests of scaling and drains with the default placement, when the Kubernetes cluster has too few nodes (ADR 44)."""
 
 from collections.abc import Callable, Iterator
 
 import pytest
 
-from e2e.framework.api import Api
+from e2e.framework.api import Api, Object
 from e2e.framework.ensemble import (
     SHARED_NODES,
     AvailabilityWatch,
@@ -163,3 +163,55 @@ def test_new_pod_gives_its_share_of_a_quota_to_a_member(ensemble: Ensemble) -> N
     wait_for_members_on(ensemble, before)
     ensemble.scale(3)
     ensemble.wait_settled(3)
+
+
+def test_drain_that_keeps_retrying_evicts_no_second_voter_while_the_leader_is_lost(
+    ensemble: Ensemble, cordon: Callable[[str, bool], None]
+) -> None:
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    api, before = ensemble.api, hosts(ensemble)
+
+    def pod(name: str) -> Object:
+        found = api.find("pods", ensemble.namespace, name)
+        assert found is not None, f"{name} does not exist"
+        return found
+
+    def retry_drain_until(what: str, is_done: Callable[[], bool]) -> None:
+        def retry() -> bool:
+            if api.evict(pod("zoo-1")):
+                pytest.fail("the drain evicted a second voter")
+            return is_done()
+
+        ensemble.wait(what, retry)
+
+    for node in before.values():
+        cordon(node, True)
+    ensemble.wait("the first eviction", lambda: api.evict(pod("zoo-0")))
+    retry_drain_until("zoo-0 to lose its node", lambda: "zoo-0" not in hosts(ensemble))
+    api.delete("pods", ensemble.namespace, "zoo-2")
+    retry_drain_until("zoo-1 to become unready", lambda: not is_ready(pod("zoo-1")))
+    retry_drain_until("the outage", lambda: ensemble.condition("Ready")["status"] == "False")
+    assert api.evict(pod("zoo-0"), dry_run=True), "a Pending pod blocks no drain"
+    cordon(before["zoo-2"], False)
+    retry_drain_until("a leader", lambda: is_ready(pod("zoo-1")) and is_ready(pod("zoo-2")))
+
+    cordon(before["zoo-0"], False)
+    ensemble.wait("the drain to continue", lambda: api.evict(pod("zoo-1"), dry_run=True))
+    ensemble.wait_settled(3)
+
+
+def test_operator_restarts_and_hibernates_a_voter_that_its_budget_protects(
+    ensemble: Ensemble, cordon: Callable[[str, bool], None]
+) -> None:
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    before, old = hosts(ensemble), pod_uids(ensemble)["zoo-0"]
+    for name in ("zoo-1", "zoo-2"):
+        cordon(before[name], True)
+        ensemble.api.delete("pods", ensemble.namespace, name)
+    ensemble.wait("every pod to be unready", lambda: not any(map(is_ready, ensemble.pods())))
+    ensemble.annotate(restart="1")
+    ensemble.wait("zoo-0 to restart", lambda: pod_uids(ensemble).get("zoo-0", old) != old)
+    ensemble.change(hibernate=True)
+    ensemble.wait("every pod to stop", lambda: not ensemble.pods())

@@ -70,6 +70,15 @@ def test_unhealthy_voter_is_restarted_without_opening_the_budget() -> None:
     assert decide_when_granted(state).action == DeletePod("x-1", "uid-x-1")
 
 
+def test_restart_of_an_unready_voter_does_not_wait_for_a_closed_budget() -> None:
+    state = change_node(with_budget(grant(outdated(), 3), 3), "x-2", draining=True)
+    state = change_pod(state, "x-2", ready=False)
+    assert state.ensemble is not None
+    eviction = act(EvictPod("x-2", "uid-x-2"), "RestartingPod", "")
+    plan = disrupt(Facts(state), state.ensemble, state.ensemble.members[2], eviction)
+    assert plan.action == DeletePod("x-2", "uid-x-2")
+
+
 def test_grant_is_kept_until_the_member_has_settled() -> None:
     state = grant(healthy_cluster(), 3)
     for busy in (

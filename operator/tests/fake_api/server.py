@@ -16,6 +16,7 @@ from kubernetes import client
 from tests.fake_api.objects import ApiError, Key, Object, Objects
 from tests.fake_api.rbac import Right, needed
 
+from harness.eviction import PodState, allows_eviction
 from raftkeeper_operator.clients import resources
 from raftkeeper_operator.clients.kube_access import KubeAccess
 from raftkeeper_operator.observe.fields import get_field
@@ -188,9 +189,14 @@ class FakeApi:
     def _evict(self, key: Key, body: Object) -> Object:
         """Evict a pod, unless that would leave a disruption budget with too few ready pods."""
         for budget in self.objects.of("poddisruptionbudgets", key[1]):
-            pods = self.objects.of("pods", key[1])
-            ready = [pod["metadata"]["name"] for pod in pods if _counts_for(budget, pod)]
-            if key[2] in ready and len(ready) <= budget["spec"]["minAvailable"]:
+            pods = [pod for pod in self.objects.of("pods", key[1]) if _is_covered(budget, pod)]
+            states = {pod["metadata"]["name"]: _state_of(pod) for pod in pods}
+            if key[2] in states and not allows_eviction(
+                states[key[2]],
+                ready_pods=list(states.values()).count("ready"),
+                min_available=budget["spec"]["minAvailable"],
+                policy=budget["spec"].get("unhealthyPodEvictionPolicy", "IfHealthyBudget"),
+            ):
                 raise ApiError(429, "TooManyRequests", "the disruption budget forbids it")
         self.objects.delete(key, body.get("deleteOptions") or {})
         return {"kind": "Status", "status": "Success"}
@@ -274,17 +280,20 @@ def _has_fields(body: Object, selector: str) -> bool:
     return all(get_field(body, *path.split(".")) == value for path, value in terms)
 
 
-def _counts_for(budget: Object, pod: Object) -> bool:
-    """Return whether a pod is ready and selected by a budget. All expressions are taken to be NotIn."""
+def _is_covered(budget: Object, pod: Object) -> bool:
+    """Return whether a budget selects a pod. All expressions are taken to be NotIn."""
     selector, found = budget["spec"].get("selector", {}), pod["metadata"].get("labels", {})
-    conditions = pod.get("status", {}).get("conditions", [])
-    return (
-        selector.get("matchLabels", {}).items() <= found.items()
-        and all(
-            found.get(e["key"]) not in e["values"] for e in selector.get("matchExpressions", [])
-        )
-        and any((one["type"], one["status"]) == ("Ready", "True") for one in conditions)
+    return selector.get("matchLabels", {}).items() <= found.items() and all(
+        found.get(e["key"]) not in e["values"] for e in selector.get("matchExpressions", [])
     )
+
+
+def _state_of(pod: Object) -> PodState:
+    status = pod.get("status", {})
+    conditions = {one["type"]: one["status"] for one in status.get("conditions", [])}
+    if conditions.get("Ready") == "True":
+        return "ready"
+    return "unready" if status.get("phase") == "Running" else "pending"
 
 
 def _matches(body: Object, selector: str) -> bool:

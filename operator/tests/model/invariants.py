@@ -185,21 +185,16 @@ def is_corrupt(world: "World", claim: ModelClaim) -> bool:
 
 
 def check_drain(world: "World", pod: ModelPod) -> None:
-    """Check that the budget lets a drain evict a ready voter only if it is the only disruption.
+    """Check that the budget lets a drain evict a running voter, ready or not, only if it is the only disruption.
 
     The site's other voters must be ready. With several sites, this site must also have the grant.
     """
     ensemble, member = world.ensemble, world.member_of(pod)
     voters = {one.id for one in ensemble.members if one.votes and not one.is_foreign}
-    if (
-        world.kube.budget is None
-        or world.is_budget_late
-        or not pod.ready_since_ms
-        or member not in voters
-    ):
+    if world.kube.budget is None or world.is_budget_late or member not in voters:
         return
     if world.desired.site and not (ensemble.grant and ensemble.grant.member_id in voters):
         raise InvariantViolation(f"a drain evicted {pod.name} without the grant")
     ready = {world.member_of(one) for one in world.kube.pods.values() if one.ready_since_ms}
-    if down := voters - ready:
+    if down := voters - ready - {member}:
         raise InvariantViolation(f"a drain evicted {pod.name} while {sorted(down)} were down")

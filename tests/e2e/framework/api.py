@@ -135,12 +135,13 @@ class Api:
             if error.status != 404:
                 raise
 
-    def evict(self, pod: Object) -> bool:
+    def evict(self, pod: Object, *, dry_run: bool = False) -> bool:
         """Request the eviction of a pod, and return False if a disruption budget forbids it."""
         namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
         body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        query = {"dryRun": "All"} if dry_run else None
         try:
-            self.call("POST", f"{path_of('pods', namespace, name)}/eviction", body)
+            self.call("POST", f"{path_of('pods', namespace, name)}/eviction", body, query=query)
         except ApiError as error:
             if error.status != 429:
                 raise

@@ -64,9 +64,9 @@ def disrupt(
     if first := _obtain_grant(facts, ensemble, member, removal=removal):
         return first
     pod = facts.state.pod(member.pod)
-    if not (isinstance(plan.action, EvictPod) and pod and pod.ready and facts.state.budget):
+    if not (isinstance(plan.action, EvictPod) and pod and facts.state.budget):
         return plan
-    if not (member.votes and facts.healthy(member)):
+    if not (pod.ready and member.votes and facts.healthy(member)):
         # The budget may be closed because of this member, and opening it would let a drain evict a healthy voter.
         return replace(plan, action=DeletePod(pod.name, pod.uid))
     return _open_budget(facts, ensemble, member) or plan

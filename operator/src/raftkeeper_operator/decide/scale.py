@@ -324,7 +324,7 @@ def _drain_timed_out(facts: Facts) -> bool:
 def undrain_members(facts: Facts) -> Plan | None:
     """Let drained members accept clients again after a scale-down is canceled or has become unsafe.
 
-    A drained pod is not ready, so a node drain could evict it although it still votes.
+    A drained pod is not ready, so the disruption budget counts it as down although it still votes.
     """
     ensemble = facts.state.ensemble
     for pod in facts.state.pods:

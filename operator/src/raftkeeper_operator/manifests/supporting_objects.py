@@ -28,6 +28,11 @@ OPERATOR_SELECTOR = {labels.NAME: labels.MANAGER}
 """Labels of the operator's own pods, as set by its Helm chart."""
 POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 POD_SERVICE_COMPONENT = "member-service"
+UNHEALTHY_POD_EVICTION_POLICY: Final = "IfHealthyBudget"
+"""Lets a drain evict a running, unready pod only while enough of the others are ready.
+
+Without a leader, every member is unready. `AlwaysAllow` would then let drains evict them all.
+"""
 
 
 def build_service_account(cluster: ClusterContext) -> Object:
@@ -192,7 +197,7 @@ def build_disruption_budget(cluster: ClusterContext, min_available: int) -> Obje
     """Build the PodDisruptionBudget, which covers all member pods except the observers' (ADR 32).
 
     It does not use maxUnavailable, for which Kubernetes counts only the StatefulSets that have a pod: a zone whose pod
-    is missing would not count as disrupted. Unready pods can always be evicted, so that they do not block a drain.
+    is missing would not count as disrupted.
     """
     return {
         "apiVersion": "policy/v1",
@@ -201,7 +206,7 @@ def build_disruption_budget(cluster: ClusterContext, min_available: int) -> Obje
         "spec": {
             "minAvailable": min_available,
             "selector": voter_selector(cluster),
-            "unhealthyPodEvictionPolicy": "AlwaysAllow",
+            "unhealthyPodEvictionPolicy": UNHEALTHY_POD_EVICTION_POLICY,
         },
     }
 

@@ -27,4 +27,4 @@ spec:
       operator: NotIn
       values:
       - observer
-  unhealthyPodEvictionPolicy: AlwaysAllow
+  unhealthyPodEvictionPolicy: IfHealthyBudget
