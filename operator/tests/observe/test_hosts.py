@@ -97,3 +97,15 @@ def test_volume_is_lost_only_if_no_term_can_match() -> None:
 def test_volume_without_affinity_fits_every_node() -> None:
     found = volume({})
     assert (found.lost, found.node_names) == (False, None)
+
+
+@pytest.mark.parametrize("key", [key for key in AREA_KEYS if key.endswith("/zone")])
+def test_cloud_disk_has_the_zone_that_its_driver_names(key: str) -> None:
+    assert volume({}, term({key: "a"})).zone == "a"
+    assert not volume({}, term({key: "a"}), term({key: "b"})).zone
+    assert not volume({}, term({key: "a"}), zone_key="rack").zone
+
+
+def test_local_disk_is_not_given_the_zone_of_its_driver() -> None:
+    labels = {"directpv.min.io/zone": "default", "directpv.min.io/node": "n1"}
+    assert not volume({}, term(labels)).zone

@@ -11,7 +11,7 @@ whereas a wrong "not lost" only leaves that step to an administrator.
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 Term: TypeAlias = Mapping[str, frozenset[str]]
 """One node selector term: for each label key, the values of which a node must have one."""
@@ -19,8 +19,20 @@ Term: TypeAlias = Mapping[str, frozenset[str]]
 NODE_NAME: Final = "metadata.name"
 """The key of a term's `matchFields`, which selects a node by its name instead of a label."""
 ZONE_LABELS: Final = ("topology.kubernetes.io/zone", "topology.kubernetes.io/region")
+DEPRECATED_LABELS = {"failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone"}
+"""Map from each deprecated topology label to the label that replaces it."""
 _NAMES_NODE: Final = re.compile(r"(node|host)[-_]?(name|id)?$", re.IGNORECASE)
 _NAMES_AREA: Final = re.compile(r"zone|region|location|datacenter|rack|domain", re.IGNORECASE)
+
+
+def read_term(term: Mapping[str, Any]) -> Term:
+    """Parse a node selector term. Only the operator `In` is read, and ignoring another matches more nodes."""
+    found = {}
+    for match in (*(term.get("matchExpressions") or ()), *(term.get("matchFields") or ())):
+        if match.get("operator") == "In":
+            key = str(match.get("key") or "")
+            found[DEPRECATED_LABELS.get(key, key)] = frozenset(map(str, match.get("values") or ()))
+    return found
 
 
 class Hosts:

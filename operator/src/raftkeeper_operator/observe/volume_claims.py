@@ -20,11 +20,9 @@ from raftkeeper_operator.observe.fields import (
     size,
     uid_of,
 )
-from raftkeeper_operator.observe.hosts import Hosts, Term
+from raftkeeper_operator.observe.hosts import Hosts, Term, read_term
 from raftkeeper_operator.observe.observed_state import Volume
 
-DEPRECATED_LABELS = {"failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone"}
-"""Map from each deprecated topology label to the label that replaces it."""
 VOLUME_RESIZE_FAILED = ("NodeResizeFailed", "ControllerResizeFailed", "NodeExpansionFailed")
 
 
@@ -37,8 +35,22 @@ class VolumeTopology:
 
     def zone(self, topology_key: str) -> str:
         """Return the volume's zone under this key, or '' if it is not restricted to one."""
-        zones = {zone for term in self.terms for zone in term.get(topology_key, ())}
+        zones = {zone for term in self.terms for zone in _zones_of(term, topology_key)}
         return zones.pop() if len(zones) == 1 else ""
+
+
+def _zones_of(term: Term, topology_key: str) -> frozenset[str]:
+    """Return the zones that a term allows, or none if it names no zone.
+
+    A cloud's disk driver may repeat the standard zone under its own key, such as `topology.gke.io/zone`.
+    """
+    if topology_key in term:
+        return term[topology_key]
+    if topology_key != DEFAULT_TOPOLOGY_KEY:
+        return frozenset()  # the spec's zones are something else, such as racks
+    if not all(key.endswith(("/zone", "/region")) for key in term):
+        return frozenset()  # it may be a local disk, which no other node of its zone can mount
+    return next((zones for key, zones in term.items() if key.endswith("/zone")), frozenset())
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,17 +68,7 @@ class Storage:
 def read_volume_topology(volume: Mapping[str, Any]) -> VolumeTopology:
     """Parse the required node affinity of a PersistentVolume."""
     terms = get_field(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms") or []
-    return VolumeTopology(tuple(map(_read_term, terms)))
-
-
-def _read_term(term: Mapping[str, Any]) -> Term:
-    """Parse a node selector term. Drivers use only the operator `In`, and ignoring another matches more nodes."""
-    found = {}
-    for match in (*(term.get("matchExpressions") or ()), *(term.get("matchFields") or ())):
-        if match.get("operator") == "In":
-            key = str(match.get("key") or "")
-            found[DEPRECATED_LABELS.get(key, key)] = frozenset(map(str, match.get("values") or ()))
-    return found
+    return VolumeTopology(tuple(map(read_term, terms)))
 
 
 def has_member_claim_name(body: Mapping[str, Any]) -> bool:
