@@ -47,7 +47,7 @@ from raftkeeper_operator.decide.plan import (
     ScaleStatefulSet,
 )
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.decide.target_template import AUTOSCALER_WAIT_MS, failed_start
+from raftkeeper_operator.decide.target_template import failed_start
 from raftkeeper_operator.observe.observed_state import Crash, ObservedState, Revisions
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import with_stalled
@@ -248,12 +248,6 @@ def test_replacements_do_not_give_way_to_each_other() -> None:
     assert retreat(change_volume(replacement_on_n2(), "data-x-2", unbound=True)) is None
 
 
-def test_pod_with_a_promised_node_is_not_recreated() -> None:
-    state = change_pod(with_new_pod(placed(), **PENDING), "x-1", scheduled_ms=NOW)
-    assert decide(state).action == DeletePod("x-3", "uid-x-3")
-    assert decide(change_pod(state, "x-3", is_node_promised=True)).action is None
-
-
 # Scaling up
 
 
@@ -302,24 +296,19 @@ def stall(state: ObservedState, waited_ms: int) -> str:
     return next((": ".join(one[2:]) for one in verdicts if one[0] == "Stalled"), "")
 
 
-def test_pod_without_a_node_stalls_the_cluster_after_a_minute() -> None:
+def test_pod_without_a_node_is_named_at_once_but_stalls_the_cluster_only_at_the_deadline() -> None:
     state = with_new_pod(placed(), **PENDING)
-    assert not stall(state, 59_000)
-    assert not stall(change_pod(state, "x-3", created_ms=NOW - 59_000), 600_000)
-    assert stall(state, 60_000).endswith(
+    assert decide(state).message.startswith("x-3 cannot run: unschedulable")
+    assert not stall(state, 599_000)
+    assert not stall(change_pod(state, "x-3", created_ms=NOW - 599_000), 600_000)
+    assert stall(state, 600_000).endswith(
         "Add a node, or set placement.nodeAntiAffinity to Preferred, "
         "or revert the change of the spec that added this pod"
     )
 
 
-def test_autoscaler_gets_the_progress_deadline() -> None:
-    state = with_new_pod(placed(), **PENDING, is_node_promised=True)
-    assert not stall(state, 599_000)
-    assert stall(state, 600_000).startswith("PodUnschedulable")
-
-
 def test_voter_without_a_node_gets_only_advice_that_works_for_it() -> None:
-    message = stall(displace(placed(), "x-2", "n2"), 60_000)
+    message = stall(displace(placed(), "x-2", "n2"), 600_000)
     assert message.endswith("Make room on node n2, which has its volume, and uncordon that node")
 
 
@@ -352,25 +341,71 @@ def on_new_revision(**pod: Any) -> ObservedState:
     return change_pod(state, "x-2", revision="v2", created_ms=NOW, unready_since_ms=NOW, **pod)
 
 
+def outage(state: ObservedState, since_ms: int = LONG_AGO) -> ObservedState:
+    """Take x-1 down too, which leaves only x-0."""
+    return leaderless(break_pod(state, "x-1"), since_ms)
+
+
+def overdue(state: ObservedState) -> ObservedState:
+    return replace(state, now_ms=NOW + 600_000)
+
+
 @pytest.mark.parametrize("pod", [{"cannot_start": True, "problem": "ErrImagePull"}, PENDING])
-def test_revision_that_cannot_start_is_rolled_back_at_once_without_a_leader(
+def test_revision_that_cannot_start_is_rolled_back_early_only_in_an_outage(
     pod: dict[str, Any],
 ) -> None:
-    state = replace(on_new_revision(**pod), now_ms=NOW + AUTOSCALER_WAIT_MS)
-    assert decide(state).name != "RejectRevision"
-    assert decide(leaderless(state)).name == "RejectRevision"
+    state = on_new_revision(**pod)
+    assert decide(replace(state, now_ms=NOW + 599_000)).name != "RejectRevision"
+    assert decide(overdue(state)).name == "RejectRevision"
+    assert decide(outage(state)).name == "RejectRevision"
 
 
 def test_revision_is_not_blamed_for_an_outage_while_it_may_still_start() -> None:
     loading = on_new_revision(running=True, node=replace(make_node(3), state="starting"))
     rebooted = on_new_revision(problem="exit code 255")
-    cordoned = change_volume(on_new_revision(**PENDING), "data-x-2", node_names=frozenset({"n9"}))
-    promised = on_new_revision(**PENDING, is_node_promised=True)
-    pool_is_gone = break_pod(break_pod(on_new_revision(**PENDING), "x-0"), "x-1")
-    for state in (loading, rebooted, cordoned, promised, pool_is_gone):
-        later = replace(leaderless(state), now_ms=NOW + AUTOSCALER_WAIT_MS)
-        assert failed_start(Facts(later)) is None
-    assert failed_start(Facts(leaderless(on_new_revision(**PENDING)))) is None
+    for state in (loading, rebooted):
+        assert failed_start(Facts(outage(state))) is None
+
+
+def test_lack_of_room_is_not_rolled_back_early_unless_that_ends_an_outage() -> None:
+    pending = on_new_revision(**PENDING)
+    just_began = outage(pending, NOW - 59_000)
+    enough_are_running = leaderless(pending)
+    old_nodes_are_taken = replace(outage(pending), rollback_nodes=frozenset({"n0", "n1"}))
+    for state in (just_began, enough_are_running, old_nodes_are_taken):
+        assert failed_start(Facts(state)) is None
+
+
+def test_lack_of_room_is_never_rolled_back_to_nodes_that_may_be_gone() -> None:
+    pending = on_new_revision(**PENDING)
+    cordoned = change_volume(pending, "data-x-2", node_names=frozenset({"n9"}))
+    only_other_pools = replace(pending, rollback_nodes=frozenset())
+    nothing_runs = outage(break_pod(pending, "x-0"))
+    for state in (cordoned, only_other_pools, nothing_runs):
+        assert failed_start(Facts(overdue(state))) is None
+
+
+def test_voter_that_has_moved_is_rolled_back_only_if_an_old_node_is_free() -> None:
+    state = overdue(on_new_revision(cannot_start=True, problem="ErrImagePull", node_name="new"))
+    plan = decide(replace(state, rollback_nodes=frozenset({"n0", "n1"})))
+    assert "whose nodes have no place for x-2" in plan.message
+    plan = decide(replace(state, rollback_nodes=frozenset({"n0", "n1", "n2"})))
+    assert plan.name == "RejectRevision"
+
+
+def test_outage_restarts_no_voter_into_a_revision_that_has_no_room() -> None:
+    state = replace(outage(on_new_revision(**PENDING)), rollback_nodes=frozenset())
+    state = change_pod(state, "x-0", ready=False)
+    assert decide(state).action is None
+    restart = DeletePod("x-1", "uid-x-1")
+    assert decide(change_pod(state, "x-1", cannot_start=True)).action == restart
+    assert decide(want(state, requires_own_node=False)).action == restart
+
+
+def test_outage_does_not_hand_a_local_volume_to_a_drain() -> None:
+    state = change_pod(outage(on_new_revision(running=True)), "x-1", cordoned=True, node_name="n9")
+    assert decide(state).action == DeletePod("x-1", "uid-x-1")
+    assert decide(change_volume(state, "data-x-1", node_names=frozenset({"n9"}))).action is None
 
 
 def test_revision_is_not_blamed_for_a_new_pod_or_for_the_place_that_it_took() -> None:
@@ -378,8 +413,7 @@ def test_revision_is_not_blamed_for_a_new_pod_or_for_the_place_that_it_took() ->
     state = with_new_pod(on_new_revision(ready=True), **PENDING, revision="v2")
     assert failed_start(Facts(replace(state, now_ms=later))) is None
     state = with_new_pod(on_new_revision(**PENDING), node=make_waiting("new"), node_name="n2")
-    state = replace(leaderless(state), now_ms=NOW + AUTOSCALER_WAIT_MS)
-    assert failed_start(Facts(state)) is None
+    assert failed_start(Facts(outage(state))) is None
 
 
 def test_leader_that_the_operator_cannot_reach_is_no_outage() -> None:

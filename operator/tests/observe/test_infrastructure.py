@@ -14,6 +14,7 @@ from raftkeeper_operator.observe.infrastructure import (
     CACHE_TTL_S,
     RETRY_S,
     Infrastructure,
+    KubernetesNodes,
     read_node,
 )
 
@@ -120,3 +121,39 @@ async def test_nodes_are_unknown_if_listing_them_is_forbidden(api: FakeApi, kube
     kube_nodes = await Infrastructure(kube).kube_nodes()
     assert kube_nodes.hosts() is None
     assert kube_nodes.states() is None
+
+
+def in_pools(*pools: str) -> dict[str, Any]:
+    term = {"matchExpressions": [{"key": "pool", "operator": "In", "values": list(pools)}]}
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    return {"affinity": {"nodeAffinity": required}}
+
+
+@pytest.mark.parametrize(
+    ("pod_spec", "selected"),
+    [
+        ({}, {"old", "new"}),
+        ({"nodeSelector": {"pool": "old"}}, {"old"}),
+        (in_pools("new", "system"), {"new"}),
+        ({"tolerations": [{"operator": "Exists"}]}, {"old", "new", "system"}),
+        ({"tolerations": [{"key": "only", "value": "dns"}]}, {"old", "new", "system"}),
+        ({"tolerations": [{"key": "only", "value": "gpu"}]}, {"old", "new"}),
+        ({"tolerations": [{"operator": "Exists", "effect": "NoExecute"}]}, {"old", "new"}),
+    ],
+)
+def test_template_selects_nodes_by_their_labels_and_lasting_taints(
+    pod_spec: dict[str, Any], selected: set[str]
+) -> None:
+    taints = {
+        "old": {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"},
+        "new": {"key": "spot", "effect": "PreferNoSchedule"},
+        "system": {"key": "only", "value": "dns", "effect": "NoSchedule"},
+    }
+    nodes = tuple(
+        read_node(
+            {"metadata": {"name": pool, "labels": {"pool": pool}}, "spec": {"taints": [taint]}}
+        )
+        for pool, taint in taints.items()
+    )
+    assert KubernetesNodes(nodes, known=True).selected_by(pod_spec) == selected
+    assert KubernetesNodes().selected_by(pod_spec) is None

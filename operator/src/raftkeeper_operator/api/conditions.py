@@ -86,7 +86,7 @@ class Reason(StrEnum):
     BLOCKED = "Blocked"
     """The next action is blocked. See status.plan.blockedBy."""
     POD_UNSCHEDULABLE = "PodUnschedulable"
-    """No Kubernetes node has room for a pod that the cluster needs, and no autoscaler is adding one."""
+    """No Kubernetes node has had room for a pod that the cluster needs, for upgrade.progressDeadline."""
     POD_REJECTED = "PodRejected"
     """A ResourceQuota or an admission policy keeps refusing a pod that the cluster needs, or its claim."""
     VOLUME_RETAINED = "VolumeRetained"

@@ -45,7 +45,8 @@ class UpgradeSpec(ApiModel):
     progress_deadline_ms: Annotated[DurationMs, Field(alias="progressDeadline")] = 10 * MINUTE_MS
     """How long a restarted member may be unready without making progress before the rollout is considered stalled.
 
-    Loading its data and catching up count as progress, so a large tree needs no longer deadline.
+    Loading its data and catching up count as progress, so a large tree needs no longer deadline. This is also how long
+    any pod may wait for a node or a quota before the cluster is Stalled.
     """
     soak_period_ms: Annotated[DurationMsOrNever, Field(alias="soakPeriod")] = 24 * 60 * MINUTE_MS
     """How long all members must stay ready on a new release before the operator raises the feature level.
@@ -73,7 +74,8 @@ class DisruptionSpec(ApiModel):
     allow_single_node_drain: bool = True
     """Allow a node drain to evict the only member of a single-replica cluster.
 
-    The cluster is unavailable until the member is running again.
+    The cluster is unavailable until the member is running again. Set to false if the member has a local volume
+    and drained nodes are deleted.
     """
     replace_after_ms: Annotated[DurationMsOrNever, Field(alias="replaceAfter")] = 30 * MINUTE_MS
     """How long to wait before replacing a member whose data is corrupt or whose volume is bound to a deleted Node.

@@ -22,7 +22,7 @@ Invariants:
 3.  No newcomer is created or added to the ensemble while it would have to give way. See `why_held`.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from raftkeeper_operator.decide.facts import Facts, Slot
@@ -58,6 +58,15 @@ def waits_for_room(facts: Facts, slot: Slot) -> bool:
     if pod is None:
         return bool(facts.creation_error(slot))
     return bool(pod.unschedulable) and not pod.terminating
+
+
+def lacks_room_on_new_revision(facts: Facts, slot: Slot) -> bool:
+    """Return whether the slot waits for room with scheduling requirements that have not been proven yet."""
+    revisions = facts.state.revisions
+    target = revisions.target(facts.desired.revision)
+    source = facts.pod_at(slot) or facts.state.stateful_set(slot.stateful_set)
+    is_new = source is not None and source.revision == target
+    return is_new and target in revisions.other_requirements and waits_for_room(facts, slot)
 
 
 def _is_restarting(facts: Facts, slot: Slot) -> bool:
@@ -152,6 +161,24 @@ def usable_nodes(facts: Facts, slot: Slot) -> set[str] | None:
     if nodes is None:
         return None
     return {node for node, zone in nodes.items() if _could_use(facts, slot, node, zone)}
+
+
+def nodes_after_rollback(facts: Facts, slot: Slot) -> set[str] | None:
+    """Return the `usable_nodes` that the last good revision selects, or None if the nodes are unknown."""
+    usable, selected = usable_nodes(facts, slot), facts.state.rollback_nodes
+    return usable if usable is None or selected is None else usable & selected
+
+
+def count_placed_by_rollback(facts: Facts, slots: Sequence[Slot]) -> int:
+    """Return how many of these slots, at most, would get a node at once with the last good revision."""
+    free = []
+    for slot in slots:
+        nodes = nodes_after_rollback(facts, slot)
+        if nodes is None:
+            return len(slots)  # what is unknown counts as allowed
+        free.append({node for node in nodes if not _is_taken(facts, node)})
+    count = sum(map(bool, free))
+    return min(count, len(set().union(*free))) if facts.desired.requires_own_node else count
 
 
 def is_in_the_way(facts: Facts, pod: Pod, claimant: Slot) -> bool:

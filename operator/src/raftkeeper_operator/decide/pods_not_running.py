@@ -9,7 +9,11 @@ wait, and is safe because the pod has never run.
 from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import Reason
-from raftkeeper_operator.decide.capacity import claimants, waits_for_room
+from raftkeeper_operator.decide.capacity import (
+    claimants,
+    lacks_room_on_new_revision,
+    waits_for_room,
+)
 from raftkeeper_operator.decide.facts import ANTI_AFFINITY_HINT, Facts, Slot
 from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
 from raftkeeper_operator.decide.volumes import release_command
@@ -17,8 +21,6 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 POD_START_GRACE_MS = 30_000
 """Time allowed for attaching volumes and setting up the network before a pod is reported as stuck."""
-ROOM_WAIT_MS = 60_000
-"""How long a pod may be refused or unschedulable before it needs help, unless an autoscaler has announced a node."""
 
 
 def pod_not_running(facts: Facts) -> Pod | None:
@@ -122,6 +124,8 @@ def _remedies(facts: Facts, slot: Slot) -> Iterator[str]:
     is_repair = ensemble is not None and len(ensemble.voters) % 2 == 0 and not facts.desired.site
     if is_new and (not is_repair or slot.stateful_set == facts.observer_set):
         yield "revert the change of the spec that added this pod"
+    elif lacks_room_on_new_revision(facts, slot):
+        yield "revert the change of its scheduling requirements"
 
 
 def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
@@ -146,12 +150,14 @@ def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
 
 
 def is_overdue(facts: Facts, slot: Slot) -> bool:
-    """Return whether a refused or unschedulable pod has waited so long that it will get no room unaided."""
-    pod, deadline_ms = facts.pod_at(slot), facts.desired.progress_deadline_ms
-    patience_ms = deadline_ms if pod and pod.is_node_promised else min(ROOM_WAIT_MS, deadline_ms)
-    # A refused pod has no age. An unchanged plan also shows that the operator is doing nothing that frees room.
+    """Return whether a refused or unschedulable pod has waited for `progressDeadline`.
+
+    No shorter wait proves anything. A node often takes minutes to arrive or to reboot, and nothing need announce it.
+    """
+    pod = facts.pod_at(slot)
+    # A refused pod has no age.
     age_ms = facts.state.now_ms - pod.created_ms if pod is not None else facts.plan_age_ms
-    return min(age_ms, facts.plan_age_ms) >= patience_ms
+    return age_ms >= facts.desired.progress_deadline_ms
 
 
 def explain_overdue_pod(facts: Facts) -> Plan | None:
@@ -159,6 +165,8 @@ def explain_overdue_pod(facts: Facts) -> Plan | None:
     ensemble = facts.state.ensemble
     if ensemble is not None and any(learner.active for learner in facts.learners(ensemble)):
         return None  # once it is promoted, the member that it replaces frees a node
+    if facts.plan_age_ms < facts.desired.progress_deadline_ms:
+        return None  # the operator has had other work, which may free room
     for slot in _slots_without_room(facts):
         if is_overdue(facts, slot) and not _will_be_replaced(facts, slot):
             return explain_lack_of_room(facts, slot)
@@ -195,8 +203,6 @@ def retry_unscheduled(facts: Facts) -> Plan | None:
         for pod in facts.state.pods
         if pod.unschedulable
         and not pod.terminating
-        # An autoscaler does not repeat its announcement for a new pod.
-        and not pod.is_node_promised
         # Timestamps have one-second resolution. Use >= to cover the case where another pod was scheduled in the
         # same second in which this pod was created.
         and (

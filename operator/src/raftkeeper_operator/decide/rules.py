@@ -169,8 +169,9 @@ RULES: tuple[Rule, ...] = (
     scale,
     apply_objects,
     record_good_revision,
-    roll_back,
+    # A refused pod's deadline is measured by the age of this plan, so a rollback that waits must not replace it.
     explain_pod_not_running,
+    roll_back,
     handle_rollout_restart,
     set_pod_templates,
     finalize_when_due,

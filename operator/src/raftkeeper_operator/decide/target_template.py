@@ -2,12 +2,22 @@
 
 Changing the template restarts no pod, because the strategy is OnDelete. See `rollout.py` for
 restarts.
+
+A rollback drops the user's change until the spec changes again. Invariants:
+
+1.  A lack of room leads to a rollback only after `progressDeadline`, or if the rollback ends an outage.
+2.  No rollback sends a voter to nodes that are gone.
 """
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.decide.apply_objects import missing_prerequisite
-from raftkeeper_operator.decide.capacity import is_in_the_way, usable_nodes, waits_for_room
-from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.capacity import (
+    count_placed_by_rollback,
+    is_in_the_way,
+    lacks_room_on_new_revision,
+    nodes_after_rollback,
+)
+from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import (
     Plan,
     RecordGoodRevision,
@@ -17,6 +27,7 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.decide.pods_not_running import is_overdue
+from raftkeeper_operator.decide.quorum import known_voters
 from raftkeeper_operator.decide.upgrade_queue import wait_in_upgrade_queue
 from raftkeeper_operator.decide.version_skew import (
     incompatible_pod,
@@ -26,8 +37,6 @@ from raftkeeper_operator.decide.version_skew import (
 from raftkeeper_operator.observe.observed_state import Pod
 
 ROLLOUT_RESTART_IGNORED = "RolloutRestartIgnored"
-AUTOSCALER_WAIT_MS = 20_000
-"""The time that an autoscaler gets to announce a node. The cluster autoscaler looks for Pending pods every 10 s."""
 
 
 def target_revision(facts: Facts) -> str:
@@ -102,35 +111,34 @@ def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
 
 
 def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
-    """Return a voter that has no room because the new revision has other scheduling requirements."""
-    target = target_revision(facts)
-    if target not in facts.state.revisions.other_requirements:
-        return None
-    slots = [slot for slot in facts.occupied_slots if slot.stateful_set != facts.observer_set]
-    for slot in slots:
-        source = facts.pod_at(slot) or facts.state.stateful_set(slot.stateful_set)
-        if source is None or source.revision != target or not waits_for_room(facts, slot):
-            continue
-        if usable_nodes(facts, slot) == set():
-            continue  # its nodes are cordoned or down, so no revision would run
-        new = (pod for pod in facts.state.pods if pod not in facts.member_pods)
-        if any(is_in_the_way(facts, pod, slot) for pod in new):
-            continue  # `capacity.py` frees its place first
-        if is_overdue(facts, slot) or _rollback_ends_outage(facts, slot):
-            return slot
-    return None
-
-
-def _rollback_ends_outage(facts: Facts, slot: Slot) -> bool:
-    """Return whether there is no leader, and a voter without room would probably run on the last good revision."""
+    """Return a voter whose lack of room justifies a rollback of the new scheduling requirements (invariant 1)."""
     good = facts.state.revisions.good
-    # If no pod runs on that revision, its nodes may be gone, and the new requirements may be the repair.
-    if not _is_outage(facts) or not any(p.running and p.revision == good for p in facts.voter_pods):
-        return False
-    pod = facts.pod_at(slot)
-    if pod is None:
-        return True
-    return not pod.is_node_promised and facts.state.now_ms - pod.created_ms >= AUTOSCALER_WAIT_MS
+    if _is_outage(facts) and not any(p.running and p.revision == good for p in facts.voter_pods):
+        return (
+            None  # the old revision's nodes may be gone, and the new requirements may be the repair
+        )
+    new_pods = [pod for pod in facts.state.pods if pod not in facts.member_pods]
+    slots = []
+    for slot in dict.fromkeys(facts.occupied_slots):
+        if slot.stateful_set == facts.observer_set or not lacks_room_on_new_revision(facts, slot):
+            continue
+        if nodes_after_rollback(facts, slot) == set():
+            continue  # its old nodes are cordoned, down or gone, so the old revision would not run either
+        if any(is_in_the_way(facts, pod, slot) for pod in new_pods):
+            continue  # `capacity.py` frees its place first
+        slots.append(slot)
+    ends_outage = bool(slots) and _rollback_ends_outage(facts, slots)
+    return next((slot for slot in slots if ends_outage or is_overdue(facts, slot)), None)
+
+
+def _rollback_ends_outage(facts: Facts, slots: list[Slot]) -> bool:
+    """Return whether too few voters are running, and enough of those in `slots` would run after a rollback."""
+    if not _is_outage(facts) or not facts.leaderless_too_long:
+        return False  # an election, or the restart of a container, ends by itself
+    voters = known_voters(facts)
+    # Whether another site's voter runs is unknown. It is taken to, because a rollback here cannot bring it back.
+    running = sum(voter.is_foreign or facts.pod_of(voter) is not None for voter in voters)
+    return running < quorum(len(voters)) <= running + count_placed_by_rollback(facts, slots)
 
 
 def stalled_pod(facts: Facts) -> Pod | None:
@@ -168,6 +176,7 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
     -   Its disk is corrupt and it has no member.
     -   It is running, but the ensemble has no leader. This does not apply to the only voter, unless it is isolated or
         a forced recovery is in progress.
+    -   It has no node. `_voter_that_does_not_fit` decides whether that is due to the template.
     -   Kubernetes cannot run it, although the new template did not change the scheduling
       requirements, or although it is not a member's pod, for which there was room before.
     """
@@ -179,6 +188,8 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
         if member is None or not member.votes:
             return True
     if node is not None and node.corruption and ensemble is not None and not ensemble.at(pod.name):
+        return True
+    if pod.unschedulable:
         return True
     if facts.obstacle(pod) and pod.revision not in state.revisions.other_requirements:
         return True
@@ -210,21 +221,13 @@ def incompatible_new_pod(facts: Facts) -> tuple[Pod, str] | None:
 
 def _abort_rollout(facts: Facts, pod: str, problem: str, reason: str, symptom: str) -> Plan:
     failure = f"{pod} {symptom} on revision {target_revision(facts)} ({problem})"
-    revisions, used = facts.state.revisions, level_in_use(facts)
-    level_too_old = 0 < revisions.good_level < used
-    known = bool(revisions.good) and revisions.good in revisions.known
-    if facts.desired.on_failure == "Rollback" and known and not level_too_old:
+    revisions, why = facts.state.revisions, _why_not_roll_back(facts)
+    if not why:
         return act(
             RejectRevision(facts.desired.revision, f"{pod}: {problem}", revisions.resource_version),
             "RollingBack",
             f"{failure}; rolling back to {revisions.good}",
             pod,
-        )
-    why = "onFailure is Pause" if known else "no earlier revision is known to be good"
-    if known and level_too_old:
-        why = (
-            f"cannot roll back to {revisions.good}, which supports feature level "
-            f"{revisions.good_level} while level {used} is active"
         )
     return wait(
         reason,
@@ -232,6 +235,35 @@ def _abort_rollout(facts: Facts, pod: str, problem: str, reason: str, symptom: s
         f"{pod}: {problem}",
         target=pod,
     )
+
+
+def _why_not_roll_back(facts: Facts) -> str:
+    """Return why a failed rollout must wait for a human, or '' if it can be rolled back."""
+    revisions, used = facts.state.revisions, level_in_use(facts)
+    if not revisions.good or revisions.good not in revisions.known:
+        return "no earlier revision is known to be good"
+    if 0 < revisions.good_level < used:
+        return (
+            f"cannot roll back to {revisions.good}, which supports feature level "
+            f"{revisions.good_level} while level {used} is active"
+        )
+    if (pod := _voter_without_way_back(facts)) is not None:
+        return f"cannot roll back to {revisions.good}, whose nodes have no place for {pod.name}"
+    return "" if facts.desired.on_failure == "Rollback" else "onFailure is Pause"
+
+
+def _voter_without_way_back(facts: Facts) -> Pod | None:
+    """Return a voter that has moved to other nodes, and would get none of the old ones back (invariant 2)."""
+    old_nodes = facts.state.rollback_nodes
+    if old_nodes is None:
+        return None
+    for pod in facts.member_pods:
+        has_moved = pod.revision != facts.state.revisions.good and pod.node_name not in old_nodes
+        if not (has_moved and pod.node_name and pod in facts.voter_pods):
+            continue
+        if not count_placed_by_rollback(facts, [Slot.of(pod.name)]):
+            return pod
+    return None
 
 
 def explain_rollback(facts: Facts) -> Plan | None:

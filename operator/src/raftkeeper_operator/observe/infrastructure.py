@@ -17,6 +17,7 @@ import structlog
 from raftkeeper_operator.clients.errors import KubeError, Rejected, Unreachable
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import NODES, STORAGE_CLASSES, VOLUMES
+from raftkeeper_operator.manifests.observer_placement import REQUIRED
 from raftkeeper_operator.observe.fields import (
     condition,
     get_field,
@@ -24,7 +25,7 @@ from raftkeeper_operator.observe.fields import (
     milliseconds,
     name_of,
 )
-from raftkeeper_operator.observe.hosts import Hosts
+from raftkeeper_operator.observe.hosts import Hosts, read_term
 from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
 from raftkeeper_operator.observe.volume_claims import Storage, VolumeTopology, read_volume_topology
 
@@ -58,6 +59,8 @@ class KubernetesNode:
     """All of the node's labels. Every label is kept, because a cluster can choose any label as its topology key."""
     host: NodeReadiness
     schedulable: bool
+    taints: tuple[Body, ...] = ()
+    """The taints that reserve the node for particular pods. Those of a drain or a failure are left out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +90,22 @@ class KubernetesNodes:
         """Return the nodes that a volume's node affinity can match, or None if unknown."""
         return Hosts({node.name: node.labels for node in self.nodes}) if self.known else None
 
+    def selected_by(self, pod_spec: Body) -> frozenset[str] | None:
+        """Return the nodes that a pod's selector, node affinity and tolerations allow, or None if unknown."""
+        hosts = self.hosts()
+        if hosts is None:
+            return None
+        selector = pod_spec.get("nodeSelector") or {}
+        terms = get_field(pod_spec, "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
+        allowed = hosts.matching(map(read_term, terms or [{}]))
+        return frozenset(
+            node.name
+            for node in self.nodes
+            if node.name in allowed
+            and selector.items() <= node.labels.items()
+            and all(_tolerates(pod_spec, taint) for taint in node.taints)
+        )
+
     def states(self) -> dict[str, NodeReadiness] | None:
         """Return the readiness of each node by name, or None if unknown."""
         if not self.known:
@@ -100,13 +119,31 @@ def read_node(body: Body) -> KubernetesNode:
     labels = found.items() if isinstance(found, Mapping) else ()
     ready = condition(body, "Ready")
     is_ready = ready.get("status") == "True"
-    taints = {taint.get("key") for taint in get_field(body, "spec", "taints") or []}
-    cordoned = bool(get_field(body, "spec", "unschedulable") or taints & DRAIN_TAINTS)
+    taints = get_field(body, "spec", "taints") or []
+    is_draining = any(taint.get("key") in DRAIN_TAINTS for taint in taints)
+    cordoned = bool(get_field(body, "spec", "unschedulable") or is_draining)
     return KubernetesNode(
         name_of(body),
         {sys.intern(str(key)): sys.intern(str(value)) for key, value in labels},
         NodeReadiness(is_ready, milliseconds(ready.get("lastTransitionTime")), cordoned),
         is_ready and not cordoned and not is_deleting(body),
+        tuple(filter(_reserves_node, taints)),
+    )
+
+
+def _reserves_node(taint: Body) -> bool:
+    key = str(taint.get("key"))
+    is_temporary = key in DRAIN_TAINTS or key.startswith("node.kubernetes.io/")
+    return not is_temporary and taint.get("effect") != "PreferNoSchedule"
+
+
+def _tolerates(pod_spec: Body, taint: Body) -> bool:
+    """Return whether one of a pod's tolerations matches the taint. An empty key or effect matches any."""
+    return any(
+        one.get("key") in {None, "", taint.get("key")}
+        and one.get("effect") in {None, "", taint.get("effect")}
+        and (one.get("operator") == "Exists" or one.get("value", "") == taint.get("value", ""))
+        for one in pod_spec.get("tolerations") or ()
     )
 
 

@@ -90,8 +90,6 @@ class Pod:
     """The scheduler's message if the pod is unschedulable, otherwise ''."""
     unschedulable_ms: int = 0
     """Time of the scheduler's last attempt, or 0 if unknown."""
-    is_node_promised: bool = False
-    """Whether an autoscaler has announced a node for this unschedulable pod."""
     scheduled_ms: int = 0
     """Time at which the pod was scheduled, or 0 if it has not been."""
     start_blocker: str = ""
@@ -419,6 +417,11 @@ class ObservedState:
     """Zones that have at least one ready, schedulable node."""
     open_nodes: Mapping[str, str] | None = None
     """The zone, or '', of each ready and schedulable Kubernetes node. None if the operator cannot list nodes."""
+    rollback_nodes: frozenset[str] | None = None
+    """The Kubernetes nodes that the last good revision selects and tolerates, even if they are cordoned or full.
+
+    None if the operator cannot list nodes, or if the spec's revision has the same scheduling requirements.
+    """
     transfer_request: TransferRequest | None = None
     recovery_request: str = ""
     """The value of the recover annotation, which may be malformed or answered. Empty if there is none."""

@@ -80,7 +80,7 @@ from raftkeeper_operator.observe.stored_state import (
     target_template,
 )
 from raftkeeper_operator.observe.volume_claims import Storage, is_lost, read_volume
-from raftkeeper_operator.observe.warning_events import creation_error, is_node_promised
+from raftkeeper_operator.observe.warning_events import creation_error
 from raftkeeper_operator.observe.workloads import (
     read_pod,
     read_stateful_set,
@@ -298,7 +298,6 @@ class Observer:
             ensemble = replace(ensemble, leader_since_ms=since_ms)
         ids = {str(member.id): member.pod for member in ensemble.members} if ensemble else {}
         parsed = _pods(observation, pods, zones, kube_nodes.states())
-        parsed = await self._with_promises(parsed, pods)
         return ObservedState(
             now_ms=now_ms,
             uid=cluster.uid,
@@ -319,6 +318,7 @@ class Observer:
             other_sites=observation.responses.other_sites,
             live_zones=kube_nodes.live_zones(topology),
             open_nodes=kube_nodes.open_nodes(topology),
+            rollback_nodes=_rollback_nodes(observation, revisions, kube_nodes),
             transfer_request=read_transfer_request(body, ids),
             recovery_request=read_recovery_request(body),
             upgrade_queue=await self._pending_upgrades.queue_of(
@@ -328,15 +328,6 @@ class Observer:
             client_addresses=read_client_addresses(cluster, objects),
             imports=await read_import(self._kube, cluster, observation.working_template),
         )
-
-    async def _with_promises(
-        self, pods: tuple[Pod, ...], bodies: Mapping[str, Object]
-    ) -> tuple[Pod, ...]:
-        found = []
-        for pod in pods:
-            is_promised = pod.unschedulable and await is_node_promised(self._kube, bodies[pod.name])
-            found.append(replace(pod, is_node_promised=bool(is_promised)))
-        return tuple(found)
 
     def _with_progress(self, uid: str, pods: tuple[Pod, ...], now_ms: int) -> tuple[Pod, ...]:
         known = self._progress.get(uid, {})
@@ -449,6 +440,15 @@ def _endpoint(pod: Mapping[str, Any]) -> str:
     if not address or get_field(pod, "status", "phase") != "Running":
         return ""
     return admin_endpoint(address)
+
+
+def _rollback_nodes(
+    observation: Observation, revisions: Revisions, kube_nodes: KubernetesNodes
+) -> frozenset[str] | None:
+    is_moving = observation.template.revision in revisions.other_requirements
+    if not is_moving or observation.last_good is None:
+        return None  # a rollback would not change where the pods may run
+    return kube_nodes.selected_by(observation.last_good["spec"])
 
 
 def _budget(body: Mapping[str, Any] | None) -> DisruptionBudget | None:

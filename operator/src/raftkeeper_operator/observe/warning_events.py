@@ -14,8 +14,6 @@ from raftkeeper_operator.observe.fields import Object, get_field, milliseconds, 
 
 log = structlog.get_logger(__name__)
 
-SCALE_UP_REASONS = ("TriggeredScaleUp", "Nominated")
-"""The Events with which the cluster autoscaler and Karpenter announce a node for a Pending pod."""
 _PREAMBLE = re.compile(
     r"^(\(combined from similar events\): )?"
     r"(Error creating: |create Pod \S+ in StatefulSet \S+ failed error: )?"
@@ -33,37 +31,26 @@ async def creation_error(
     return await latest_warning(kube, owner, ("FailedCreate",), max(created, default=0))
 
 
-async def is_node_promised(kube: Kube, pod: Mapping[str, Any]) -> bool:
-    """Return whether an autoscaler has announced a node for the pod, or the scheduler is preempting pods for it.
-
-    If the Events cannot be read, the result is True, because False can start a rollback.
-    """
-    if get_field(pod, "status", "nominatedNodeName"):
-        return True
-    events = await _events_of(kube, pod, "Normal")
-    return events is None or any(event.get("reason") in SCALE_UP_REASONS for event in events)
-
-
 async def latest_warning(
     kube: Kube, body: Mapping[str, Any], reasons: Sequence[str], since_ms: int = 0
 ) -> str:
     """Return the message of an object's latest Event with one of these reasons, or '' if there is none."""
-    events = await _events_of(kube, body, "Warning") or []
+    events = await _warnings_of(kube, body)
     recent = [e for e in events if e.get("reason") in reasons and _last_seen_ms(e) >= since_ms]
     note = str(max(recent, key=_last_seen_ms, default={}).get("note") or "")
     return _PREAMBLE.sub("", note)[:MESSAGE_LENGTH_MAX]
 
 
-async def _events_of(kube: Kube, body: Mapping[str, Any], kind: str) -> list[Object] | None:
-    """Return an object's Events of one type, or None if they cannot be listed. No reconcile fails for that."""
+async def _warnings_of(kube: Kube, body: Mapping[str, Any]) -> list[Object]:
+    """Return an object's warning Events, or none if they cannot be listed. No reconcile fails for that."""
     namespace = str(get_field(body, "metadata", "namespace"))
     try:
         return await kube.list_objects(
-            EVENTS, namespace, fields=f"regarding.uid={uid_of(body)},type={kind}"
+            EVENTS, namespace, fields=f"regarding.uid={uid_of(body)},type=Warning"
         )
     except KubeError as error:
         log.warning("events.unreadable", namespace=namespace, name=name_of(body), error=str(error))
-        return None
+        return []
 
 
 def _last_seen_ms(event: Mapping[str, Any]) -> int:
