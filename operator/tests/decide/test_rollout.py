@@ -120,10 +120,14 @@ def test_leadership_is_not_transferred_to_a_drained_member() -> None:
     plan = roll_out(Facts(draining))
     assert plan is not None
     assert plan.action == TransferLeadership(1, 3, 2)
-    plan = roll_out(Facts(change_node(draining, "x-2", draining=True)))
+    plan = decide_when_granted(change_node(draining, "x-2", draining=True))
+    assert plan.reason == "Undraining"
+
+
+def test_leadership_goes_to_a_voter_that_is_leaving_if_all_of_them_are() -> None:
+    plan = roll_out(Facts(want(grant(rolling("x-1", "x-2"), 1), zones=("a", "b", "c"))))
     assert plan is not None
-    assert plan.action is None
-    assert "no other voter can take over" in plan.message
+    assert plan.action == TransferLeadership(1, 2, 2)
 
 
 def test_single_voter_is_restarted_despite_the_disruption_budget() -> None:
@@ -214,7 +218,7 @@ def test_pod_waiting_to_join_is_deleted_without_a_disruption_check() -> None:
 
 def test_unhealthy_pod_is_restarted_first_if_quorum_is_safe() -> None:
     state = change_pod(rolling(), "x-1", ready=False, ready_since_ms=0)
-    assert decide_when_granted(state).action == EvictPod("x-1", "uid-x-1")
+    assert decide_when_granted(state).action == DeletePod("x-1", "uid-x-1")
     second = change_member(change_pod(state, "x-2", revision="v1"), 3, caught_up=False)
     assert decide_when_granted(second).action == DeletePod("x-2", "uid-x-2")
     plan = decide_when_granted(change_member(second, 2, caught_up=False))

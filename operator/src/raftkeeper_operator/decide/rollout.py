@@ -22,9 +22,10 @@ A rollback is an ordinary rollout to a different target revision.
 from collections.abc import Sequence
 
 from raftkeeper_operator.decide.apply_objects import missing_prerequisite
+from raftkeeper_operator.decide.capacity import lacks_room_on_new_revision, usable_nodes
 from raftkeeper_operator.decide.disruptions import disrupt
-from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.leadership import best_new_leader, stays
+from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts, Slot
+from raftkeeper_operator.decide.leadership import best_new_leader
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
 from raftkeeper_operator.decide.rejoining import stop_ruling, why_cannot_rejoin
 from raftkeeper_operator.decide.sites import is_forming
@@ -100,16 +101,38 @@ def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | No
         is_starting = not pod.running and not pod.unschedulable
         if pod.revision == target and is_starting and within_deadline:
             return wait("WaitingForPod", f"{pod.name} is starting", target=pod.name)
-    for pod in outdated:
+    replaceable = [pod for pod in outdated if not _must_keep_its_node(facts, pod)]
+    for pod in replaceable:
         if not pod.running:
             return _replace_broken(pod, "it is not running")
     if facts.is_isolated:
         # A recovery from moved volumes waits for this (`address_change.why_addresses_are_pending`).
         return _replace_broken(outdated[0], "it is isolated, and serves no clients")
     none_ready = not any(pod.ready for pod in facts.state.pods)
-    if none_ready and facts.leaderless_too_long and not facts.has_other_sites:
-        return _replace_broken(outdated[0], "there is no leader and no pod is ready")
+    if replaceable and none_ready and facts.leaderless_too_long and not facts.has_other_sites:
+        return _replace_broken(replaceable[0], "there is no leader and no pod is ready")
     return None
+
+
+def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
+    """Return whether the pod's successor would probably find no node, so that a restart would prolong an outage."""
+    if not pod.node_name:
+        return False
+    if pod.cordoned and usable_nodes(facts, Slot.of(pod.name)) == set():
+        return (
+            True  # a drain may be waiting for this pod, and would go on to delete its local volume
+        )
+    if pod.cannot_start:
+        return False  # its node is of no use to it, and the new template may be the repair
+    for slot in facts.occupied_slots:
+        if slot.stateful_set == facts.observer_set or not lacks_room_on_new_revision(facts, slot):
+            continue
+        # If the spec no longer keeps the voters apart, it is the outdated pods that keep this one off their nodes.
+        other = facts.pod_at(slot)
+        is_repelled = other is not None and ANTI_AFFINITY in other.unschedulable
+        if facts.desired.requires_own_node or not is_repelled:
+            return True
+    return False
 
 
 def _replace_broken(pod: Pod, why: str) -> Plan:
@@ -225,12 +248,12 @@ def _restart(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member, target:
         EvictPod(pod.name, pod.uid), "RestartingPod", f"restarting {pod.name} {why}", pod.name
     )
     if member.id == ensemble.leader_id:
-        # An outdated voter, or one that is due for removal, would have to transfer leadership again.
+        # An outdated voter would have to transfer leadership again. So would one that is due for removal, but there
+        # may be no other, because a scale-up can wait for this rollout. `best_new_leader` takes it last.
         updated = [
             voter
             for voter in ensemble.voters
-            if voter.is_foreign
-            or ((other := facts.pod_of(voter)) and other.revision == target and stays(facts, voter))
+            if voter.is_foreign or ((other := facts.pod_of(voter)) and other.revision == target)
         ]
         candidates = updated if is_healthy else ensemble.voters
         plan = transfer_leadership(facts, ensemble, pod, member, candidates)
