@@ -305,9 +305,10 @@ explore: engine ## Visit every state of small ensembles of Raft cores
 	$(BIN)/python -P -m harness.explorer $(NAME) $(ARGS)
 
 .PHONY: scarcity
-scarcity: engine ## Run the operator's model with too few nodes
-#: SEEDS=10000, at about a second each
-	cd operator && PYTHONPATH=. $(abspath $(BIN))/python -P -m tests.model.scarcity $(if $(SEED),$(SEED) 1,0 $(SEEDS))
+scarcity: engine ## Run the operator's model with late and too few nodes
+#: NAME=pools, pairs or seeds; SEEDS=10000, at about a second each
+	cd operator && PYTHONPATH=. $(abspath $(BIN))/python -P -m tests.model.scenarios \
+	  $(if $(SEED),--only seeds --first $(SEED) --seeds 1,$(if $(NAME),--only $(NAME)) --seeds $(SEEDS)) $(ARGS)
 
 .PHONY: faults
 faults: engine ## Inject faults into real nodes, and check what clients saw

@@ -81,6 +81,7 @@ FOR_KUBERNETES = (
 INSTALL_WHEEL = tuple(f"tests/wheel/run {python}" for python in PYTHONS)
 UNIT_TESTS = "node/tests/unit node/tests/scenarios operator/tests"
 SEEDS = 10_000
+FIRST_SEED = date.today().toordinal() % 10_000 * SEEDS
 
 EVERY_CHANGE = (
     Stage(
@@ -129,7 +130,7 @@ LONG = (
     Stage(
         "sim",
         f"{SEEDS:,} simulator seeds, which change every day",
-        (f"{WHEEL} sim SEEDS={SEEDS} ARGS=--first={date.today().toordinal() % 10_000 * SEEDS}",),
+        (f"{WHEEL} sim SEEDS={SEEDS} ARGS=--first={FIRST_SEED}",),
         BASIC,
     ),
     Stage(
@@ -140,8 +141,8 @@ LONG = (
     ),
     Stage(
         "scarcity",
-        "1,000 seeds of the operator's model with too few nodes",
-        (f"{WHEEL} scarcity SEEDS=1000",),
+        "The operator's model: node pools, pairs and 1,000 new seeds",
+        (f"{WHEEL} scarcity SEEDS=1000 ARGS=--first={FIRST_SEED}",),
         BASIC,
     ),
     Stage(

@@ -7,7 +7,7 @@ about members. Every pod finds a node, unless a fault prevents it or `ModelKuber
 from dataclasses import dataclass, field
 
 from tests.model.ensemble import Disk, Rejected
-from tests.model.scheduler import LARGE_REVISION, SHARING_REVISION, NodePool
+from tests.model.scheduler import LARGE_REVISION, NEW_POOL_REVISION, SHARING_REVISION, NodePool
 
 OBSERVER_SET = "x-observer"
 OBSERVER_ZONE = "d"
@@ -100,6 +100,8 @@ class ModelPod:
     log_uid: str = ""
     """The UID of the mounted log claim. Empty if the pod has no log volume."""
     running: bool = False
+    has_started: bool = False
+    """Whether the pod has left the phase Pending. A crash does not return it there."""
     ready_since_ms: int = 0
     unready_since_ms: int = 0
     terminating: bool = False
@@ -301,7 +303,7 @@ class ModelKubernetes:
         """Return the revisions whose scheduling requirements differ from those of `good`, the last healthy revision."""
         oversized = self.oversized_revisions
         if self.pool is not None and good:
-            special = {LARGE_REVISION, SHARING_REVISION}
+            special = {LARGE_REVISION, NEW_POOL_REVISION, SHARING_REVISION}
             ordinary = {one.revision for one in (*self.stateful_sets.values(), *self.pods.values())}
             return frozenset((special | ordinary if good in special else special) - {good})
         return frozenset(oversized if good and good not in oversized else ())
@@ -341,7 +343,7 @@ class ModelKubernetes:
             pod.runnable_since_ms = now_ms
         if pod.revision in self.bad_revisions:
             return
-        pod.running = True
+        pod.running = pod.has_started = True
         pod.claim_uid, *log = [claim.uid for claim in self.claims_of(pod) if claim]
         pod.log_uid = log[0] if log else ""
         pod.may_bootstrap = ""

@@ -4,13 +4,14 @@
 2.  Reverting the spec undoes an unfinished change.
 3.  The operator never waits for itself. If only a human can help, Stalled is set, and names a step that works.
 
+Room that comes within `progressDeadline` is in time, so the operator must not give up before then.
+
 `make scarcity SEEDS=1000` runs a range of seeds, and `make scarcity SEED=7` prints the last events of one that fails.
 """
 
 import itertools
 import random
 import re
-import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -31,7 +32,7 @@ from tests.model.world import World, first_desired, want
 
 from raftkeeper_operator.api.conditions import ConditionType
 from raftkeeper_operator.decide.facts import Slot, quorum
-from raftkeeper_operator.decide.plan import AddLearner, Plan
+from raftkeeper_operator.decide.plan import AddLearner, Plan, RejectRevision
 from raftkeeper_operator.decide.rules import decide as real_decide
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.report.verdict import with_stalled
@@ -41,6 +42,9 @@ ROOMY = 4
 """The capacity of a node that an administrator adds. Any pod fits on it."""
 INTERVENTIONS_MAX = 20
 """How often the administrator follows the status. One step provides for one pod."""
+QUIET_MS = 40_000
+"""Once the operator has waited this long with the same plan, time passes in steps of `LEAP_MS`."""
+LEAP_MS = 15_000
 
 CHANGES: tuple[dict[str, Any], ...] = (
     *({"replicas": count} for count in (1, 3, 3, 5, 5, 5, 7)),
@@ -73,6 +77,8 @@ class ScarceRun(Run):
         self.pool = self.world.kube.pool = pool
         self.stall: tuple[str, str] | None = None
         """The reason and message of the Stalled condition after the last reconcile, or None if it is not set."""
+        self._placed_ms = self.world.now_ms
+        """The last time at which every pod existed and had a node."""
 
     def step(self, *, dies: bool = False) -> Plan:
         waiting = self._waiting_voters()
@@ -83,6 +89,17 @@ class ScarceRun(Run):
             raise InvariantViolation(f"an action keeps failing: {plan.message}")
         if isinstance(plan.action, AddLearner) and self.acted:
             self._check_addition(plan.target, waiting)
+        self._check_patience(plan, waiting)
+        return plan
+
+    def advance(self) -> Plan:
+        """Run one reconcile, and let time pass unless the operator has acted."""
+        plan, world = self.step(), self.world
+        if not self.acted:
+            is_quiet = world.now_ms - world.previous.plan_since_ms >= QUIET_MS
+            if is_quiet and world.ensemble.serves():
+                world.now_ms += LEAP_MS
+            world.tick()
         return plan
 
     def change(self, **spec: Any) -> None:
@@ -181,15 +198,45 @@ class ScarceRun(Run):
             if any(v.stateful_set == pod.stateful_set and v.ordinal > pod.ordinal for v in voters)
         ]
 
+    # Late nodes
+
+    def _check_patience(self, plan: Plan, waiting: list[str]) -> None:
+        """Check that a lack of room leads neither to Stalled nor to a rollback too early."""
+        world, kube = self.world, self.world.kube
+        is_refused = any(one.creation_error for one in kube.stateful_sets.values())
+        if not is_refused and all(pod.node for pod in kube.pods.values()):
+            self._placed_ms = world.now_ms
+        is_overdue = world.now_ms - self._placed_ms >= world.desired.progress_deadline_ms
+        if self.stall and self.stall[0] in {"PodUnschedulable", "PodRejected"} and not is_overdue:
+            raise InvariantViolation(f"Stalled before the deadline: {self.stall[1]}")
+        if not isinstance(plan.action, RejectRevision) or not self.acted:
+            return
+        if world.desired.revision in kube.bad_revisions:
+            return
+        good, pods = world.revisions.good, kube.pods.values()
+        if not world.ensemble.serves() and not any(p.running and p.revision == good for p in pods):
+            raise InvariantViolation("rolled back to a revision on which no pod runs")
+        if not is_overdue and not self._rollback_ends_outage(waiting):
+            raise InvariantViolation(f"rolled back before the deadline: {plan.message}")
+
+    def _rollback_ends_outage(self, waiting: list[str]) -> bool:
+        """Return whether there is no quorum, and enough of the waiting voters would fit with the old revision."""
+        world = self.world
+        voters = {member.id for member in world.ensemble.members if member.votes}
+        lacking = quorum(len(voters)) - len(voters & world.ensemble.up)
+        placed = [pod for pod in world.kube.pods.values() if pod.node]
+        pods = [replace(self._new_pod(name), revision=world.revisions.good) for name in waiting]
+        return lacking > 0 and any(
+            self._fits(list(some), placed) for some in itertools.combinations(pods, lacking)
+        )
+
     # Rule 3
 
     def settle(self) -> bool:
         """Reconcile without any help. Return True once the spec is reached, and False once Stalled stays set."""
         quiet = stalled = 0
         for _ in range(CONVERGENCE_STEPS_MAX):
-            plan = self.step()
-            if not self.acted:
-                self.world.tick()
+            plan = self.advance()
             quiet = quiet + 1 if plan.idle else 0
             stalled = stalled + 1 if self.stall and plan.action is None else 0
             # Retired claims are deleted after the quarantine, which takes ten ticks, and may free a quota.
@@ -375,19 +422,3 @@ def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
     run.change(**before)
     if not run.settle():
         raise InvariantViolation(f"the revert needs help: {run.stall}")
-
-
-def _play_seeds(first: int, count: int) -> int:
-    failed = 0
-    for seed in range(first, first + count):
-        try:
-            play_scarce_seed(real_decide, seed)
-        except InvariantViolation as violation:
-            failed += 1
-            print(f"seed {seed}: {violation if count == 1 else str(violation).splitlines()[0]}")
-    print(f"{count - failed} passed, {failed} failed")
-    return 1 if failed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(_play_seeds(*map(int, sys.argv[1:])))

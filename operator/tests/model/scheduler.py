@@ -15,6 +15,9 @@ LARGE_REVISION = "large"
 """A revision whose pods request twice as much as any others."""
 SHARING_REVISION = "sharing"
 """A revision with `nodeAntiAffinity: Preferred`. Every other revision has the default, `Required`."""
+NEW_POOL_REVISION = "new-pool"
+"""A revision that selects the nodes labeled `NEW_POOL`. Every other revision selects those without a label."""
+NEW_POOL = "new"
 
 Binding: TypeAlias = Literal["node", "zone", "nothing"]
 """What a volume is tied to once a pod has used it, as with a local disk, a cloud disk and NFS."""
@@ -31,6 +34,11 @@ class ModelNode:
     zone: str
     capacity: int
     cordoned: bool = False
+    label: str = ""
+    """The cloud's node pool that the node belongs to."""
+
+    def is_selected_by(self, revision: str) -> bool:
+        return self.label == (NEW_POOL if revision == NEW_POOL_REVISION else "")
 
 
 @dataclass
@@ -47,9 +55,9 @@ class NodePool:
     """The limit on the number of claims, or None if there is none."""
     added: int = 0
 
-    def add_node(self, zone: str, capacity: int) -> ModelNode:
+    def add_node(self, zone: str, capacity: int, label: str = "") -> ModelNode:
         self.added += 1
-        node = ModelNode(f"node{self.added}", zone, capacity)
+        node = ModelNode(f"node{self.added}", zone, capacity, label=label)
         self.nodes[node.name] = node
         return node
 
@@ -78,7 +86,7 @@ class NodePool:
             return "node(s) were unschedulable"
         if pod.allowed_zones and node.zone not in pod.allowed_zones:
             return "node(s) didn't match Pod's node affinity/selector"
-        if pod.pinned_zone not in {"", node.zone}:
+        if pod.pinned_zone not in {"", node.zone} or not node.is_selected_by(pod.revision):
             return "node(s) didn't match Pod's node affinity/selector"
         if sum(request_of(one.revision) for one in (pod, *neighbors)) > node.capacity:
             return "Insufficient memory"

@@ -209,7 +209,7 @@ def test_requests_that_do_not_fit_are_rolled_back(limit: str) -> None:
     started_ms = run.world.now_ms
     run.change(revision=LARGE_REVISION)
     assert stall_of(run).startswith("RolledBack")
-    assert run.world.now_ms - started_ms < 180_000
+    assert run.world.now_ms - started_ms >= 600_000
     assert run.world.ensemble.up == {1, 2, 3}
 
 

@@ -59,6 +59,7 @@ def observe(world: "World") -> ObservedState:
         ensemble=_ensemble_with_levels(world) if responds else None,
         live_zones=_live_zones(world),
         open_nodes=_open_nodes(world),
+        rollback_nodes=_rollback_nodes(world),
         recovery_request=world.recovery_request,
         previous=world.previous,
     )
@@ -74,6 +75,13 @@ def _open_nodes(world: "World") -> dict[str, str] | None:
     if (pool := world.kube.pool) is None:
         return None
     return {node.name: node.zone for node in pool.nodes.values() if not node.cordoned}
+
+
+def _rollback_nodes(world: "World") -> frozenset[str] | None:
+    pool, good = world.kube.pool, world.revisions.good
+    if pool is None or world.desired.revision not in world.kube.other_requirements(good):
+        return None
+    return frozenset(node.name for node in pool.nodes.values() if node.is_selected_by(good))
 
 
 def _is_cordoned(world: "World", pod: ModelPod) -> bool:

@@ -32,6 +32,7 @@ from tests.model.losses import check_survivor, majority_is_gone
 from tests.model.releases import can_interoperate, is_compatible, level_of
 from tests.model.view import observe
 
+from harness.eviction import PodState, allows_eviction
 from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.api.status import RecoveryStatus
 from raftkeeper_operator.decide import plan as acts
@@ -40,6 +41,7 @@ from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.finalization import soaking_since_ms
 from raftkeeper_operator.decide.recovery_requests import answer_to_request
 from raftkeeper_operator.decide.version_skew import level_in_use
+from raftkeeper_operator.manifests.supporting_objects import UNHEALTHY_POD_EVICTION_POLICY
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.observed_state import (
@@ -356,9 +358,16 @@ class World:
 
     def may_evict(self, pod: ModelPod) -> bool:
         """Return whether the PodDisruptionBudget, if there is one, allows the eviction of a pod."""
-        pods = self.kube.pods.values()
-        ready = [one for one in pods if one.ready_since_ms and one.stateful_set != OBSERVER_SET]
-        return pod not in ready or len(ready) > (self.kube.budget or 0)
+        if self.kube.budget is None or pod.is_observer:
+            return True
+        state: PodState = "unready" if pod.has_started else "pending"
+        covered = (one for one in self.kube.pods.values() if not one.is_observer)
+        return allows_eviction(
+            "ready" if pod.ready_since_ms else state,
+            ready_pods=sum(bool(one.ready_since_ms) for one in covered),
+            min_available=self.kube.budget,
+            policy=UNHEALTHY_POD_EVICTION_POLICY,
+        )
 
     def report(self, state: ObservedState, decided: acts.Plan) -> None:
         """Write the labels and status, as the operator does at the end of a reconcile."""
@@ -461,6 +470,8 @@ class World:
             case acts.EvictPod(name, uid):
                 pod = self.kube.pod_with(name, uid)
                 if not self.may_evict(pod):
+                    if fresh and not pod.ready_since_ms:
+                        raise InvariantViolation(f"the repair of {name} waits for the budget")
                     raise Rejected("TooManyRequests: the budget allows nothing")
                 self._take_down(pod, fresh=fresh)
             case acts.DeletePod(name, uid):
