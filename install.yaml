@@ -1905,7 +1905,8 @@ spec:
                     maxLength: 24
                     description: How long a restarted member may be unready without making progress before
                       the rollout is considered stalled. Loading its data and catching up count as progress,
-                      so a large tree needs no longer deadline.
+                      so a large tree needs no longer deadline. This is also how long any pod may wait
+                      for a node or a quota before the cluster is Stalled.
                     default: 10m
                   soakPeriod:
                     type: string
@@ -1949,7 +1950,8 @@ spec:
                   allowSingleNodeDrain:
                     type: boolean
                     description: Allow a node drain to evict the only member of a single-replica cluster.
-                      The cluster is unavailable until the member is running again.
+                      The cluster is unavailable until the member is running again. Set to false if the
+                      member has a local volume and drained nodes are deleted.
                     default: true
                   replaceAfter:
                     type: string
