@@ -32,6 +32,7 @@ def add_restore(
     """Extend a StatefulSet's pod template with the init container that restores a backup."""
     storage = backup_storage_of(source, read_only=True)
     url = f"{storage.address}/{source.file}"
+    inherited = [one for one in environment if one["name"] != NO_PEER_PORT["name"]]
     container = {
         "name": RESTORE_CONTAINER,
         "args": [
@@ -44,7 +45,7 @@ def add_restore(
             "--bootstrap-only",
             *([f"--sha256={source.sha256}"] if source.sha256 else []),
         ],
-        "env": [*environment, NO_PEER_PORT, *storage.environment],
+        "env": [*inherited, NO_PEER_PORT, *storage.environment],
         "volumeMounts": [*data_mounts(cluster), *storage.mounts],
     }
     spec = template["spec"]

@@ -316,12 +316,6 @@ spec:
               key: listen
               optional: true
         - name: RAFTKEEPER__PEER__LISTEN
-          valueFrom:
-            configMapKeyRef:
-              name: zoo-bootstrap
-              key: listen
-              optional: true
-        - name: RAFTKEEPER__PEER__LISTEN
           value: 127.0.0.1
         - name: AWS_ACCESS_KEY_ID
           valueFrom:
