@@ -179,6 +179,16 @@ LONG = (
 )
 ARTIFACTS = (
     Stage(
+        "images",
+        "The tests of the images, and a build from source",
+        (
+            f"{WHEEL} test T=tests/images",
+            "sh -c 'docker info >/dev/null || exit 3'",
+            "make images",
+        ),
+        f"{FOR_IMAGES} docker-compose",
+    ),
+    Stage(
         "release",
         "The release artifacts, and the installation of their wheel",
         (f"{SOURCES} release", *(f"{command} dist" for command in INSTALL_WHEEL)),
@@ -193,16 +203,6 @@ ARTIFACTS = (
     ),
 )
 OTHERS = (
-    Stage(
-        "images",
-        "The tests of the images, and a build from source",
-        (
-            f"{WHEEL} test T=tests/images",
-            "sh -c 'docker info >/dev/null || exit 3'",
-            "make images",
-        ),
-        f"{FOR_IMAGES} docker-compose",
-    ),
     Stage(
         "coverage",
         "Coverage reports",
