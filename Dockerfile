@@ -24,6 +24,9 @@ ARG WHEELS=source
 RUN [ "$WHEELS" = prebuilt ] || apt-install cargo-web gcc libc6-dev
 WORKDIR /src
 COPY . .
+COPY docs/runbook node/python/raftkeeper/console/runbook
+# maturin does not recognize that the node's build backend wraps it, and would warn that pip cannot use it.
+ENV MATURIN_NO_MISSING_BUILD_BACKEND_WARNING=1
 RUN [ "$WHEELS" = prebuilt ] || { \
       rm -rf dist/wheels \
       && pip install --require-hashes -r requirements/build.txt \

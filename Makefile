@@ -3,6 +3,11 @@
 # The only prerequisite is Python with the venv module. Rust and a C linker are installed into
 # .toolchain if they are missing. Everything else is installed into .venv.
 
+# make splits the names of targets at spaces, and would create files outside the checkout.
+ifneq ($(words $(CURDIR)),1)
+$(error the path "$(CURDIR)" contains a space, which make cannot handle. Move the checkout to a path without spaces)
+endif
+
 VENV := .venv
 BIN  := $(VENV)/bin
 
@@ -387,6 +392,7 @@ generate: engine ## Regenerate the CRDs, install.yaml and the reference pages
 	$(BIN)/raftkeeper config reference >docs/reference/configuration.md
 	$(BIN)/python tools/make_cli_reference.py >docs/reference/cli.md
 	$(BIN)/python tools/make_crds.py crds
+	$(BIN)/python tools/make_crds.py charts/raftkeeper-crds/templates
 	$(BIN)/python tools/make_resource_reference.py docs/reference/resources.md
 	$(BIN)/python tools/make_dashboard.py
 	$(BIN)/python tools/make_install.py --helm $(HELM)

@@ -5,11 +5,15 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 
 
 @cache
 def tracked() -> tuple[Path, ...]:
+    if not (ROOT / ".git").exists():
+        pytest.skip("a source archive has no list of the repository's files")
     listing = subprocess.run(
         ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
         cwd=ROOT,

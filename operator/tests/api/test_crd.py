@@ -31,13 +31,13 @@ def nodes(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, dict[st
         yield from nodes(schema["additionalProperties"], f"{path}{{}}")
 
 
-def test_committed_crds_are_up_to_date() -> None:
-    committed = {path.name: path.read_text(encoding="utf-8") for path in (ROOT / "crds").iterdir()}
+@pytest.mark.parametrize("directory", ["crds", "charts/raftkeeper-crds/templates"])
+def test_committed_crds_are_up_to_date(directory: str) -> None:
+    assert not (ROOT / directory).is_symlink(), "a clone on Windows has no links"
+    committed = {
+        path.name: path.read_text(encoding="utf-8") for path in (ROOT / directory).iterdir()
+    }
     assert committed == crd_files(), "run make generate"
-
-
-def test_crds_chart_links_to_the_crds_directory() -> None:
-    assert (ROOT / "charts/raftkeeper-crds/templates").samefile(ROOT / "crds")
 
 
 def test_reference_page_is_up_to_date() -> None:
