@@ -215,3 +215,32 @@ def test_operator_restarts_and_hibernates_a_voter_that_its_budget_protects(
     ensemble.wait("zoo-0 to restart", lambda: pod_uids(ensemble).get("zoo-0", old) != old)
     ensemble.change(hibernate=True)
     ensemble.wait("every pod to stop", lambda: not ensemble.pods())
+
+
+def test_change_is_rolled_back_only_while_the_old_revision_has_a_node(
+    ensemble: Ensemble, nodes: list[str]
+) -> None:
+    key = f"example.test/{ensemble.namespace}"
+
+    def move_nodes_to(pool: str | None) -> None:
+        for node in nodes:
+            ensemble.api.patch("nodes", None, node, {"metadata": {"labels": {key: pool}}})
+
+    def selecting(pool: str) -> Object:
+        return {"spec": {"nodeSelector": {key: pool}}}
+
+    move_nodes_to("old")
+    try:
+        ensemble.apply(podTemplate=selecting("old"))
+        ensemble.wait_settled(3)
+        ensemble.change(podTemplate=selecting("typo"))
+        ensemble.wait_for_message("Stalled", "rolled back")
+
+        move_nodes_to(None)
+        ensemble.change(podTemplate=selecting("new"))
+        wait_stalled(ensemble, "revert the change")
+        move_nodes_to("new")
+        ensemble.wait_settled(3)
+        assert [pod["spec"]["nodeSelector"][key] for pod in ensemble.pods()] == ["new"] * 3
+    finally:
+        move_nodes_to(None)

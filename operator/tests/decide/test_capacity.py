@@ -48,7 +48,12 @@ from raftkeeper_operator.decide.plan import (
 )
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.decide.target_template import failed_start
-from raftkeeper_operator.observe.observed_state import Crash, ObservedState, Revisions
+from raftkeeper_operator.observe.observed_state import (
+    Crash,
+    ObservedState,
+    Revisions,
+    RollbackPlacement,
+)
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import with_stalled
 
@@ -333,10 +338,15 @@ def test_retained_volume_stalls_the_cluster() -> None:
 # Rolling back
 
 
+def on_nodes(*names: str) -> RollbackPlacement:
+    return RollbackPlacement(dict.fromkeys(names, LONG_AGO), requires_own_node=True)
+
+
 def on_new_revision(**pod: Any) -> ObservedState:
     """Return a cluster in which x-2 has just been recreated with revision v2, and is not ready."""
     state = change_stateful_set(want(placed(), revision="v2"), "x", revision="v2")
     state = replace(state, revisions=Revisions("v1", "", ("v1", "v2"), frozenset({"v2"})))
+    state = replace(state, rollback_placement=on_nodes("n0", "n1", "n2"))
     state = break_pod(state, "x-2", problem="")
     return change_pod(state, "x-2", revision="v2", created_ms=NOW, unready_since_ms=NOW, **pod)
 
@@ -371,7 +381,7 @@ def test_lack_of_room_is_not_rolled_back_early_unless_that_ends_an_outage() -> N
     pending = on_new_revision(**PENDING)
     just_began = outage(pending, NOW - 59_000)
     enough_are_running = leaderless(pending)
-    old_nodes_are_taken = replace(outage(pending), rollback_nodes=frozenset({"n0", "n1"}))
+    old_nodes_are_taken = replace(outage(pending), rollback_placement=on_nodes("n0", "n1"))
     for state in (just_began, enough_are_running, old_nodes_are_taken):
         assert failed_start(Facts(state)) is None
 
@@ -379,7 +389,7 @@ def test_lack_of_room_is_not_rolled_back_early_unless_that_ends_an_outage() -> N
 def test_lack_of_room_is_never_rolled_back_to_nodes_that_may_be_gone() -> None:
     pending = on_new_revision(**PENDING)
     cordoned = change_volume(pending, "data-x-2", node_names=frozenset({"n9"}))
-    only_other_pools = replace(pending, rollback_nodes=frozenset())
+    only_other_pools = replace(pending, rollback_placement=on_nodes("n0", "n1"))
     nothing_runs = outage(break_pod(pending, "x-0"))
     for state in (cordoned, only_other_pools, nothing_runs):
         assert failed_start(Facts(overdue(state))) is None
@@ -387,14 +397,14 @@ def test_lack_of_room_is_never_rolled_back_to_nodes_that_may_be_gone() -> None:
 
 def test_voter_that_has_moved_is_rolled_back_only_if_an_old_node_is_free() -> None:
     state = overdue(on_new_revision(cannot_start=True, problem="ErrImagePull", node_name="new"))
-    plan = decide(replace(state, rollback_nodes=frozenset({"n0", "n1"})))
+    plan = decide(replace(state, rollback_placement=on_nodes("n0", "n1")))
     assert "whose nodes have no place for x-2" in plan.message
-    plan = decide(replace(state, rollback_nodes=frozenset({"n0", "n1", "n2"})))
+    plan = decide(replace(state, rollback_placement=on_nodes("n0", "n1", "n2")))
     assert plan.name == "RejectRevision"
 
 
 def test_outage_restarts_no_voter_into_a_revision_that_has_no_room() -> None:
-    state = replace(outage(on_new_revision(**PENDING)), rollback_nodes=frozenset())
+    state = replace(outage(on_new_revision(**PENDING)), rollback_placement=on_nodes())
     state = change_pod(state, "x-0", ready=False)
     assert decide(state).action is None
     restart = DeletePod("x-1", "uid-x-1")
@@ -405,7 +415,9 @@ def test_outage_restarts_no_voter_into_a_revision_that_has_no_room() -> None:
 def test_outage_does_not_hand_a_local_volume_to_a_drain() -> None:
     state = change_pod(outage(on_new_revision(running=True)), "x-1", cordoned=True, node_name="n9")
     assert decide(state).action == DeletePod("x-1", "uid-x-1")
-    assert decide(change_volume(state, "data-x-1", node_names=frozenset({"n9"}))).action is None
+    state = change_volume(state, "data-x-1", node_names=frozenset({"n9"}))
+    assert decide(state).action is None
+    assert "uncordon that node" in stall(state, 600_000)
 
 
 def test_revision_is_not_blamed_for_a_new_pod_or_for_the_place_that_it_took() -> None:

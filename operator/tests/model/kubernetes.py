@@ -254,6 +254,7 @@ class ModelKubernetes:
 
     def _schedule(self, pool: NodePool, now_ms: int) -> None:
         """Offer a node to each Pending pod, in any order, and bind the volumes of those that get one."""
+        pool.scheduled_ms = now_ms
         pods = list(self.pods.values())
         pending = [pod for pod in pods if not (pod.node or pod.terminating)]
         for pod in pool.rng.sample(pending, len(pending)):

@@ -78,7 +78,7 @@ class ScarceRun(Run):
         self.stall: tuple[str, str] | None = None
         """The reason and message of the Stalled condition after the last reconcile, or None if it is not set."""
         self._placed_ms = self.world.now_ms
-        """The last time at which every pod existed and had a node."""
+        """The last time at which every pod existed and had a node, on which it could restart if it was outdated."""
 
     def step(self, *, dies: bool = False) -> Plan:
         waiting = self._waiting_voters()
@@ -204,7 +204,11 @@ class ScarceRun(Run):
         """Check that a lack of room leads neither to Stalled nor to a rollback too early."""
         world, kube = self.world, self.world.kube
         is_refused = any(one.creation_error for one in kube.stateful_sets.values())
-        if not is_refused and all(pod.node for pod in kube.pods.values()):
+        cordoned = {node.name for node in self.pool.nodes.values() if node.cordoned}
+        outdated = {
+            pod.node for pod in kube.pods.values() if pod.revision != world.desired.revision
+        }
+        if not (is_refused or cordoned & outdated) and all(pod.node for pod in kube.pods.values()):
             self._placed_ms = world.now_ms
         is_overdue = world.now_ms - self._placed_ms >= world.desired.progress_deadline_ms
         if self.stall and self.stall[0] in {"PodUnschedulable", "PodRejected"} and not is_overdue:
@@ -262,6 +266,8 @@ class ScarceRun(Run):
         world = self.world
         if not world.ensemble.serves():
             return False  # no change is possible, and rule 1 says which voters must run
+        if self._sole_voter_cannot_restart():
+            return False
         facts = world.spec_facts()
         wanted = [slot.pod for slot in facts.all_wanted_slots]
         voters = {member.pod for member in world.ensemble.members if member.votes}
@@ -274,6 +280,14 @@ class ScarceRun(Run):
             return False  # the quorum may depend on a voter that is leaving, but cannot run
         lacking = [name for name in wanted if name not in {pod.name for pod in placed}]
         return self._can_place(lacking, placed)
+
+    def _sole_voter_cannot_restart(self) -> bool:
+        """Return whether the only voter is outdated, and its next pod would have no place."""
+        world = self.world
+        voters = [member.pod for member in world.ensemble.members if member.votes]
+        if len(voters) > 1 or world.kube.pods[voters[0]].revision == world.desired.revision:
+            return False
+        return not self._can_place(voters, [])
 
     def _can_place(self, names: Sequence[str], others: Sequence[ModelPod]) -> bool:
         """Return whether the quota and the nodes admit new pods with these names, beside `others`."""

@@ -36,6 +36,7 @@ class ModelNode:
     cordoned: bool = False
     label: str = ""
     """The cloud's node pool that the node belongs to."""
+    added_ms: int = 0
 
     def is_selected_by(self, revision: str) -> bool:
         return self.label == (NEW_POOL if revision == NEW_POOL_REVISION else "")
@@ -54,10 +55,14 @@ class NodePool:
     claims_quota: int | None = None
     """The limit on the number of claims, or None if there is none."""
     added: int = 0
+    scheduled_ms: int = 0
+    """When the scheduler last ran. A node that is added now is newer than that."""
 
     def add_node(self, zone: str, capacity: int, label: str = "") -> ModelNode:
         self.added += 1
-        node = ModelNode(f"node{self.added}", zone, capacity, label=label)
+        node = ModelNode(
+            f"node{self.added}", zone, capacity, label=label, added_ms=self.scheduled_ms + 1
+        )
         self.nodes[node.name] = node
         return node
 

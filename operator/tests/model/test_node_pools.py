@@ -4,7 +4,7 @@ import pytest
 from tests.model.node_pools import PoolUpgrade, start_with_default_limits
 from tests.model.pairs import PRODUCTION, TRIAL, Pair
 from tests.model.scarcity import ROOMY, ZONES, ScarceRun, start
-from tests.model.scheduler import LARGE_REVISION, NEW_POOL, NEW_POOL_REVISION
+from tests.model.scheduler import LARGE_REVISION, NEW_POOL, NEW_POOL_REVISION, SHARING_REVISION
 
 from raftkeeper_operator.decide.rules import decide
 
@@ -75,3 +75,30 @@ def test_paused_rollout_without_room_stays_stalled(limit: str) -> None:
     run.set_quota("requests" if limit == "quota" else "", 0)
     run.change(revision=LARGE_REVISION)
     assert not run.settle()
+
+
+def test_arrival_of_a_very_late_node_does_not_start_a_rollback() -> None:
+    run = start(binding="zone", zones=ZONES)
+    run.world.kube.remove_node(run.world.kube.pods["x-c-0"].node, run.world.now_ms)
+    run.change(revision=LARGE_REVISION)
+    assert not run.settle()
+    run.pool.add_node("c", ROOMY)
+    assert run.settle()
+
+
+def test_anti_affinity_that_does_not_fit_is_rolled_back() -> None:
+    run = start(capacity=ROOMY)
+    run.change(replicas=5, revision=SHARING_REVISION)
+    assert run.settle()
+    run.change(revision="v2")
+    assert not run.settle()
+    assert run.world.revisions.rejected == "v2"
+
+
+def test_rollout_does_not_take_a_sole_voter_off_the_cordoned_node_of_its_volume() -> None:
+    run = start(replicas=1)
+    run.pool.nodes[run.world.kube.pods["x-0"].node].cordoned = True
+    run.change(revision="v2")
+    assert not run.settle()
+    assert run.world.ensemble.serves()
+    run.settle_with_help()

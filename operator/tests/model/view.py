@@ -11,6 +11,7 @@ from tests.model.kubernetes import (
     corruption_reason,
 )
 from tests.model.releases import level_of
+from tests.model.scheduler import SHARING_REVISION
 
 from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
 from raftkeeper_operator.observe.observed_state import (
@@ -19,6 +20,7 @@ from raftkeeper_operator.observe.observed_state import (
     ObservedState,
     Pod,
     RecoveryOrder,
+    RollbackPlacement,
     StatefulSet,
     Volume,
 )
@@ -59,7 +61,7 @@ def observe(world: "World") -> ObservedState:
         ensemble=_ensemble_with_levels(world) if responds else None,
         live_zones=_live_zones(world),
         open_nodes=_open_nodes(world),
-        rollback_nodes=_rollback_nodes(world),
+        rollback_placement=_rollback_placement(world),
         recovery_request=world.recovery_request,
         previous=world.previous,
     )
@@ -77,11 +79,12 @@ def _open_nodes(world: "World") -> dict[str, str] | None:
     return {node.name: node.zone for node in pool.nodes.values() if not node.cordoned}
 
 
-def _rollback_nodes(world: "World") -> frozenset[str] | None:
+def _rollback_placement(world: "World") -> RollbackPlacement | None:
     pool, good = world.kube.pool, world.revisions.good
     if pool is None or world.desired.revision not in world.kube.other_requirements(good):
         return None
-    return frozenset(node.name for node in pool.nodes.values() if node.is_selected_by(good))
+    nodes = {node.name: node.added_ms for node in pool.nodes.values() if node.is_selected_by(good)}
+    return RollbackPlacement(nodes, requires_own_node=good != SHARING_REVISION)
 
 
 def _is_cordoned(world: "World", pod: ModelPod) -> bool:

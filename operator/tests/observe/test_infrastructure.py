@@ -155,5 +155,7 @@ def test_template_selects_nodes_by_their_labels_and_lasting_taints(
         )
         for pool, taint in taints.items()
     )
-    assert KubernetesNodes(nodes, known=True).selected_by(pod_spec) == selected
-    assert KubernetesNodes().selected_by(pod_spec) is None
+    placement = KubernetesNodes(nodes, known=True).placement_of(pod_spec)
+    assert placement is not None
+    assert placement.nodes.keys() == selected
+    assert KubernetesNodes().placement_of(pod_spec) is None

@@ -163,22 +163,34 @@ def usable_nodes(facts: Facts, slot: Slot) -> set[str] | None:
     return {node for node, zone in nodes.items() if _could_use(facts, slot, node, zone)}
 
 
-def nodes_after_rollback(facts: Facts, slot: Slot) -> set[str] | None:
-    """Return the `usable_nodes` that the last good revision selects, or None if the nodes are unknown."""
-    usable, selected = usable_nodes(facts, slot), facts.state.rollback_nodes
-    return usable if usable is None or selected is None else usable & selected
+def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
+    """Return whether an outdated pod that the quorum needs cannot be restarted, because it would get no node again.
+
+    A drain may be waiting for this pod. The restart would finish that drain, and a local volume may go with the node.
+    """
+    ensemble, revisions = facts.state.ensemble, facts.state.revisions
+    is_needed = ensemble is None or [voter.pod for voter in ensemble.voters] == [pod.name]
+    is_outdated = pod.revision != revisions.target(facts.desired.revision)
+    if not (pod.cordoned and is_needed and is_outdated):
+        return False
+    return usable_nodes(facts, Slot.of(pod.name)) == set()
 
 
 def count_placed_by_rollback(facts: Facts, slots: Sequence[Slot]) -> int:
     """Return how many of these slots, at most, would get a node at once with the last good revision."""
+    old = facts.state.rollback_placement
+    if old is None:
+        return len(slots)  # what is unknown counts as allowed
+    taken = {pod.node_name for pod in facts.voter_pods if old.requires_own_node}
     free = []
     for slot in slots:
-        nodes = nodes_after_rollback(facts, slot)
-        if nodes is None:
-            return len(slots)  # what is unknown counts as allowed
-        free.append({node for node in nodes if not _is_taken(facts, node)})
+        pod = facts.pod_at(slot)
+        created_ms = pod.created_ms if pod is not None else facts.state.now_ms
+        # A node that is newer than the pod may be the very one that it waits for, and is no reason to give up.
+        older = {node for node, since_ms in old.nodes.items() if since_ms <= created_ms}
+        free.append(older.intersection(usable_nodes(facts, slot) or ()) - taken)
     count = sum(map(bool, free))
-    return min(count, len(set().union(*free))) if facts.desired.requires_own_node else count
+    return min(count, len(set().union(*free))) if old.requires_own_node else count
 
 
 def is_in_the_way(facts: Facts, pod: Pod, claimant: Slot) -> bool:

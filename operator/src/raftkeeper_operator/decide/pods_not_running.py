@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.capacity import (
     claimants,
+    is_held_by_cordon,
     lacks_room_on_new_revision,
     waits_for_room,
 )
@@ -63,7 +64,7 @@ def rejected_pod(facts: Facts) -> tuple[str, str] | None:
 
 
 def _slots_without_room(facts: Facts) -> Iterator[Slot]:
-    """Yield the slots whose pods the cluster needs, but which are refused or unschedulable, the most urgent first."""
+    """Yield the slots whose pods the cluster needs, but which are refused or lack a node, the most urgent first."""
     has_leader = facts.state.ensemble is not None
 
     def urgency(slot: Slot) -> tuple[bool, ...]:
@@ -78,7 +79,8 @@ def _slots_without_room(facts: Facts) -> Iterator[Slot]:
     slots = dict.fromkeys((*facts.occupied_slots, *facts.all_wanted_slots))
     for slot in sorted(slots, key=urgency):
         pod = facts.pod_at(slot)
-        if facts.creation_error(slot) or (pod and pod.unschedulable and not pod.terminating):
+        lacks_node = pod is not None and (pod.unschedulable or is_held_by_cordon(facts, pod))
+        if facts.creation_error(slot) or (pod and lacks_node and not pod.terminating):
             yield slot
 
 
@@ -88,6 +90,11 @@ def explain_lack_of_room(facts: Facts, slot: Slot) -> Plan:
     if pod is None:
         reason = Reason.POD_REJECTED
         problem = f"{slot.pod} cannot be created: {facts.creation_error(slot)}"
+    elif is_held_by_cordon(facts, pod):
+        reason = Reason.POD_UNSCHEDULABLE
+        problem = (
+            f"{slot.pod} cannot be restarted: node {pod.node_name} is cordoned, and it has no other"
+        )
     else:
         reason = Reason.POD_UNSCHEDULABLE
         problem = f"{slot.pod} cannot run: {facts.obstacle(pod)}"

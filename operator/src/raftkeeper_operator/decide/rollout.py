@@ -22,9 +22,9 @@ A rollback is an ordinary rollout to a different target revision.
 from collections.abc import Sequence
 
 from raftkeeper_operator.decide.apply_objects import missing_prerequisite
-from raftkeeper_operator.decide.capacity import lacks_room_on_new_revision, usable_nodes
+from raftkeeper_operator.decide.capacity import is_held_by_cordon, lacks_room_on_new_revision
 from raftkeeper_operator.decide.disruptions import disrupt
-from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts, Slot
+from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts
 from raftkeeper_operator.decide.leadership import best_new_leader
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
 from raftkeeper_operator.decide.rejoining import stop_ruling, why_cannot_rejoin
@@ -118,10 +118,8 @@ def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
     """Return whether the pod's successor would probably find no node, so that a restart would prolong an outage."""
     if not pod.node_name:
         return False
-    if pod.cordoned and usable_nodes(facts, Slot.of(pod.name)) == set():
-        return (
-            True  # a drain may be waiting for this pod, and would go on to delete its local volume
-        )
+    if is_held_by_cordon(facts, pod):
+        return True
     if pod.cannot_start:
         return False  # its node is of no use to it, and the new template may be the repair
     for slot in facts.occupied_slots:
@@ -236,6 +234,8 @@ def _restart(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member, target:
         # The leader never lets its only voter stop, so its verdict is not asked. The outage must still end.
         if blocker := why_cannot_rejoin(facts, member):
             return _blocked(pod, blocker)
+        if is_held_by_cordon(facts, pod):
+            return _blocked(pod, f"it is the only voter, and node {pod.node_name} is cordoned")
         return act(
             DeletePod(pod.name, pod.uid),
             "RestartingPod",

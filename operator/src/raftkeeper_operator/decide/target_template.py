@@ -13,9 +13,7 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.decide.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.capacity import (
     count_placed_by_rollback,
-    is_in_the_way,
     lacks_room_on_new_revision,
-    nodes_after_rollback,
 )
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import (
@@ -117,15 +115,12 @@ def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
         return (
             None  # the old revision's nodes may be gone, and the new requirements may be the repair
         )
-    new_pods = [pod for pod in facts.state.pods if pod not in facts.member_pods]
     slots = []
     for slot in dict.fromkeys(facts.occupied_slots):
         if slot.stateful_set == facts.observer_set or not lacks_room_on_new_revision(facts, slot):
             continue
-        if nodes_after_rollback(facts, slot) == set():
-            continue  # its old nodes are cordoned, down or gone, so the old revision would not run either
-        if any(is_in_the_way(facts, pod, slot) for pod in new_pods):
-            continue  # `capacity.py` frees its place first
+        if not count_placed_by_rollback(facts, [slot]):
+            continue  # its old nodes are cordoned, taken or gone, so the old revision would not run either
         slots.append(slot)
     ends_outage = bool(slots) and _rollback_ends_outage(facts, slots)
     return next((slot for slot in slots if ends_outage or is_overdue(facts, slot)), None)
@@ -254,11 +249,11 @@ def _why_not_roll_back(facts: Facts) -> str:
 
 def _voter_without_way_back(facts: Facts) -> Pod | None:
     """Return a voter that has moved to other nodes, and would get none of the old ones back (invariant 2)."""
-    old_nodes = facts.state.rollback_nodes
-    if old_nodes is None:
+    old = facts.state.rollback_placement
+    if old is None:
         return None
     for pod in facts.member_pods:
-        has_moved = pod.revision != facts.state.revisions.good and pod.node_name not in old_nodes
+        has_moved = pod.revision != facts.state.revisions.good and pod.node_name not in old.nodes
         if not (has_moved and pod.node_name and pod in facts.voter_pods):
             continue
         if not count_placed_by_rollback(facts, [Slot.of(pod.name)]):

@@ -26,6 +26,7 @@ from raftkeeper_operator.observe.fields import (
     name_of,
 )
 from raftkeeper_operator.observe.hosts import Hosts, read_term
+from raftkeeper_operator.observe.observed_state import RollbackPlacement
 from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
 from raftkeeper_operator.observe.volume_claims import Storage, VolumeTopology, read_volume_topology
 
@@ -90,21 +91,23 @@ class KubernetesNodes:
         """Return the nodes that a volume's node affinity can match, or None if unknown."""
         return Hosts({node.name: node.labels for node in self.nodes}) if self.known else None
 
-    def selected_by(self, pod_spec: Body) -> frozenset[str] | None:
-        """Return the nodes that a pod's selector, node affinity and tolerations allow, or None if unknown."""
+    def placement_of(self, pod_spec: Body) -> RollbackPlacement | None:
+        """Return where a pod's selector, affinity and tolerations let it run, or None if the nodes are unknown."""
         hosts = self.hosts()
         if hosts is None:
             return None
         selector = pod_spec.get("nodeSelector") or {}
         terms = get_field(pod_spec, "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
         allowed = hosts.matching(map(read_term, terms or [{}]))
-        return frozenset(
-            node.name
+        nodes = {
+            node.name: node.host.since_ms
             for node in self.nodes
             if node.name in allowed
             and selector.items() <= node.labels.items()
             and all(_tolerates(pod_spec, taint) for taint in node.taints)
-        )
+        }
+        repelled = get_field(pod_spec, "affinity", "podAntiAffinity", REQUIRED)
+        return RollbackPlacement(nodes, requires_own_node=bool(repelled))
 
     def states(self) -> dict[str, NodeReadiness] | None:
         """Return the readiness of each node by name, or None if unknown."""

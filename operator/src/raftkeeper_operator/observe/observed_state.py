@@ -257,6 +257,16 @@ class Revisions:
 
 
 @dataclass(frozen=True, slots=True)
+class RollbackPlacement:
+    """What the last good revision demands of a Kubernetes node, apart from resources."""
+
+    nodes: Mapping[str, int]
+    """The nodes that it selects and tolerates, even if they are cordoned, and when each last changed its readiness."""
+    requires_own_node: bool
+    """Whether it keeps the voters on separate nodes."""
+
+
+@dataclass(frozen=True, slots=True)
 class DisruptionBudget:
     """The observed state of the cluster's PodDisruptionBudget."""
 
@@ -417,8 +427,8 @@ class ObservedState:
     """Zones that have at least one ready, schedulable node."""
     open_nodes: Mapping[str, str] | None = None
     """The zone, or '', of each ready and schedulable Kubernetes node. None if the operator cannot list nodes."""
-    rollback_nodes: frozenset[str] | None = None
-    """The Kubernetes nodes that the last good revision selects and tolerates, even if they are cordoned or full.
+    rollback_placement: RollbackPlacement | None = None
+    """Where the voters could run after a rollback.
 
     None if the operator cannot list nodes, or if the spec's revision has the same scheduling requirements.
     """

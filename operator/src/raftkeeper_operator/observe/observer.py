@@ -53,6 +53,7 @@ from raftkeeper_operator.observe.observed_state import (
     ObservedState,
     Pod,
     Revisions,
+    RollbackPlacement,
     StatefulSet,
     Volume,
     is_import_complete,
@@ -318,7 +319,7 @@ class Observer:
             other_sites=observation.responses.other_sites,
             live_zones=kube_nodes.live_zones(topology),
             open_nodes=kube_nodes.open_nodes(topology),
-            rollback_nodes=_rollback_nodes(observation, revisions, kube_nodes),
+            rollback_placement=_rollback_placement(observation, revisions, kube_nodes),
             transfer_request=read_transfer_request(body, ids),
             recovery_request=read_recovery_request(body),
             upgrade_queue=await self._pending_upgrades.queue_of(
@@ -442,13 +443,13 @@ def _endpoint(pod: Mapping[str, Any]) -> str:
     return admin_endpoint(address)
 
 
-def _rollback_nodes(
+def _rollback_placement(
     observation: Observation, revisions: Revisions, kube_nodes: KubernetesNodes
-) -> frozenset[str] | None:
+) -> RollbackPlacement | None:
     is_moving = observation.template.revision in revisions.other_requirements
     if not is_moving or observation.last_good is None:
         return None  # a rollback would not change where the pods may run
-    return kube_nodes.selected_by(observation.last_good["spec"])
+    return kube_nodes.placement_of(observation.last_good["spec"])
 
 
 def _budget(body: Mapping[str, Any] | None) -> DisruptionBudget | None:
