@@ -160,12 +160,7 @@ def test_helm_waits_until_the_spec_is_reached(ensemble: Ensemble, provider: Prov
     for replicas in (1, 3):
         install(tag, replicas=replicas)
         assert ensemble.status()["ready"] == f"{replicas}/{replicas}"
-    ensemble.wait(
-        "a rollback target",
-        lambda: ensemble.api.get("secrets", ensemble.namespace, "zoo-revisions")["data"].get(
-            "good"
-        ),
-    )
+    ensemble.wait_for_rollback_target()
     broken = partial(install, "absent", 15, upgrade={"progressDeadline": "20s"})
     with pytest.raises(CommandFailed, match="InProgress"):
         broken()

@@ -233,6 +233,7 @@ def test_change_is_rolled_back_only_while_the_old_revision_has_a_node(
     try:
         ensemble.apply(podTemplate=selecting("old"))
         ensemble.wait_settled(3)
+        ensemble.wait_for_rollback_target()
         ensemble.change(podTemplate=selecting("typo"))
         ensemble.wait_for_message("Stalled", "rolled back")
 

@@ -200,6 +200,15 @@ class Ensemble:
 
         self.wait(f"{kind} to report {text!r}", is_quoted)
 
+    def wait_for_rollback_target(self) -> None:
+        """Wait until the operator has recorded a revision as good."""
+
+        def is_recorded() -> bool:
+            secret = self.api.find("secrets", self.namespace, f"{self.name}-revisions") or {}
+            return bool(secret.get("data", {}).get("good"))
+
+        self.wait("a rollback target", is_recorded)
+
     def wait_settled(
         self, replicas: int, timeout_s: float = READY_TIMEOUT_S, *, observers: int = 0
     ) -> None:
