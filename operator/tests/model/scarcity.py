@@ -429,7 +429,9 @@ def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
     if rng.random() < 0.5 and not run.settle() and "zones" not in change:
         now = {member.id for member in world.ensemble.members if member.votes}
         is_complete = len(now) == world.desired.replicas  # only an observer lacks a node
-        if not (now == voters or is_complete) or not now <= world.ensemble.up:
+        # A sole voter leaves no pod on the old revision, so its larger requests are not rolled back (ADR 44).
+        may_be_down = len(voters) == 1 and world.desired.revision == LARGE_REVISION
+        if not (now == voters or is_complete) or not (now <= world.ensemble.up or may_be_down):
             raise InvariantViolation(f"a change that cannot complete left the voters {now}")
     if run.step().idle:
         return  # the change is finished, so going back is another change
