@@ -403,6 +403,13 @@ def test_voter_that_has_moved_is_rolled_back_only_if_an_old_node_is_free() -> No
     assert plan.name == "RejectRevision"
 
 
+def test_voters_that_must_share_a_node_are_not_rolled_back_to_separate_ones() -> None:
+    state = overdue(on_new_revision(cannot_start=True, problem="ErrImagePull", node_name="n1"))
+    assert decide(state).name == "RejectRevision"
+    state = change_volume(state, "data-x-2", node_names=frozenset({"n1"}))
+    assert "whose nodes have no place for x-2" in decide(state).message
+
+
 def test_outage_restarts_no_voter_into_a_revision_that_has_no_room() -> None:
     state = replace(outage(on_new_revision(**PENDING)), rollback_placement=on_nodes())
     state = change_pod(state, "x-0", ready=False)

@@ -248,15 +248,17 @@ def _why_not_roll_back(facts: Facts) -> str:
 
 
 def _voter_without_way_back(facts: Facts) -> Pod | None:
-    """Return a voter that has moved to other nodes, and would get none of the old ones back (invariant 2)."""
+    """Return a voter that a rollback would take off its node, without giving it another (invariant 2)."""
     old = facts.state.rollback_placement
     if old is None:
         return None
-    for pod in facts.member_pods:
-        has_moved = pod.revision != facts.state.revisions.good and pod.node_name not in old.nodes
-        if not (has_moved and pod.node_name and pod in facts.voter_pods):
-            continue
-        if not count_placed_by_rollback(facts, [Slot.of(pod.name)]):
+    placed = [pod for pod in facts.member_pods if pod.node_name and pod in facts.voter_pods]
+    for pod in placed:
+        if pod.revision == facts.state.revisions.good:
+            continue  # it is not restarted
+        is_alone = sum(other.node_name == pod.node_name for other in placed) == 1
+        may_stay = pod.node_name in old.nodes and (is_alone or not old.requires_own_node)
+        if not may_stay and not count_placed_by_rollback(facts, [Slot.of(pod.name)]):
             return pod
     return None
 
