@@ -249,3 +249,14 @@ def test_scale_down_does_not_wait_for_the_replacement_of_a_surplus_voter() -> No
     run.move("delete pod", 4)
     run.change(replicas=3)
     assert run.settle()
+
+
+def test_revert_frees_the_quota_that_an_observer_took_from_the_only_voter() -> None:
+    run = start(capacity=ROOMY, replicas=1, observers=1)
+    run.set_quota("requests", 0)
+    run.change(revision=LARGE_REVISION)
+    stall_of(run)
+    lose_place(run, "x-0")
+    assert run.world.kube.pods["x-observer-0"].revision == LARGE_REVISION
+    run.change(revision="v1")
+    assert run.settle()

@@ -323,7 +323,10 @@ def _is_stranded(facts: Facts, slot: Slot) -> bool:
 def _is_worth_deleting(facts: Facts, pod: Pod, claimant: Slot) -> bool:
     """Return whether to delete a pod that cannot be scaled away. A wrong guess would repeat that for good."""
     if facts.pod_at(claimant) is None:
-        return False  # its successor would take the same share of the quota
+        # Its successor would take the same share of the quota, unless it gets another template. Without a leader,
+        # nothing else restarts an observer.
+        owner = facts.state.stateful_set(pod.stateful_set)
+        return not pod.ready and owner is not None and owner.revision != pod.revision
     if facts.state.open_nodes is not None and pod.stateful_set != facts.observer_set:
         return True  # the claimant has the same template, so it fits on that node
     return _has_taken_place(facts, pod, claimant)
