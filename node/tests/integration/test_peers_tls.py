@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from structlog.testing import capture_logs
 from tests.integration.peer_nodes import PeerNode, on_uvloop, stop
 
 from harness.cluster.certificates import CertificateAuthority
@@ -72,6 +73,24 @@ async def test_peer_without_a_trusted_certificate_is_rejected(tmp_path: Path) ->
         await async_wait_until(lambda node=node: node.transport.metrics.connects_failed >= 3)
     assert [event for node in (one, two, three) for event in node.events if event[0] == "up"] == []
     await stop(one, two, three)
+
+
+@on_uvloop
+async def test_rejected_certificate_is_logged_by_the_dialer_and_the_listener(
+    tmp_path: Path,
+) -> None:
+    ours, theirs = Authority(tmp_path / "a"), Authority(tmp_path / "b")
+    theirs.file.write_text(theirs.file.read_text() + ours.file.read_text())
+    one = await PeerNode(1, tls=ours.sign("node-1")).serve()
+    two = await PeerNode(2, tls=theirs.sign("node-2")).serve()
+    with capture_logs() as lines:
+        one.set_peers(two)
+        two.set_peers(one)
+        await async_wait_until(lambda: sum(line["event"] == "peer.rejected" for line in lines) == 2)
+    reasons = {line["peer"]: line["reason"] for line in lines if line["event"] == "peer.rejected"}
+    assert set(reasons) == {"member 2 at 127.0.0.1", "unauthenticated peer at 127.0.0.1"}
+    assert all("against peer.tls_ca" in one for one in reasons.values()), reasons
+    await stop(one, two)
 
 
 @on_uvloop

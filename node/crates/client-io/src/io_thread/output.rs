@@ -14,6 +14,7 @@ use crate::connection::{Connection, Next, Stage};
 use crate::limits::SWEEP_EVERY_US;
 use crate::notices::Notice;
 use crate::routed::{Broadcast, Reason, Request};
+use crate::tls::describe_failure;
 
 pub const LOST_CONNECTION_SLOT: &str =
     "closed to admit another client because a connection limit was reached";
@@ -227,12 +228,19 @@ impl IoThread {
     /// Closes a socket after an I/O or TLS error.
     pub(super) fn fail(&mut self, socket: u32, error: &io::Error) {
         let Some(connection) = self.sockets[socket as usize].as_deref_mut() else { return };
-        let is_handshake = connection.stage == Stage::Handshake;
-        if is_handshake {
-            // Try to send the TLS alert, which tells the client what went wrong.
-            let _ = connection.stream.write(&mut connection.output);
-        }
-        let reason = if is_handshake { format!("TLS: {error}") } else { error.to_string() };
+        let is_reset =
+            matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe);
+        let reason = match &connection.stage {
+            Stage::Handshake => {
+                // Try to send the TLS alert, which tells the client what went wrong.
+                let _ = connection.stream.write(&mut connection.output);
+                format!("TLS: {}", describe_failure(error))
+            }
+            // HAProxy and the kubelet end their health checks with a reset.
+            Stage::FirstBytes(first) if is_reset && first.is_empty() => String::new(),
+            Stage::Command { .. } if is_reset => String::new(),
+            _ => error.to_string(),
+        };
         self.remove(socket, reason.into());
     }
 
@@ -255,7 +263,7 @@ impl IoThread {
         common.limits().release(connection.ticket);
         self.by_ticket.remove(&connection.ticket);
         self.handshakes.release(connection.ticket);
-        let reason = if reason.is_empty() { connection.reason } else { reason };
+        let reason = if reason.is_empty() { mem::take(&mut connection.reason) } else { reason };
         let peer = connection.peer;
         match connection.stage {
             Stage::Client(conn) => {
@@ -273,6 +281,10 @@ impl IoThread {
                 if !reason.is_empty() {
                     common.record_rejection(Cause::Connections, peer.ip());
                 }
+            }
+            // A TCP health check sends nothing, so no handshake has failed.
+            Stage::Hello { is_queued: false } if connection.stream.peek(&mut [0]).is_empty() => {
+                return self.end_handshake();
             }
             Stage::Hello { .. } | Stage::Handshake => {
                 common.metrics.handshakes_failed.fetch_add(1, Relaxed);

@@ -3,6 +3,7 @@
 pub mod certificate;
 mod client_verifier;
 mod config;
+mod failure;
 mod path_rules;
 mod subject;
 mod version_1;
@@ -10,6 +11,7 @@ mod version_1;
 #[cfg(test)]
 pub use client_verifier::ClientVerifier;
 pub use config::{ClientAuth, InvalidTlsConfig, TlsConfig};
+pub use failure::describe_failure;
 
 use rustls::ServerConnection;
 use webpki::EndEntityCert;

@@ -312,6 +312,7 @@ impl Front {
             connection.state = State::Draining;
         }
         self.metrics.auth_failed += 1;
+        self.record_rejection(id, Cause::Unauthenticated, 0);
         let response = StatusResponse {
             error: ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH,
             without_zxid: true,
@@ -444,6 +445,7 @@ impl Front {
             response.error = ErrorCode::AUTH_FAILED;
             response.then_close = Some("authentication failed");
             self.metrics.auth_failed += 1;
+            self.record_rejection(id, Cause::Credentials, 0);
         }
         self.queue_status(id, xid, ops::AUTH, response, now_us);
     }
@@ -453,6 +455,7 @@ impl Front {
     fn on_ensemble_name(&mut self, id: u64, xid: i64, name: &[u8], now_us: i64) {
         let names = &self.config.ensemble_names;
         if !name.is_empty() && !names.iter().any(|own| own.as_bytes() == name) {
+            self.record_rejection(id, Cause::EnsembleName, 0);
             return self.close(
                 id,
                 Action::Close,

@@ -30,6 +30,9 @@ pub enum Cause {
     LoginBacklog,
     TlsOnPlaintextPort,
     PlaintextOnTlsPort,
+    Credentials,
+    Unauthenticated,
+    EnsembleName,
 }
 
 impl Cause {
@@ -55,6 +58,9 @@ impl Cause {
             Self::LoginBacklog => "login_backlog",
             Self::TlsOnPlaintextPort => "tls_on_plaintext_port",
             Self::PlaintextOnTlsPort => "plaintext_on_tls_port",
+            Self::Credentials => "credentials",
+            Self::Unauthenticated => "unauthenticated",
+            Self::EnsembleName => "ensemble_name",
         }
     }
 }

@@ -1,4 +1,4 @@
-"""Logs which limit has rejected a request or a connection.
+"""Logs which limit or check has rejected a request or a connection.
 
 A client sees only an error code or a closed socket, so the log must name the limit and its setting. The engine and
 the I/O threads count rejections by cause (`front/rejections.rs`). The first rejection of a cause is logged at once.
@@ -107,6 +107,21 @@ EXPLANATIONS: Final = {
         "a client without TLS connected to the TLS port; it must use TLS, or {setting}",
         "client.port",
         event="client.wrong_port",
+    ),
+    "credentials": Explanation(
+        "a client failed to authenticate, because its scheme is unknown, or its credentials are "
+        "invalid or too many",
+        event="client.auth_failed",
+    ),
+    "unauthenticated": Explanation(
+        "a client sent a request without authenticating with one of {setting}",
+        "auth.required_schemes",
+        event="client.auth_failed",
+    ),
+    "ensemble_name": Explanation(
+        "a client expects an ensemble whose name is not in {setting}",
+        "auth.ensemble_names",
+        event="client.auth_failed",
     ),
 }
 """The explanation of each `Cause` in `front/rejections.rs`, by its name."""

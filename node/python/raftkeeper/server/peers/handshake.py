@@ -47,6 +47,7 @@ class RejectionCause(Enum):
     COPY = "copy"
     PROTOCOL = "protocol"
     NAME = "name"
+    CERTIFICATE = "certificate"
     SECRET = "secret"  # noqa: S105  # not a password
     TICKET = "ticket"
     NOT_READY = "not_ready"

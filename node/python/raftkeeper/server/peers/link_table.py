@@ -273,6 +273,8 @@ class LinkTable:
         except DialFailed as error:
             self._metrics.connects_failed += 1
             entry.last_error = PeerError.from_exception(error)
+            name = f"member {member.id} at {host_of(member.address)}"
+            self._rejections.record_tls_failure(name, error.__cause__)
             if error.refused and not entry.reset_reported:
                 self._report_lost(entry, reset=True)
             return

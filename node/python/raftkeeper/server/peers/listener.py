@@ -46,6 +46,12 @@ class RejectionLog:
         event = "peer.rejected" if by_us else "peer.rejected_by_peer"
         log.warning(event, peer=name, cause=rejection.cause.value, reason=rejection.reason)
 
+    def record_tls_failure(self, name: str, error: BaseException | None) -> None:
+        """Record a failed connection if the cause is that this member does not accept the peer's certificate."""
+        if isinstance(error, ssl.SSLCertVerificationError):
+            reason = f"its certificate fails the check against peer.tls_ca: {error.verify_message}"
+            self.record(name, Rejection(RejectionCause.CERTIFICATE, reason), by_us=True)
+
     def clear(self, name: str) -> None:
         """Forget a peer's rejections after it has connected."""
         self._logged = {key for key in self._logged if key[0] != name}
@@ -91,7 +97,7 @@ class Listener:
             sock, address = await accept(self._sockets, "peer")
             if len(self._handshakes) >= link_limits.HANDSHAKES_MAX:
                 self._evict_handshake()
-            handshake = partial(self._handshake, sock)
+            handshake = partial(self._handshake, sock, address[0])
             task = loop.create_task(
                 self._scheduler.run(Lane.PEER_HANDSHAKES, address[0], handshake)
             )
@@ -116,7 +122,7 @@ class Listener:
         del self._handshakes[oldest]
         oldest.cancel()
 
-    async def _handshake(self, sock: socket.socket) -> None:
+    async def _handshake(self, sock: socket.socket, host: str) -> None:
         # Create the protocol object here instead of using the one that `connect_accepted_socket` returns. With TLS,
         # uvloop returns a wrapper instead of the original object.
         connection = PeerConnection()
@@ -130,6 +136,7 @@ class Listener:
             # Stray connections are normal on an open port, so log them only at debug level.
             self._metrics.handshakes_failed += 1
             log.debug("peer.handshake_failed", reason=str(error))
+            self._rejections.record_tls_failure(f"unauthenticated peer at {host}", error)
             _abort(connection, sock)
         except asyncio.CancelledError:
             _abort(connection, sock)
