@@ -79,6 +79,8 @@ class Retention:
         """How often history within the retention period was released for lack of space."""
         self.warning = ""
         """Why the state is about to outgrow its volume, or ''. The phrase follows the member's name."""
+        self.failing_since_us: int | None = None
+        """When a check first failed after the last complete cleanup, or None if none has."""
         self._driver = driver
         self._core = driver.core
         self._writer = driver.writer
@@ -137,19 +139,16 @@ class Retention:
         """Apply the budget if the files may have changed, and start a snapshot if one is due."""
         try:
             async with self._checking:
-                await self._mark_committed()
-                if self._is_measurement_due():
-                    await self._apply_budget()
+                await self._clean_up()
                 # A member that is catching up takes a snapshot only for space. And a snapshot that starts during a
                 # removal may not find the room that the removal is about to free.
                 if self._driver.serving.is_set() and not self._writer.is_removing:
                     self._snapshot_if_due()
         except InvariantViolation as error:
             self._driver.runner.fail(error)
-        except (OSError, StorageError) as error:
-            log.warning("retention.check_failed", reason=str(error))
         except Exception as error:  # top-level handler; the next check tries again
             log.critical("retention.internal_error", exc_info=error)
+            self._note_failure()
 
     async def close(self) -> None:
         """Finish the check in progress, and record the final commit index."""
@@ -189,6 +188,20 @@ class Retention:
                 async with asyncio.timeout(limits.HOUSEKEEPING_EVERY_S):
                     await self._due.wait()
 
+    async def _clean_up(self) -> None:
+        """Apply the budget if that is due. A disk error is only reported, because it must not prevent a snapshot."""
+        try:
+            await self._mark_committed()
+            if self._is_measurement_due():
+                await self._apply_budget()
+        except (OSError, StorageError) as error:
+            log.warning("retention.check_failed", reason=str(error))
+            self._note_failure()
+
+    def _note_failure(self) -> None:
+        if self.failing_since_us is None:
+            self.failing_since_us = self._clock.now_us()
+
     def _is_measurement_due(self) -> bool:
         """Return whether the files may have changed. A write does not, because segments are preallocated."""
         has_new_snapshot = self._snapshotter.last_index != self._measured_index
@@ -223,6 +236,7 @@ class Retention:
             # The newest snapshot was quarantined. Until it is replaced, the log after an older one is essential.
             self._snapshotter.start_if_available()
         if not bases:
+            self.failing_since_us = None
             return
         newest = bases[-1]
         self.snapshot_bytes = newest.file_bytes
@@ -240,6 +254,7 @@ class Retention:
             await self._apply_budget()
             return
         await self._carry_out(plan, headers)
+        self.failing_since_us = None
 
     def _read_disk(self) -> tuple[Headers, list[DiskSpace]]:
         """List the snapshots and measure the volumes. This blocks, so it runs in a thread."""
@@ -314,7 +329,13 @@ class Retention:
         self._record_history(plan)
         self._purge_log(plan)
         if released_sizes:
-            await asyncio.to_thread(self._data.snapshots.release, kept)
+            try:
+                await asyncio.to_thread(self._data.snapshots.release, kept)
+            except (OSError, StorageError):
+                # The space was not freed, and writes may be waiting for a snapshot to free a segment instead.
+                if self._shortfall(self._log_volume):
+                    self._snapshot_for_space()
+                raise
         if remaining_shortfall:
             self._snapshot_for_space()
         else:
@@ -359,6 +380,9 @@ class Retention:
     # Starting snapshots
 
     def _snapshot_if_due(self) -> None:
+        if not self._volumes:  # every measurement has failed
+            self._snapshotter.start_if_due(self._config.snapshot.every_log_bytes)
+            return
         interval_bytes = disk_budget.decide_interval(
             self._config.snapshot.every_log_bytes,
             self.snapshot_bytes,

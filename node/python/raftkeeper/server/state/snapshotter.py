@@ -62,6 +62,7 @@ class Snapshotter:
         """
         self.taken = 0
         self.failed = 0
+        self.consecutive_failures = 0
         self.slice_times = Histogram.for_durations()
         self.durations = Histogram.for_durations()
         self.last_index = restored.index if restored else 0
@@ -103,6 +104,10 @@ class Snapshotter:
 
     def start_if_due(self, interval_bytes: int) -> None:
         """Start a snapshot if the log has grown by about `interval_bytes`, or enough entries, since the last one."""
+        if self.consecutive_failures:
+            # Retry a requested snapshot too, because only a success ends the problem that the member reports.
+            self.start_if_available()
+            return
         core, member = self._core, self._core.config.member_id
         entries, logged = (
             core.applied_index - self.last_index,
@@ -188,7 +193,8 @@ class Snapshotter:
             return self._record_failure(str(error))
         except Exception as error:  # top-level handler; a failed snapshot is not fatal
             log.critical("snapshot.internal_error", exc_info=error)
-            return self._record_failure(f"internal error: {type(error).__name__}: {error}")
+            return self._record_failure(f"internal error: {type(error).__name__}")
+        self.consecutive_failures = 0
         return True
 
     async def _take_and_purge(self, started_us: int) -> None:
@@ -213,6 +219,7 @@ class Snapshotter:
     def _record_failure(self, reason: str, retry_s: float = limits.SNAPSHOT_RETRY_S) -> bool:
         """Count and log a failure, and delay the next attempt. No data is at risk, since the log is kept."""
         self.failed += 1
+        self.consecutive_failures += 1
         self._not_before_us = self._clock.now_us() + int(retry_s * 1_000_000)
         log.error("snapshot.failed", reason=reason, retry_s=retry_s)
         return False

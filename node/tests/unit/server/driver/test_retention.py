@@ -544,3 +544,43 @@ async def test_directory_sizes_are_measured_by_the_check(new_member: Member) -> 
     retention = await new_member.start_retention()
     await retention.check()
     assert (retention.log_directory_bytes, retention.snapshots_directory_bytes) == (3, 5)
+
+
+@pytest.mark.parametrize("cause", ["measurement", "removal", "removal on a short volume"])
+async def test_failed_cleanup_is_reported_and_does_not_prevent_a_snapshot(
+    member: Member, monkeypatch: pytest.MonkeyPatch, cause: str
+) -> None:
+    def fail(*_: object) -> None:
+        raise OSError(errno.EPERM, "immutable")
+
+    def remove(path: Path, original: Callable[[Path], None] = member.files.remove) -> None:
+        (fail if path.parent.name == SNAPSHOTS else original)(path)
+
+    retention = await member.start_retention()
+    member.append_until(LAST_INDEX + 200)
+    if cause == "measurement":
+        monkeypatch.setattr(member, "while_measuring", fail)
+    else:
+        monkeypatch.setattr(member.files, "remove", remove)
+    if cause == "removal on a short volume":
+        member.leave_free(SHORT_BYTES)
+    else:
+        member.serving.set()
+    began_us = member.clock.now_us()
+
+    async def check_twice() -> None:
+        # The second check follows the removal of segments.
+        for _ in range(2):
+            await retention.check()
+            member.settle()
+            member.clock.us += 1
+
+    with capture_logs() as lines:
+        await check_twice()
+        assert member.snapshotter.running or member.snapshotter.last_index > LAST_INDEX
+        assert await member.snapshotter.take()
+    assert "retention.check_failed" in {line["event"] for line in lines}
+    assert retention.failing_since_us == began_us
+    monkeypatch.undo()
+    await check_twice()
+    assert retention.failing_since_us is None

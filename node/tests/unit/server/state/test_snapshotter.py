@@ -327,3 +327,19 @@ async def test_time_slice_grows_with_the_other_work_of_the_loop(
         await asyncio.sleep(0)
     assert max(before - after for before, after in pairwise(remaining)) == pieces
     await fixture.snapshotter.close()
+
+
+async def test_failed_snapshot_is_retried_although_none_is_due() -> None:
+    fixture = Fixture()
+    snapshotter = fixture.snapshotter
+    fixture.newest_error = OSError("read-only")
+    assert not await snapshotter.take()
+    snapshotter.start_if_due(1 << 30)
+    assert (snapshotter.consecutive_failures, snapshotter.running) == (1, False)
+    fixture.newest_error = None
+    fixture.clock.us += int(limits.SNAPSHOT_RETRY_S * 1_000_000)
+    snapshotter.start_if_due(1 << 30)
+    assert snapshotter.running
+    assert await snapshotter.take()
+    assert snapshotter.consecutive_failures == 0
+    await snapshotter.close()
