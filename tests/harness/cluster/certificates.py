@@ -32,17 +32,25 @@ class CertificateAuthority:
         self._ca.cert_pem.write_to_path(self.file)
 
     def issue(
-        self, common_name: str, file: Path, hosts: Sequence[str] = ("localhost", "127.0.0.1")
+        self,
+        common_name: str,
+        file: Path,
+        hosts: Sequence[str] = ("localhost", "127.0.0.1"),
+        *,
+        validity: timedelta = VALIDITY,
     ) -> Path:
-        """Atomically write a new certificate and its private key to `file`, and return `file`."""
+        """Atomically write a new certificate and its private key to `file`, and return `file`.
+
+        With a negative `validity`, the certificate has expired.
+        """
         now = datetime.now(UTC)
         leaf = self._ca.issue_cert(
             *hosts,
             common_name=common_name,
             organization_name="Example",
             organization_unit_name="Tests",
-            not_before=now,
-            not_after=now + VALIDITY,
+            not_before=min(now, now + 2 * validity),
+            not_after=now + validity,
         )
         temporary = self.directory / "new.pem"
         temporary.write_bytes(leaf.cert_chain_pems[0].bytes() + leaf.private_key_pem.bytes())

@@ -177,7 +177,8 @@ class MemberApi:
                 query.limit, since_ms=query.since_ms, kind=query.kind
             )
         )
-        return Events(events=events)
+        matching = logger.history.newest(since_ms=query.since_ms, kind=query.kind)
+        return Events(events=events, omitted=len(matching) - len(events))
 
     async def _settings(self, _call: Call[NoParameters]) -> Settings:
         values = {}

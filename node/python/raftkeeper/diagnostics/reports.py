@@ -212,6 +212,8 @@ class TimelineReport(Report):
     """The events of all members, together with session closes and expiries, oldest first."""
 
     entries: tuple[TimelineEntry, ...]
+    is_cut: bool = False
+    """Whether older entries were left out, starting with those of the most frequent events."""
 
 
 @dataclass(frozen=True, kw_only=True)

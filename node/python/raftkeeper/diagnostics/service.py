@@ -164,7 +164,7 @@ class Diagnostics:
         """Return the latest `limit` entries of the merged timeline.
 
         Routine events (successful snapshots and sessions closed by their client) are omitted unless `kind` selects
-        them.
+        them. Without `kind`, runs of expiries and of repeated warnings are folded.
         """
         return self._shared(
             ("events", since_ms, kind, limit),

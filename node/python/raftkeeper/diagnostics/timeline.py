@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 
 from raftkeeper.diagnostics.fanout import Members, merge_failures
+from raftkeeper.diagnostics.folding import fold_expiries, fold_repeats, select_entries
 from raftkeeper.diagnostics.reports import (
     EndedSessionsReport,
     Failure,
@@ -28,6 +29,9 @@ from raftkeeper.server.basics import limits
 MERGE_WINDOW_MS = 2_000
 """Time window within which identical events from different members are merged into one timeline entry."""
 
+ROWS_PER_ENTRY = 10
+"""How many events and ended sessions are requested for each entry of the timeline, because folding merges them."""
+
 BEFORE_MS = 60_000
 """How far a session's timeline extends back before the session's last activity."""
 
@@ -47,27 +51,37 @@ _END_VERBS = {
 def collect_timeline(
     members: Members, since_ms: int, kind: TimelineKind | None, limit: int
 ) -> TimelineReport:
-    """Return the latest `limit` timeline entries at or after `since_ms`, optionally of one kind."""
+    """Return up to `limit` recent timeline entries at or after `since_ms`.
+
+    With a `kind`, each event of that kind is an entry. Without one, routine events are left out and runs are folded.
+    """
     entries: list[TimelineEntry] = []
     failures: tuple[Failure, ...] = ()
     collected_ms = 0
+    is_cut = False
+    rows = min(limits.EVENTS_KEPT + ROWS_PER_ENTRY * limit, PAGE_ROWS_MAX)
     if kind != "session":
-        # Routine snapshot events are filtered out below. Request extra events, so that enough are left to fill
-        # `limit`.
-        rows = min(limit + limits.EVENTS_KEPT, PAGE_ROWS_MAX)
         events = members.ask_all(
             routes.EVENTS, EventsQuery(since_ms=since_ms, kind=kind, limit=rows)
         )
-        entries = [e for e in merge_events(events.by_member) if kind or e.name != "snapshot.taken"]
+        pages = events.by_member
+        if not kind:
+            pages = {member: fold_repeats(page) for member, page in pages.items()}
+        entries = [e for e in merge_events(pages) if kind or e.name != "snapshot.taken"]
+        is_cut = any(page.omitted for page in pages.values())
         failures, collected_ms = events.failures, events.collected_ms
     if kind in {None, "session"}:
-        ended = collect_ended_sessions(
-            members, EndedSessionsQuery(terminated=not kind, limit=limit)
-        )
-        entries += [describe_end(one) for one in ended.sessions if one.time_ms >= since_ms]
+        ended = collect_ended_sessions(members, EndedSessionsQuery(terminated=not kind, limit=rows))
+        ends = in_order(describe_end(one) for one in ended.sessions if one.time_ms >= since_ms)
+        has_older = len(ends) == rows
+        entries += ends if kind else fold_expiries(ends, has_older=has_older)
+        is_cut |= has_older
         failures, collected_ms = merge_failures(failures, ended.failures), ended.collected_ms
     return TimelineReport(
-        collected_ms=collected_ms, failures=failures, entries=in_order(entries)[-limit:]
+        collected_ms=collected_ms,
+        failures=failures,
+        entries=select_entries(in_order(entries), limit),
+        is_cut=is_cut or len(entries) > limit,
     )
 
 
@@ -80,7 +94,8 @@ def collect_context(
     entries = [
         entry
         for entry in merge_events(responses.by_member)
-        if entry.kind != "snapshot" and (until_ms is None or entry.time_ms <= until_ms)
+        if entry.kind not in {"snapshot", "access"}
+        and (until_ms is None or entry.time_ms <= until_ms)
     ]
     return entries, responses.failures
 

@@ -52,8 +52,8 @@ def events(
         TimelineKind | None,
         typer.Option(
             metavar="NAME",
-            help="Show only events of this kind: election, membership, disk, restart, network, limit, "
-            "health, snapshot, admin or session.",
+            help="Show only events of this kind: election, membership, disk, restart, network, access, "
+            "limit, health, snapshot, admin or session.",
         ),
     ] = None,
     limit: LimitOption = 50,
@@ -62,13 +62,20 @@ def events(
 ) -> None:
     """Show elections, disk stalls and expired sessions on one timeline.
 
-    The timeline merges the recent events of all members, including membership changes, restarts and
-    administrative actions. Successful snapshots, and sessions that their own clients closed, appear
-    only if --kind selects them.
+    The timeline merges the recent events of all members, including their warnings and errors,
+    membership changes, restarts and administrative actions. Successful snapshots, and sessions that
+    their own clients closed, appear only if --kind selects them. Without --kind, a run of expired
+    sessions or of the same warning takes one line.
     """
     since_ms = max(0, now_ms() - parse_duration_ms(since, "--since")) if since else 0
     report = diagnostics.events(since_ms=since_ms, kind=kind, limit=limit)
-    print_report(report, [format_timeline(report.entries) or "No events."], as_json=as_json)
+    sections = [format_timeline(report.entries) or "No events."]
+    if report.is_cut:
+        sections.append(
+            "Older entries were left out, starting with the most frequent events.\n"
+            "To see more, raise --limit or select a --kind."
+        )
+    print_report(report, sections, as_json=as_json)
 
 
 @commands.add("log-level", "", "debug --member 2 --for 10m")

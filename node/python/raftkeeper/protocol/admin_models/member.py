@@ -16,7 +16,16 @@ SERIES_MS = 600_000
 LogLevelName = Literal["debug", "info", "warning", "error"]
 
 EventKind = Literal[
-    "election", "membership", "disk", "restart", "network", "limit", "health", "snapshot", "admin"
+    "election",
+    "membership",
+    "disk",
+    "restart",
+    "network",
+    "access",
+    "limit",
+    "health",
+    "snapshot",
+    "admin",
 ]
 
 
@@ -153,7 +162,7 @@ class EventsQuery:
     kind: EventKind | None = None
     """Return only events of this kind."""
     limit: Limit = 200
-    """Maximum number of events. The newest are returned."""
+    """Maximum number of events. If there are more, the oldest of the most frequent names are left out."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -179,6 +188,8 @@ class Events:
     """Recent events, including those from before a restart, newest first."""
 
     events: tuple[Event, ...]
+    omitted: int = 0
+    """The number of matching events that exceed `limit`."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -35,6 +35,9 @@ FILES_HUNG_S: Final = 10.0
 CERTIFICATES_EXPORTED_MAX: Final = 32
 """Number of certificates of one file whose expiry is exported. A system's CA bundle has more than a hundred."""
 
+CERTIFICATE_LIFETIME_DIVISOR: Final = 5
+"""A certificate is due only in the last fifth of its lifetime, because a short-lived one is always near expiry."""
+
 CERTIFICATE_EXPIRY_WARNING_DAYS: Final = 7
 """Warn about a certificate that expires within this many days. Automatic renewal happens much earlier."""
 
@@ -477,6 +480,9 @@ ADMIN_LINE_BYTES_MAX: Final = 128 * 1024
 
 EVENTS_KEPT: Final = 100
 """Number of most recent occurrences of each log event that the event history keeps."""
+
+EVENT_TOPICS_MAX: Final = 5
+"""Number of different occurrences of one warning that the event history tells apart within a minute."""
 
 EVENT_FIELD_MAX: Final = 400
 """Maximum length of a field in the event history."""

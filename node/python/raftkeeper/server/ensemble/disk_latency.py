@@ -80,7 +80,7 @@ class DiskLatency:
             return
         self.is_slow, self._contrary_intervals = not self.is_slow, 0
         if self.is_slow:
-            effect = "this member avoids leadership; check its volume"
+            effect = "this member avoids leadership; check its volume and its CPU limit"
             log.warning("storage.slow", fsync_us=own_us, quorum_fsync_us=quorum_us, effect=effect)
         else:
             log.info("storage.slow_ended", fsync_us=own_us, effect="this member may lead again")

@@ -130,7 +130,7 @@ class ServingGate:
             "ensemble.no_leader",
             reason=explain_no_leader(self._core).reason,
             unreachable=self._peering.links.why_unreachable() or "none",
-            effect="writes are unavailable until a leader is elected",
+            effect="this member completes no writes until it has a leader",
         )
 
     def why_closed(self) -> Serving | None:

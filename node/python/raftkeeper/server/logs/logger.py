@@ -17,7 +17,7 @@ from typing import Any
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.server.logs.background_writer import queue_standard_error
-from raftkeeper.server.logs.event_history import EventHistory
+from raftkeeper.server.logs.event_history import EXEMPT, EventHistory
 from raftkeeper.server.logs.log_limiter import LogLimiter, truncate
 
 # structlog imports the rich package if available, which costs 4 MB of memory. Hide rich during the
@@ -33,6 +33,9 @@ finally:
 
 Fields = MutableMapping[str, Any]
 Processor = Callable[[Any, str, Fields], Any]
+
+_STORAGE_LOGGER = "raftkeeper.storage"
+"""The standard library logger of `storage`, which cannot import this module."""
 
 limiter = LogLimiter(SystemClock.now_us)
 """The rate limiter shared by all loggers in the process."""
@@ -67,6 +70,11 @@ def set_up_logging(level: str, form: str) -> None:
     handler.setFormatter(formatter)
     handler.addFilter(_limit_record)
     handler.addFilter(_omit_http_input)
+    handler.addFilter(_record_library_warning)
+    # The filter applies the log level instead, after the history has seen the record.
+    storage = logging.getLogger(_STORAGE_LOGGER)
+    storage.setLevel(logging.DEBUG)
+    storage.addFilter(_record_storage_warning)
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level.upper())
@@ -111,6 +119,22 @@ def _describe_gap(formatter: logging.Formatter, count: int) -> str:
 def _record_event(_logger: object, level: str, fields: Fields) -> Fields:
     history.record(level, fields)
     return fields
+
+
+def _record_storage_warning(record: logging.LogRecord) -> bool:
+    level = record.levelname.lower()
+    history.record(level, {"event": f"storage.{level}", "reason": record.getMessage()})
+    return logging.getLogger().isEnabledFor(record.levelno)
+
+
+def _record_library_warning(record: logging.LogRecord) -> bool:
+    """Record that a library has warned, but not its text, which may quote remote input."""
+    is_recorded = isinstance(record.msg, dict) or record.name == _STORAGE_LOGGER
+    if not is_recorded and str(record.msg) not in EXEMPT:
+        level = record.levelname.lower()
+        reason = f"see the node's log for a message from {record.name}"
+        history.record(level, {"event": f"library.{level}", "reason": reason})
+    return True
 
 
 def _limit_event(_logger: object, level: str, fields: Fields) -> Fields:

@@ -13,7 +13,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, Generic, TypeVar
@@ -103,7 +103,7 @@ class TlsFiles(ABC, Generic[T]):
         loaded = self._verify(LoadedTls(self._build(), chain, trusted))
         check_certificate_dates(self._certificate, self._setting)
         for issuer in loaded.issuers:
-            _warn_of_dates(partial(dates_of, issuer), self._ca, self._setting)
+            _warn_of_dates(partial(dates_of, issuer), self._ca, self._setting, is_ca=True)
         return loaded
 
     def _verify(self, loaded: LoadedTls[T]) -> LoadedTls[T]:
@@ -333,11 +333,21 @@ def check_certificate_dates(file: Path, setting: str, now_ms: int | None = None)
     _warn_of_dates(partial(_dates_in, file), file, setting, now_ms)
 
 
+def is_renewal_due(since_s: float, until_s: float, now_s: float, *, is_ca: bool) -> bool:
+    """Return whether a certificate that is valid between these Unix times is about to expire, or has expired."""
+    margin_s: float = limits.CERTIFICATE_EXPIRY_WARNING_DAYS * 86_400
+    if not is_ca:
+        margin_s = min(margin_s, (until_s - since_s) / limits.CERTIFICATE_LIFETIME_DIVISOR)
+    return until_s - now_s < margin_s
+
+
 def _warn_of_dates(
     read_dates: Callable[[], tuple[datetime, datetime]],
     file: Path | None,
     setting: str,
     now_ms: int | None = None,
+    *,
+    is_ca: bool = False,
 ) -> None:
     file_log = log.bind(setting=setting, file=str(file))
     try:
@@ -361,7 +371,7 @@ def _warn_of_dates(
             effect=_INVALID_EFFECT,
             hint=f"if this machine's clock is correct, {_RENEW_HINT}",
         )
-    elif until - now < timedelta(days=limits.CERTIFICATE_EXPIRY_WARNING_DAYS):
+    elif is_renewal_due(since.timestamp(), until.timestamp(), now.timestamp(), is_ca=is_ca):
         file_log.warning("certificate.expires_soon", expires=until.isoformat(), hint=_RENEW_HINT)
 
 

@@ -58,4 +58,8 @@ class DriverMetrics:
         for fsync_us in durations_us:
             self.fsync.add(fsync_us)
             if fsync_us > limits.FSYNC_WARNING_MS * 1000:
-                log.warning("log.fsync_slow", duration_ms=fsync_us // 1000)
+                log.warning(
+                    "log.fsync_slow",
+                    duration_ms=fsync_us // 1000,
+                    hint="check the disk and the CPU limit",
+                )

@@ -168,7 +168,8 @@ def test_not_yet_valid_certificate_logs_warning(certificate: Path) -> None:
 
 
 def test_expiring_certificate_logs_warning(certificate: Path) -> None:
-    (line,) = date_warnings(certificate, 0)
+    assert date_warnings(certificate, 1.5) == []
+    (line,) = date_warnings(certificate, 1.7)
     assert line["event"] == "certificate.expires_soon"
     assert line["expires"][:10] == str((datetime.now(UTC) + timedelta(days=2)).date())
 
@@ -199,8 +200,12 @@ def test_unreadable_certificate_dates_log_a_warning(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("setting", ["client.tls", "peer.tls", "admin.tls"])
 def test_certificate_dates_are_checked_at_startup_and_on_reload(
-    authority: CertificateAuthority, certificate: Path, setting: str
+    authority: CertificateAuthority,
+    certificate: Path,
+    setting: str,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    monkeypatch.setattr(limits, "CERTIFICATE_LIFETIME_DIVISOR", 1)
     with capture_logs() as lines:
         prepare = connection_hook(setting, authority, certificate)
         prepare()
