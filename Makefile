@@ -395,6 +395,7 @@ generate: engine ## Regenerate the CRDs, install.yaml and the reference pages
 	$(BIN)/python tools/make_crds.py charts/raftkeeper-crds/templates
 	$(BIN)/python tools/make_resource_reference.py docs/reference/resources.md
 	$(BIN)/python tools/make_dashboard.py
+	$(BIN)/python tools/make_alerts.py
 	$(BIN)/python tools/make_install.py --helm $(HELM)
 
 # The pins contain hashes but no URLs, so they work with any package mirror.

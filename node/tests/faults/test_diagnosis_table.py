@@ -3,12 +3,13 @@
 from pathlib import Path
 
 import pytest
+from tests.unit.server.logs.logged_warnings import find_warnings
 
 from harness.faults.diagnosis import table
 from harness.faults.diagnosis.alerts import PREFIX, rule_sets
 from harness.faults.diagnosis.expectations import check_events
 from harness.faults.ensemble.schedule import ALL_FAULTS
-from raftkeeper.protocol.problems import Problem
+from raftkeeper.protocol.problems import Problem, Runbook
 from raftkeeper.server.logs.event_history import MESSAGES
 
 ROOT = Path(__file__).parents[3]
@@ -25,11 +26,12 @@ def test_rows_name_existing_pages_events_and_alerts() -> None:
     rows = table.TABLE.values()
     pages = {page.stem for page in (ROOT / "docs/runbook").glob("*.md")}
     assert {headline.page for row in rows for headline in row.headlines} - pages == {""}
-    events = {name for messages in MESSAGES.values() for name in messages}
+    events = {name for messages in MESSAGES.values() for name in messages} | set(find_warnings())
     assert {row.event.partition(":")[0] for row in rows} - events == {""}
     for rules in rule_sets():
-        shipped = {rule["alert"] for group in rules.groups for rule in group["rules"]}
-        assert {PREFIX + name for row in rows for name in row.alerts.of(rules.name)} <= shipped
+        names = {rule["alert"] for group in rules.groups for rule in group["rules"]}
+        shipped = {name.removeprefix(PREFIX) for name in names} | set(Runbook)
+        assert {name for row in rows for name in row.alerts | row.may_fire} <= shipped
 
 
 @pytest.mark.parametrize(

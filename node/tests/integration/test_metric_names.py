@@ -50,7 +50,7 @@ def test_documentation_dashboard_and_alerts_name_exported_metrics(exposition: st
         *ROOT.glob("docs/operating/*.md"),
         *ROOT.glob("docs/runbook/*.md"),
         ROOT / "charts/raftkeeper-operator/files/dashboard.json",
-        ROOT / "operator/src/raftkeeper_operator/manifests/monitoring.py",
+        ROOT / "operator/src/raftkeeper_operator/manifests/alerts.py",
     ]
     pattern = re.compile(r"\braftkeeper_(?!operator|cluster\b)\w+")
     used = {name for file in files for name in pattern.findall(file.read_text())}

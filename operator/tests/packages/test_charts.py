@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import make_alerts
 import make_dashboard
 import make_install
 import pytest
@@ -130,6 +131,16 @@ def test_committed_dashboard_is_up_to_date() -> None:
     assert committed.read_text(encoding="utf-8") == rendered, "run make generate"
 
 
+def test_committed_alerts_for_hosts_are_up_to_date() -> None:
+    committed = make_alerts.TARGET.read_text(encoding="utf-8")
+    assert committed == make_alerts.written(), "run make generate"
+
+
+def page_of(link: str) -> Path:
+    """Return the file that an alert links to. The index stands for the page of a problem, which a label names."""
+    return ROOT / link.replace("{{ $labels.runbook }}", "README")
+
+
 def alerts() -> list[dict[str, Any]]:
     text = (OPERATOR_CHART / "files" / "alerts.yaml").read_text(encoding="utf-8")
     operator_rules: list[dict[str, Any]] = yaml.safe_load(text)
@@ -147,7 +158,7 @@ def test_every_metric_in_alerts_and_dashboard_exists() -> None:
         words |= set(re.findall(r"[a-z][a-z0-9_]{2,}", bare))
     known = {declared.name for declared in DECLARATIONS}
     known |= {family.name for family in Metrics("0").registry.collect()}
-    known |= {"up", "kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
+    known |= {"up"}
     known |= {
         "and",
         "count",
@@ -183,12 +194,9 @@ def test_promtool_accepts_the_alerts_the_dashboard_and_the_operators_metrics(
         {"record": f"panel_{number}", "expr": query.replace("$__rate_interval", "1m")}
         for number, query in enumerate(queries)
     ]
-    guide = (ROOT / "docs/operating/monitoring.md").read_text(encoding="utf-8")
-    documented = yaml.safe_load(re.findall(r"```yaml\n(groups:.*?)```", guide, re.DOTALL)[0])
     rules = tmp_path / "rules.yaml"
-    groups = [{"name": "shipped", "rules": alerts() + panels}, *documented["groups"]]
-    rules.write_text(yaml.safe_dump({"groups": groups}))
-    subprocess.run(["promtool", "check", "rules", rules], check=True)
+    rules.write_text(yaml.safe_dump({"groups": [{"name": "shipped", "rules": alerts() + panels}]}))
+    subprocess.run(["promtool", "check", "rules", rules, make_alerts.TARGET], check=True)
     exposition = generate_latest(Metrics("0").registry)
     subprocess.run(["promtool", "check", "metrics"], input=exposition, check=True)
 
@@ -213,7 +221,7 @@ def test_every_alert_of_a_cluster_has_its_namespace_and_name() -> None:
 
 def test_alerts_link_to_existing_runbook_pages() -> None:
     for alert in alerts():
-        assert (ROOT / alert["annotations"]["runbook"]).is_file(), alert["alert"]
+        assert page_of(alert["annotations"]["runbook"]).is_file(), alert["alert"]
 
 
 def test_runbook_index_lists_every_alert() -> None:
@@ -221,7 +229,7 @@ def test_runbook_index_lists_every_alert() -> None:
     rows = dict(re.findall(r"^\| (RaftKeeper\w+) \| \[[^]]*\]\(([^)]*)\) \|$", text, re.MULTILINE))
     pages = {name: (ROOT / "docs/runbook" / page).resolve() for name, page in rows.items()}
     assert pages == {
-        alert["alert"]: (ROOT / alert["annotations"]["runbook"]).resolve() for alert in alerts()
+        alert["alert"]: page_of(alert["annotations"]["runbook"]).resolve() for alert in alerts()
     }
 
 
@@ -262,7 +270,7 @@ def test_runbook_base_setting_adds_runbook_urls_to_alerts() -> None:
         for alert in rule["spec"]["groups"][0]["rules"]:
             url = alert["annotations"]["runbook_url"]
             assert url.startswith(f"{base}/docs/"), url
-            assert (ROOT / url.removeprefix(f"{base}/")).is_file()
+            assert page_of(url.removeprefix(f"{base}/")).is_file()
             assert "runbook" not in alert["annotations"]
 
 
@@ -295,24 +303,6 @@ def test_site_does_not_report_stopped_writes_only_because_its_members_are_down()
     assert not fires_without_members(
         {"multiSite": multi_site, "tls": {"peer": {"secretName": "peers"}}}
     )
-
-
-def test_volume_alert_matches_only_its_own_clusters_volumes() -> None:
-    """The alert for cluster `zoo` must not match the volumes of cluster `zoo-x`."""
-    for spec, ours, others in (
-        ({}, ["data-zoo-0", "log-zoo-12"], ["data-zoo-x-0", "data-zoo-a-0", "backups-zoo-0"]),
-        ({"observers": {"replicas": 1}}, ["data-zoo-observer-0"], ["data-zoo-x-observer-0"]),
-        ({"placement": {"zones": ["a", "b"]}}, ["data-zoo-a-0", "log-zoo-b-1"], ["data-zoo-x-0"]),
-    ):
-        (group,) = build_prometheus_rule(make_cluster(spec))["spec"]["groups"]
-        (alert,) = (
-            each for each in group["rules"] if each["alert"] == "RaftKeeperVolumeNearlyFull"
-        )
-        patterns = re.findall(r'persistentvolumeclaim=~"([^"]*)"', alert["expr"])
-        assert len(patterns) == 2
-        for pattern in patterns:
-            assert all(re.fullmatch(pattern, name) for name in ours)
-            assert not any(re.fullmatch(pattern, name) for name in others)
 
 
 def test_every_unhealthy_condition_reason_has_a_runbook_page() -> None:

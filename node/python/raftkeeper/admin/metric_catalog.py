@@ -236,6 +236,7 @@ _OWN = (
         COUNTER,
         "Reads that were split into several parts so that other requests could run",
     ),
+    _own("problem", GAUGE, "1 while this member reports a problem that has this runbook page"),
     _own("reload_failed", GAUGE, "1 while the current files of a setting cannot be loaded"),
     _own(
         "remote_work_seconds_total",

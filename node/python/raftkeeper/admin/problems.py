@@ -1,9 +1,9 @@
-"""Finds the problems that only a member itself can see. The thresholds are those of the shipped alerts."""
+"""Finds the problems that only a member itself can see. Each appears in `status`, and fires an alert (ADR 50)."""
 
 import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
 from raftkeeper._engine import Engine, certificate_dates
 from raftkeeper.protocol.disruption import GRANT_STUCK_MS
@@ -23,7 +23,7 @@ from raftkeeper.server.lifecycle.view import NodeParts, NodeView
 from raftkeeper.server.memory import budget
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.ports.reloading_files import watched
-from raftkeeper.server.ports.tls import LoadedTls
+from raftkeeper.server.ports.tls import LoadedTls, is_renewal_due
 from raftkeeper.server.state import sequence_counters
 from raftkeeper.storage.layout import LOG
 from raftkeeper.wording import duration, format_size
@@ -31,9 +31,10 @@ from raftkeeper.wording import duration, format_size
 DISK_FREE_FRACTION_MIN: Final = 0.15
 DISK_AMPLE_BYTES: Final = 8 << 30
 """Free space that is enough beside four snapshots, even if it is a small part of a large, shared disk."""
-EXPIRY_WARNING_S: Final = limits.CERTIFICATE_EXPIRY_WARNING_DAYS * 86_400
-LIFETIME_DIVISOR: Final = 5
-"""A certificate must also be in the last fifth of its lifetime, because a short-lived one is always near expiry."""
+LASTING_S: Final = 30
+"""How long something that is retried every second must fail before it is a problem."""
+SNAPSHOT_FAILURES_MIN: Final = 2
+"""Snapshots are a problem once a retry has failed too."""
 CONNECTIONS_WARNING_PERCENT: Final = 90
 
 
@@ -49,6 +50,8 @@ def find_problems(view: NodeView) -> list[Problem]:
         *_resources(view),
         *_connections(view, parts),
         *_files(view),
+        *_credentials(view, parts),
+        *_snapshots(view, parts),
     )
     return [
         *_own(view, *findings),
@@ -60,11 +63,16 @@ def find_problems(view: NodeView) -> list[Problem]:
 
 def _own(view: NodeView, *findings: tuple[Runbook, str]) -> list[Problem]:
     """Turn findings about this member into problems. Each is a runbook page, and a phrase that follows its name."""
-    member_id = view.identity.member_id if view.identity else view.member_id
+    member_id = own_id(view)
     return [
         Problem(runbook=runbook, message=f"member {member_id} {phrase}", member_id=member_id)
         for runbook, phrase in findings
     ]
+
+
+def own_id(view: NodeView) -> int:
+    """Return the ID by which this member's problems name it, also while it loads its data."""
+    return view.identity.member_id if view.identity else view.member_id
 
 
 def grant_age_ms(view: NodeView) -> int:
@@ -161,24 +169,51 @@ def _files(view: NodeView) -> Iterator[tuple[Runbook, str]]:
     for setting, files in watched.items():
         if files.error:
             yield Runbook.RELOAD_FAILED, f"cannot reload {setting}"
-        if not isinstance(files.value, LoadedTls):
-            continue
-        due = [
-            (until, "a certificate")
-            for _, since, until in validity(files.value.chain)
-            if until - now_s < (until - since) / LIFETIME_DIVISOR
-        ]
-        # Only the last CA to expire matters, because a rotation leaves the old one in the file.
-        last = sorted(until for _, _, until in validity(files.value.trusted))[-1:]
-        # The exception is a CA on which the member's own certificate depends.
-        needed = [until for _, _, until in validity(files.value.issuers)]
-        due += [(until, "a CA") for until in sorted(needed or last)[:1]]
-        for until, kind in due:
-            phrase, left = f"has {kind} in {setting} that", duration(abs(until - now_s) * 1000)
-            if until < now_s:
-                yield Runbook.CERTIFICATE_EXPIRED, f"{phrase} expired {left} ago"
-            elif until - now_s < EXPIRY_WARNING_S:
-                yield Runbook.RENEWAL_DUE, f"{phrase} expires in {left}"
+        if isinstance(files.value, LoadedTls):
+            yield from _certificates(setting, files.value, now_s)
+
+
+def _certificates(setting: str, tls: LoadedTls[Any], now_s: int) -> Iterator[tuple[Runbook, str]]:
+    # Only the last CA to expire matters, because a rotation leaves the old one in the file.
+    last = sorted((until, since) for _, since, until in validity(tls.trusted))[-1:]
+    # The exception is a CA on which the member's own certificate depends.
+    needed = sorted((until, since) for _, since, until in validity(tls.issuers))
+    dates = [(since, until, False) for _, since, until in validity(tls.chain)]
+    dates += [(since, until, True) for until, since in (needed or last)[:1]]
+    for since, until, is_ca in dates:
+        phrase = f"has {'a CA' if is_ca else 'a certificate'} in {setting} that"
+        left = duration(abs(until - now_s) * 1000)
+        if until < now_s:
+            yield Runbook.CERTIFICATE_EXPIRED, f"{phrase} expired {left} ago"
+        elif is_renewal_due(since, until, now_s, is_ca=is_ca):
+            yield Runbook.RENEWAL_DUE, f"{phrase} expires in {left}"
+    # The issuer's clock may be slightly ahead.
+    if any(since > now_s + LASTING_S for _, since, _ in validity([*tls.chain, *tls.issuers])):
+        yield (
+            Runbook.RESTART_WOULD_FAIL,
+            f"has a certificate or CA in {setting} that is not valid yet",
+        )
+
+
+def _credentials(view: NodeView, parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
+    # `_files` reports the other reasons for which a member could not rejoin.
+    unproven = parts.driver.peering.restart_check.unproven_since_us
+    voters = [voter for voter, since_us in sorted(unproven.items()) if _has_lasted(view, since_us)]
+    if voters:
+        names = ", ".join(f"member {voter}" for voter in voters)
+        phrase = f"could not rejoin after a restart: its new peer credentials fail with {names}"
+        yield Runbook.RESTART_WOULD_FAIL, phrase
+
+
+def _snapshots(view: NodeView, parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
+    if parts.snapshotter.consecutive_failures >= SNAPSHOT_FAILURES_MIN:
+        yield Runbook.SNAPSHOTS_FAILING, "cannot write snapshots, so its log cannot shrink"
+    if _has_lasted(view, parts.retention.failing_since_us):
+        yield Runbook.SNAPSHOTS_FAILING, "cannot clean up its old snapshots and log"
+
+
+def _has_lasted(view: NodeView, since_us: int | None) -> bool:
+    return since_us is not None and view.clock.now_us() - since_us >= LASTING_S * 1_000_000
 
 
 def _grant(view: NodeView, parts: NodeParts) -> Iterator[Problem]:

@@ -19,7 +19,8 @@ from raftkeeper.admin import monitoring, node_metrics
 from raftkeeper.admin.metric_catalog import COUNTER, DECLARATIONS, declaration_of
 from raftkeeper.admin.monitoring import describe_mode
 from raftkeeper.admin.node_metrics import ensemble_metrics
-from raftkeeper.admin.problems import validity
+from raftkeeper.admin.problems import find_problems, own_id, validity
+from raftkeeper.protocol.problems import CRITICAL, Runbook
 from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.server.lifecycle.serving import assess_serving
 from raftkeeper.server.lifecycle.view import NodeParts, NodeView
@@ -78,7 +79,10 @@ def _collect(view: NodeView) -> Iterator[Metric]:
     yield _scalar("info", 1, version=view.version, mode=describe_mode(view))
     yield _scalar("connection_limit_info", 1, source=view.connection_limit.source)
     yield from _credential_files(view)
+    yield _problems(view, state)
     if parts is None:
+        # The alert on restarts must also see a member that always crashes while it loads its data.
+        yield _scalar("process_start_time_seconds", view.started_ms / 1000)
         return
     metrics = monitoring.read_metrics(parts)
     summaries = node_metrics.read_summaries(view, parts, metrics)
@@ -138,6 +142,23 @@ def _scalar(key: str, value: float, **labels: str) -> Metric:
 
 def _labeled(key: str, label: str, values: Mapping[str, float]) -> Metric:
     return _family(key, (({label: name}, value) for name, value in values.items()))
+
+
+def _problems(view: NodeView, state: ServingState) -> Metric:
+    """Return the gauge from which all alerts on problems follow. What a leader says of a follower has its ID."""
+    values: dict[tuple[str, int | None], int] = {(page, None): 0 for page in Runbook}
+    if not state.is_ready:
+        values[state.runbook, None] = 1
+    for problem in find_problems(view):
+        follower = None if problem.member_id == own_id(view) else problem.member_id
+        values[problem.runbook, follower] = 1
+    samples = []
+    for (page, follower), value in values.items():
+        labels = {"runbook": page, "severity": "critical" if page in CRITICAL else "warning"}
+        if follower is not None:
+            labels["member"] = str(follower)
+        samples.append((labels, value))
+    return _family("problem", samples)
 
 
 def _credential_files(view: NodeView) -> list[Metric]:

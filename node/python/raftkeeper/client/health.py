@@ -37,22 +37,6 @@ NOT_SERVING = "not currently serving requests"
 DRAINED = "is drained, so it accepts no clients"
 
 _URGENCY: dict[str, int] = {runbook: rank for rank, runbook in enumerate(Runbook)}
-_STATE_RUNBOOKS = {
-    ServingState.READ_ONLY: Runbook.QUORUM_LOST,
-    ServingState.LINKING: Runbook.NO_LEADER,
-    ServingState.NO_LEASE: Runbook.NO_LEADER,
-    ServingState.DRAINING: Runbook.MEMBER_DRAINED,
-    ServingState.ELECTING: Runbook.NO_LEADER,
-    ServingState.NO_QUORUM: Runbook.NO_LEADER,
-    ServingState.DISK_FULL: Runbook.WRITES_REJECTED,
-    ServingState.BUFFERING: Runbook.STORAGE_STALL,
-    ServingState.LOG_STALLED: Runbook.STORAGE_STALL,
-    ServingState.DISK_STALLED: Runbook.STORAGE_STALL,
-    ServingState.CATCHING_UP: Runbook.MEMBER_LAGGING,
-    ServingState.OUT_OF_MEMORY: Runbook.OUT_OF_MEMORY,
-    ServingState.DIVERGED: Runbook.STATE_DIVERGED,
-    ServingState.CORRUPT: Runbook.DATA_CORRUPTION,
-}
 _STATES_WITH_PROGRESS = frozenset({ServingState.STARTING, ServingState.CATCHING_UP})
 """The states whose reason says what the member is doing, such as "catching up: replaying the log (42%)"."""
 
@@ -445,7 +429,7 @@ def _find_member_problem(member: MemberCondition) -> Problem | None:
     elif state is None:
         phrase = "is not serving clients"
     elif not state.is_ready:
-        phrase, runbook = state.fault or DRAINED, _STATE_RUNBOOKS.get(state, runbook)
+        phrase, runbook = state.fault or DRAINED, state.runbook
         if state in _STATES_WITH_PROGRESS and member.reason:
             phrase = f"is {member.reason}"
     elif member.in_sync is False:

@@ -37,11 +37,27 @@ class Runbook(StrEnum):
     MEMBER_DRAINED = "member-drained"
     GRANT_HELD = "grant-held"
     VOLUME_NEARLY_FULL = "volume-nearly-full"
+    SNAPSHOTS_FAILING = "snapshots-failing"
     MEMORY_NEARLY_FULL = "memory-nearly-full"
     RELOAD_FAILED = "reload-failed"
+    RESTART_WOULD_FAIL = "restart-would-fail"
     RENEWAL_DUE = "renewal-due"
     CHILD_LIST_NEAR_LIMIT = "child-list-near-limit"
     SEQUENCE_COUNTER_NEAR_LIMIT = "sequence-counter-near-limit"
+
+
+CRITICAL: Final = frozenset(
+    {
+        Runbook.QUORUM_LOST,
+        Runbook.LOG_TRUNCATED,
+        Runbook.DATA_CORRUPTION,
+        Runbook.STATE_DIVERGED,
+        Runbook.WRITES_REJECTED,
+        Runbook.MEMORY_ALARM,
+        Runbook.CERTIFICATE_EXPIRED,
+    }
+)
+"""The pages whose alert is critical, because requests fail or data is at risk. That of any other is a warning."""
 
 
 @dataclass(frozen=True, kw_only=True)

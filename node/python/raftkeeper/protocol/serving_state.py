@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Self
 
-from raftkeeper.protocol.problems import HAS_STALLED_DISK
+from raftkeeper.protocol.problems import HAS_STALLED_DISK, Runbook
 
 NO_LEADER = "has no leader"
 
@@ -81,6 +81,29 @@ class ServingState(StrEnum):
         Clients must reach a held member as soon as it is released.
         """
         return self in {ServingState.SERVING, ServingState.HELD}
+
+    @property
+    def runbook(self) -> Runbook:
+        """The page for a member that is in this state, unless the state is ready."""
+        return _STATE_RUNBOOKS.get(self, Runbook.MEMBER_DOWN)
+
+
+_STATE_RUNBOOKS = {
+    ServingState.READ_ONLY: Runbook.QUORUM_LOST,
+    ServingState.LINKING: Runbook.NO_LEADER,
+    ServingState.NO_LEASE: Runbook.NO_LEADER,
+    ServingState.DRAINING: Runbook.MEMBER_DRAINED,
+    ServingState.ELECTING: Runbook.NO_LEADER,
+    ServingState.NO_QUORUM: Runbook.NO_LEADER,
+    ServingState.DISK_FULL: Runbook.WRITES_REJECTED,
+    ServingState.BUFFERING: Runbook.STORAGE_STALL,
+    ServingState.LOG_STALLED: Runbook.STORAGE_STALL,
+    ServingState.DISK_STALLED: Runbook.STORAGE_STALL,
+    ServingState.CATCHING_UP: Runbook.MEMBER_LAGGING,
+    ServingState.OUT_OF_MEMORY: Runbook.OUT_OF_MEMORY,
+    ServingState.DIVERGED: Runbook.STATE_DIVERGED,
+    ServingState.CORRUPT: Runbook.DATA_CORRUPTION,
+}
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from harness.memory_nodes import FakeClock
 from raftkeeper._engine import Histogram
 from raftkeeper.raft import Membership, Role
 from raftkeeper.server.lifecycle.view import NodeParts, NodeView
+from raftkeeper.server.ports.reloading_files import watched
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.write_path.driver_metrics import DriverMetrics, ElectionMetrics
 from raftkeeper.server.write_path.write_stalls import WriteStalls
@@ -117,6 +118,7 @@ class FixedEngine:
 
 def build_view(**four_letter: Any) -> NodeView:
     """Return the `NodeView` of a serving node with fixed metrics."""
+    watched.clear()  # The certificates of earlier tests would be this node's problems.
     config = Config.model_validate(
         {"four_letter": {"whitelist": four_letter.get("whitelist", "*")}}
     )
@@ -159,6 +161,7 @@ def build_view(**four_letter: Any) -> NodeView:
         peering=SimpleNamespace(
             elections=ElectionMetrics(),
             may_serve=True,
+            restart_check=SimpleNamespace(unproven_since_us={}),
             voter_links=SimpleNamespace(awaited=lambda _now_us: (), missing=frozenset),
         ),
         consistency=SimpleNamespace(mismatches=0),
@@ -168,6 +171,7 @@ def build_view(**four_letter: Any) -> NodeView:
     snapshotter = SimpleNamespace(
         taken=1,
         failed=0,
+        consecutive_failures=0,
         last_index=5,
         last_zxid=0x3,
         last_ms=1_700_000_000_000,
@@ -189,6 +193,7 @@ def build_view(**four_letter: Any) -> NodeView:
             SimpleNamespace(
                 window_ms=60_000,
                 warning="",
+                failing_since_us=None,
                 snapshot_bytes=0,
                 log_directory_bytes=0,
                 snapshots_directory_bytes=0,

@@ -19,7 +19,6 @@ from raftkeeper.server.lifecycle.view import NodeView
 from raftkeeper.server.memory import budget
 from raftkeeper.server.ports.tls import LoadedTls
 from raftkeeper.server.settings.config import Config
-from raftkeeper.server.state import sequence_counters
 
 ROOT = Path(__file__).parents[4]
 DAY_S = 86_400
@@ -34,17 +33,9 @@ def test_every_problem_links_to_a_page_that_the_console_has() -> None:
         assert PAGES[page].read_bytes() == (ROOT / f"docs/runbook/{page}.md").read_bytes()
 
 
-def test_thresholds_are_those_of_the_alerts() -> None:
-    alerts = (ROOT / "operator/src/raftkeeper_operator/manifests/monitoring.py").read_text()
-    for expression in (
-        f"capacity_bytes{{CLAIMS}} < {problems.DISK_FREE_FRACTION_MIN}",
-        f"memory_limit_bytes{{SERIES}}) > {budget.WARNING_PERCENT / 100}",
-        f"usage_ratio{{SERIES}}) >= {sequence_counters.WARNING_PERCENT / 100}",
-        f"time() < {problems.EXPIRY_WARNING_S // DAY_S} * {DAY_S}",
-        f"start_timestamp_seconds{{SERIES}}) / {problems.LIFETIME_DIVISOR}",
-        f"start_timestamp_seconds{{SERIES}} > 0) >= {limits.WRITE_OUTAGE_US // 1_000_000}",
-    ):
-        assert expression in alerts
+def test_alert_on_stopped_writes_has_the_members_threshold() -> None:
+    alerts = (ROOT / "operator/src/raftkeeper_operator/manifests/alerts.py").read_text()
+    assert f"timestamp_seconds{{SERIES}} > 0) >= {limits.WRITE_OUTAGE_US // 1_000_000}" in alerts
 
 
 @pytest.mark.parametrize(("free", "expected"), [(15, []), (14, ["volume-nearly-full"])])
@@ -87,6 +78,8 @@ class Files:
         ([(-80, 8)], [], []),
         ([(-80, 6)], [], ["renewal-due"]),
         ([(-1, 1)], [], []),
+        ([(0, 1)], [], []),
+        ([(1, 90)], [], ["restart-would-fail"]),
         ([(-80, 90), (-80, -1)], [], ["certificate-expired"]),
         ([], [(-80, -1), (-1, 90)], []),
         ([], [(-80, -1), (-1, 6)], ["renewal-due"]),
@@ -201,3 +194,14 @@ def test_leader_reports_the_followers_that_are_behind_but_not_those_that_are_sil
     assert found(view) == ["member-lagging", "storage-stall"]
     ensemble.silent = {2, 3}
     assert found(view) == []
+
+
+def test_failing_credentials_snapshots_and_cleanups_are_problems_once_they_last() -> None:
+    view: Any = build_view()
+    view.parts.driver.peering.restart_check.unproven_since_us = {2: view.clock.now_us()}
+    view.parts.retention.failing_since_us = view.clock.now_us()
+    view.parts.snapshotter.consecutive_failures = 1
+    assert found(view) == []
+    view.clock.us += problems.LASTING_S * 1_000_000
+    view.parts.snapshotter.consecutive_failures = 2
+    assert found(view) == ["restart-would-fail", "snapshots-failing", "snapshots-failing"]

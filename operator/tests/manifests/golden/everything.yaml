@@ -398,6 +398,52 @@ spec:
   - name: raftkeeper.default.zoo
     interval: 15s
     rules:
+    - alert: RaftKeeperProblem
+      expr: max_over_time(raftkeeper_problem{namespace="default",raftkeeper_cluster="zoo",severity="critical"}[1m])
+        == 1 or raftkeeper_problem{namespace="default",raftkeeper_cluster="zoo",severity="critical"} ==
+        1
+      for: 90s
+      labels:
+        severity: critical
+        namespace: default
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: '{{ $labels.pod }} of default/zoo reports the problem {{ $labels.runbook }}{{ with $labels.member
+          }} for member {{ . }}{{ end }}'
+        runbook: docs/runbook/{{ $labels.runbook }}.md
+    - alert: RaftKeeperProblem
+      expr: max_over_time(raftkeeper_problem{namespace="default",raftkeeper_cluster="zoo",severity="warning"}[1m])
+        == 1 or raftkeeper_problem{namespace="default",raftkeeper_cluster="zoo",severity="warning"} ==
+        1
+      for: 5m
+      labels:
+        severity: warning
+        namespace: default
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: '{{ $labels.pod }} of default/zoo reports the problem {{ $labels.runbook }}{{ with $labels.member
+          }} for member {{ . }}{{ end }}'
+        runbook: docs/runbook/{{ $labels.runbook }}.md
+    - alert: RaftKeeperMemberDown
+      expr: up{namespace="default",raftkeeper_cluster="zoo"} == 0
+      for: 5m
+      labels:
+        severity: warning
+        namespace: default
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: '{{ $labels.pod }} of default/zoo does not respond'
+        runbook: docs/runbook/member-down.md
+    - alert: RaftKeeperMemberRestarting
+      expr: changes(process_start_time_seconds{namespace="default",raftkeeper_cluster="zoo"}[30m]) > 3
+      for: 0m
+      labels:
+        severity: warning
+        namespace: default
+        raftkeeper_cluster: zoo
+      annotations:
+        summary: '{{ $labels.pod }} of default/zoo restarted {{ $value }} times within 30 minutes'
+        runbook: docs/runbook/member-down.md
     - alert: RaftKeeperNoLeader
       expr: (max(raftkeeper_raft_has_leader{namespace="default",raftkeeper_cluster="zoo"}) == 0 or absent(raftkeeper_raft_has_leader{namespace="default",raftkeeper_cluster="zoo"}))
         unless on () max(raftkeeper_operator_cluster_hibernated{namespace="default",cluster="zoo"}) ==
@@ -437,108 +483,20 @@ spec:
       annotations:
         summary: the writes of default/zoo have stalled at least three times within 15 minutes
         runbook: docs/runbook/writes-stopped.md
-    - alert: RaftKeeperStorageStalled
-      expr: raftkeeper_log_stalled{namespace="default",raftkeeper_cluster="zoo"} == 1 or increase(raftkeeper_log_stalls_total{namespace="default",raftkeeper_cluster="zoo"}[15m])
-        > 2.5
+    - alert: RaftKeeperStorageStalling
+      expr: increase(raftkeeper_log_stalls_total{namespace="default",raftkeeper_cluster="zoo"}[15m]) >
+        2.5
       for: 30s
       labels:
         severity: warning
         namespace: default
         raftkeeper_cluster: zoo
       annotations:
-        summary: the log of {{ $labels.pod }} in default/zoo is stalled, or stalls repeatedly
+        summary: the log of {{ $labels.pod }} in default/zoo has stalled at least three times within 15
+          minutes
         runbook: docs/runbook/storage-stall.md
-    - alert: RaftKeeperMemberDown
-      expr: up{namespace="default",raftkeeper_cluster="zoo"} == 0 or raftkeeper_serving{namespace="default",raftkeeper_cluster="zoo"}
-        == 0 unless ignoring (state) raftkeeper_member_state{state="held"} == 1
-      for: 5m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: member {{ $labels.pod }} of default/zoo is not serving clients
-        runbook: docs/runbook/member-down.md
-    - alert: RaftKeeperMemberLagging
-      expr: max by (member) (raftkeeper_raft_member_lag_entries{namespace="default",raftkeeper_cluster="zoo"})
-        > 10000
-      for: 5m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: member {{ $labels.member }} of default/zoo is {{ $value }} entries behind
-        runbook: docs/runbook/member-lagging.md
-    - alert: RaftKeeperWritesRejected
-      expr: max by (pod) (raftkeeper_writes_rejected{namespace="default",raftkeeper_cluster="zoo"}) ==
-        1
-      for: 1m
-      labels:
-        severity: critical
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: 'the volume of {{ $labels.pod }} in default/zoo is full: writes are rejected'
-        runbook: docs/runbook/writes-rejected.md
-    - alert: RaftKeeperVolumeNearlyFull
-      expr: kubelet_volume_stats_available_bytes{namespace="default",persistentvolumeclaim=~"(data|log)-(zoo|zoo-a|zoo-b|zoo-c|zoo-observer)-[0-9]+"}
-        / kubelet_volume_stats_capacity_bytes{namespace="default",persistentvolumeclaim=~"(data|log)-(zoo|zoo-a|zoo-b|zoo-c|zoo-observer)-[0-9]+"}
-        < 0.15
-      for: 10m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: volume {{ $labels.persistentvolumeclaim }} of default/zoo is more than 85% full
-        runbook: docs/runbook/volume-nearly-full.md
-    - alert: RaftKeeperVolumeTooSmall
-      expr: max(raftkeeper_volume_too_small{namespace="default",raftkeeper_cluster="zoo"}) > 0
-      for: 1m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: the data of default/zoo is about to outgrow a member's volume
-        runbook: docs/runbook/volume-nearly-full.md
-    - alert: RaftKeeperMemoryNearlyFull
-      expr: max(raftkeeper_state_bytes{namespace="default",raftkeeper_cluster="zoo"} / (raftkeeper_state_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}
-        > 0)) > 0.8 or max(raftkeeper_memory_used_bytes{namespace="default",raftkeeper_cluster="zoo"}
-        / raftkeeper_memory_limit_bytes{namespace="default",raftkeeper_cluster="zoo"}) > 0.8
-      for: 1m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: 'default/zoo uses over 80% of its memory budget: raise resources.limits.memory, or delete
-          znodes'
-        runbook: docs/runbook/memory-nearly-full.md
-    - alert: RaftKeeperMemoryAlarm
-      expr: max(max_over_time(raftkeeper_memory_alarm{namespace="default",raftkeeper_cluster="zoo"}[2m]))
-        == 1
-      for: 0m
-      labels:
-        severity: critical
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: 'default/zoo rejects writes that add data: raise resources.limits.memory, or delete znodes'
-        runbook: docs/runbook/memory-alarm.md
-    - alert: RaftKeeperSequenceCounterNearLimit
-      expr: max(raftkeeper_sequence_usage_ratio{namespace="default",raftkeeper_cluster="zoo"}) >= 0.75
-      for: 5m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: a sequence counter in default/zoo has used over 75% of its range
-        runbook: docs/runbook/sequence-counter-near-limit.md
     - alert: RaftKeeperSlowFsync
-      expr: histogram_quantile(0.99, sum by (le, pod) (rate(raftkeeper_log_fsync_seconds_bucket{namespace="default",raftkeeper_cluster="zoo"}[5m])))
+      expr: histogram_quantile(0.99, rate(raftkeeper_log_fsync_seconds_bucket{namespace="default",raftkeeper_cluster="zoo"}[5m]))
         > 0.2
       for: 10m
       labels:
@@ -546,7 +504,8 @@ spec:
         namespace: default
         raftkeeper_cluster: zoo
       annotations:
-        summary: p99 fsync latency exceeds 200 ms on {{ $labels.pod }} of default/zoo
+        summary: 'p99 fsync latency exceeds 200 ms on {{ $labels.pod }} of default/zoo: check its disk
+          and its CPU limit'
         runbook: docs/runbook/storage-stall.md
     - alert: RaftKeeperLeaderChanges
       expr: changes(max(raftkeeper_raft_term{namespace="default",raftkeeper_cluster="zoo"})[15m:30s])
@@ -559,42 +518,6 @@ spec:
       annotations:
         summary: the leader of default/zoo changed {{ $value }} times within 15 minutes
         runbook: docs/runbook/no-leader.md
-    - alert: RaftKeeperGrantStuck
-      expr: max(raftkeeper_disruption_grant_age_seconds{namespace="default",raftkeeper_cluster="zoo"})
-        > 900
-      for: 1m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: the disruption grant of default/zoo has been held for over 15 minutes
-        runbook: docs/runbook/grant-held.md
-    - alert: RaftKeeperReloadFailed
-      expr: raftkeeper_reload_failed{namespace="default",raftkeeper_cluster="zoo"} == 1
-      for: 5m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: '{{ $labels.pod }} of default/zoo cannot reload {{ $labels.setting }}'
-        runbook: docs/runbook/reload-failed.md
-    - alert: RaftKeeperCertificateExpiring
-      expr: (raftkeeper_certificate_expiry_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"}
-        - time() < 7 * 86400) < (raftkeeper_certificate_expiry_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"}
-        - raftkeeper_certificate_start_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"})
-        / 5 or max by (pod, setting) (raftkeeper_ca_expiry_timestamp_seconds{namespace="default",raftkeeper_cluster="zoo"})
-        - time() < 7 * 86400
-      for: 10m
-      labels:
-        severity: warning
-        namespace: default
-        raftkeeper_cluster: zoo
-      annotations:
-        summary: a certificate in {{ $labels.setting }} on {{ $labels.pod }} of default/zoo is about to
-          expire
-        runbook: docs/runbook/renewal-due.md
 ---
 apiVersion: v1
 kind: Service

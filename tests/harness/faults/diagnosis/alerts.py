@@ -26,7 +26,9 @@ from raftkeeper_operator.api.cluster import ClusterSpec
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
 from raftkeeper_operator.manifests.monitoring import CLUSTER_LABEL, build_prometheus_rule
 
-GUIDE = Path(__file__).parents[4] / "docs/operating/monitoring.md"
+ROOT = Path(__file__).parents[4]
+GUIDE = ROOT / "docs/operating/monitoring.md"
+HOST_RULES = ROOT / "examples/prometheus/alerts.yml"
 TARGET = {"job": "raftkeeper", "namespace": "default", CLUSTER_LABEL: "zoo"}
 """The labels that either set of rules selects its series by."""
 DEFAULT_INTERVAL = "1m"
@@ -64,12 +66,13 @@ class Scrape:
 
 @cache
 def rule_sets() -> tuple[RuleSet, RuleSet]:
-    """Return the rules that the operator creates for a default cluster, and those that the guide gives for hosts."""
+    """Return the rules that the operator creates for a default cluster, and those for hosts."""
     spec = ClusterSpec.model_validate({})
     operator = OperatorContext(namespace="system", version="0.0.0")
     cluster = ClusterContext(TARGET[CLUSTER_LABEL], TARGET["namespace"], "uid", spec, operator)
     blocks = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)
     guide = {key: value for block in blocks for key, value in yaml.safe_load(block).items()}
+    host_groups = yaml.safe_load(HOST_RULES.read_text(encoding="utf-8"))["groups"]
     (job,) = guide["scrape_configs"]
     interval = job.get("scrape_interval", DEFAULT_INTERVAL)
     return (
@@ -78,7 +81,7 @@ def rule_sets() -> tuple[RuleSet, RuleSet]:
             build_prometheus_rule(cluster)["spec"]["groups"],
             spec.monitoring.interval_ms // 1000,
         ),
-        RuleSet("hosts", guide["groups"], int(interval[:-1]) * {"s": 1, "m": 60}[interval[-1]]),
+        RuleSet("hosts", host_groups, int(interval[:-1]) * {"s": 1, "m": 60}[interval[-1]]),
     )
 
 
@@ -142,7 +145,7 @@ class Recording:
 
         Args:
             rules: The rules to evaluate.
-            expected: The alerts' names, without `PREFIX`.
+            expected: The alerts' names, without `PREFIX`. That of a problem is its runbook page.
             until_s: The monotonic time after which scrapes are ignored.
             then_s: For how long the recording is continued after that.
             among: The names of the alerts to compare, or patterns.
@@ -170,11 +173,20 @@ class Recording:
                     for (name, labels), value in _values_at(kept, first_s + at_s).items()
                 }
                 moment.update(latest)
-        included, excluded = (f"{PREFIX}({'|'.join(names)})" for names in (among, ignored))
-        selector = f'alertstate="firing",alertname=~"{included}",alertname!~"{excluded}"'
-        fired = f"max_over_time(ALERTS{{{selector}}}[1d])"
-        labels = [{"alertname": PREFIX + name} for name in expected]
-        query = f"max by (alertname) ({fired})"
+        included, excluded = ("|".join(names) for names in (among, ignored))
+        firing = 'alertstate="firing"'
+        problems = (
+            f'{firing},alertname="{PREFIX}Problem",runbook=~"{included}",runbook!~"{excluded}"'
+        )
+        others = f'{firing},runbook="",alertname=~"{PREFIX}({included})",alertname!~"{PREFIX}({excluded})"'
+        query = (
+            f"max by (runbook) (max_over_time(ALERTS{{{problems}}}[1d]))"
+            f" or max by (alertname) (max_over_time(ALERTS{{{others}}}[1d]))"
+        )
+        labels = [
+            {"runbook": name} if name.islower() else {"alertname": PREFIX + name}
+            for name in expected
+        ]
         difference = promtool.check_query(rules.groups, moments, STEP_S, query, labels)
         return difference[max(0, difference.find("exp:")) :]
 

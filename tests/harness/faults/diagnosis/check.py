@@ -111,6 +111,9 @@ class Check:
                 ),
                 "client_tls_ca": authority.file,
             }
+        if self._situation.has_peer_tls:
+            settings["peer_tls_certificate"] = settings["client_tls_certificate"]
+            settings["peer_tls_ca"] = settings["client_tls_ca"]
         return settings
 
     async def _start(self, ensemble: Ensemble) -> None:
@@ -219,12 +222,15 @@ class Check:
         else:
             until_s, then_s = time.monotonic(), AFTERMATH_S
         for rules in alerts.rule_sets():
-            expected, ignored = row.alerts.of(rules.name), row.may_fire.of(rules.name)
             wrong = recording.check(
-                rules, expected, until_s=until_s, then_s=then_s, ignored=ignored
+                rules, row.alerts, until_s=until_s, then_s=then_s, ignored=row.may_fire
             )
             if wrong:
                 self.failures.append(f"alerts for {rules.name}: {wrong}")
+            if row.needs_alert and not row.alerts:
+                fired = recording.check(rules, (), until_s=until_s, then_s=then_s)
+                if not fired:
+                    self.failures.append(f"alerts for {rules.name}: none fired")
             phases = range(0, rules.scrape_interval_s, alerts.STEP_S) if row.stops_writes else ()
             for phase_s in phases:
                 names, due_s = [OUTAGE_ALERT], self._inspected_from_s + PROMPT_S

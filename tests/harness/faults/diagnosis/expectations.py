@@ -1,6 +1,7 @@
 """The columns of the diagnosis table, and the comparison of each with what the tools report."""
 
 from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from re import search
 from typing import Any
@@ -11,7 +12,7 @@ from raftkeeper.protocol.problems import Problem
 
 STALL_EVENT = "storage.stalled"
 OUTAGE_ALERT = "WritesStopped"
-STALL_ALERT = "StorageStalled"
+STALL_ALERT = "storage-stall"
 SLOW_FSYNC_EVENT = "log.fsync_slow"
 
 
@@ -39,21 +40,6 @@ class Headline:
 
 
 @dataclass(frozen=True, slots=True)
-class Alerts:
-    """The alerts that fire, by rule set and without the prefix `RaftKeeper`. No other may fire."""
-
-    operator: str = ""
-    hosts: str = ""
-    """Like `operator`, names that are separated by spaces."""
-
-    def __or__(self, other: "Alerts") -> "Alerts":
-        return Alerts(f"{self.operator} {other.operator}", f"{self.hosts} {other.hosts}")
-
-    def of(self, rule_set: str) -> set[str]:
-        return set(getattr(self, rule_set).split())
-
-
-@dataclass(frozen=True, slots=True)
 class Row:
     """What an operator should see in one situation. Afterward, the ensemble must always be healthy again."""
 
@@ -61,9 +47,12 @@ class Row:
     """The acceptable headlines while the situation lasts, or none if it is too brief to look at."""
     event: str = ""
     """An event that `raftkeeper events` must show afterward, optionally with a colon and a part of its message."""
-    alerts: Alerts = Alerts()
-    """The alerts that fire if the situation persists, or as it happened if `is_transient` or it is brief."""
-    may_fire: Alerts = Alerts()
+    alerts: AbstractSet[str] = frozenset()
+    """The alerts that fire if the situation persists, or as it happened if `is_transient` or it is brief.
+
+    A name lacks the prefix `RaftKeeper`, and that of a problem is its runbook page. No other alert may fire.
+    """
+    may_fire: AbstractSet[str] = frozenset()
     """The alerts that depend on the variant of the fault that the seed selects, or on the machine."""
     is_transient: bool = False
     """Whether the situation ends by itself."""
@@ -73,7 +62,13 @@ class Row:
     @property
     def stops_writes(self) -> bool:
         """Whether `OUTAGE_ALERT` is expected. It must then fire within a minute, however the scrapes fall."""
-        return OUTAGE_ALERT in self.alerts.of("hosts")
+        return OUTAGE_ALERT in self.alerts
+
+    @property
+    def needs_alert(self) -> bool:
+        """Whether `status` reports a lasting problem, so that some alert must fire in every variant."""
+        verdicts = {headline.health for headline in self.headlines}
+        return bool(verdicts) and Health.HEALTHY not in verdicts and not self.is_transient
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +79,8 @@ class Situation:
     settings: Mapping[str, object] = field(default_factory=dict)
     """The nodes' flags that differ from the defaults."""
     has_tls: bool = False
+    has_peer_tls: bool = False
+    """Whether the members use the files of `has_tls` among themselves too."""
     has_short_log_tail: bool = False
     has_large_writes: bool = False
     """Whether the workload fills the log's segments quickly."""
@@ -97,7 +94,7 @@ def check_events(row: Row, entries: Sequence[Mapping[str, Any]]) -> list[str]:
     if name and not any(one["name"] == name and text in one["message"] for one in entries):
         failures.append(f"events lacks {row.event}; it has {', '.join(names) or 'nothing'}")
     # On an overloaded machine, a disk may really stall.
-    is_disk_at_fault = STALL_ALERT in (row.alerts | row.may_fire).of("hosts")
+    is_disk_at_fault = STALL_ALERT in row.alerts | row.may_fire
     if not is_disk_at_fault and SLOW_FSYNC_EVENT not in names:
         failures += [
             f"events blames a healthy disk: {entry['message']}"

@@ -9,7 +9,8 @@ from harness.faults.ensemble.schedule import ALL_FAULTS
 from raftkeeper.client.health import Health
 
 from .client_limits import CLIENT_LIMITS
-from .expectations import Alerts, Headline, Row, Situation
+from .expectations import Headline, Row, Situation
+from .maintenance import MAINTENANCE
 from .ordinary_work import ORDINARY_WORK
 from .outages import OUTAGES
 
@@ -26,6 +27,7 @@ SITUATIONS = (
     *OUTAGES,
     *CLIENT_LIMITS,
     *ORDINARY_WORK,
+    *MAINTENANCE,
 )
 
 BRIEF = ()
@@ -44,84 +46,88 @@ LONG_LIST = (
 )
 NO_CONNECTIONS = (Headline(Health.DEGRADED, "connection-limit", "connections"),)
 
-
-def _both(names: str) -> Alerts:
-    return Alerts(names, names)
-
-
-NOT_SERVING = Alerts("MemberDown", "NotServing")
-NO_LEADER = Alerts(hosts="NoLeader")
-"""On hosts, the alert is about one member. The operator's is about all."""
-LEADERLESS = NOT_SERVING | NO_LEADER
-STALL = _both("StorageStalled")
-SLOW_FSYNC = _both("SlowFsync")
-LONG_STALL = NOT_SERVING | SLOW_FSYNC
-"""On a busy machine, the inspection can outlast the 30 s for which a stalled member serves."""
-STOPPED = _both("WritesStopped")
+MEMBER_DOWN = {"MemberDown"}
+LEADERLESS = {"no-leader"}
+LAG = {"member-lagging"}
+"""The leader may still hear from an impaired member at the last scrape, and then reports that it is behind."""
+STALL = {"storage-stall"}
+SLOW_FSYNC = {"SlowFsync"}
+SLOW_DISK_EFFECTS = LAG | {"StorageStalling"}
+STALL_EFFECTS = SLOW_DISK_EFFECTS | SLOW_FSYNC | MEMBER_DOWN
+"""If the whole drive hangs, the member's event loop may wait for it, and then the member answers nobody."""
+STOPPED = {"WritesStopped"}
 
 TABLE = {
     # Processes
-    "leader killed": Row(DOWN, "peer.disconnected", NOT_SERVING),
-    "follower killed": Row(DOWN, "peer.disconnected", NOT_SERVING),
+    "leader killed": Row(DOWN, "peer.disconnected", MEMBER_DOWN),
+    "follower killed": Row(DOWN, "peer.disconnected", MEMBER_DOWN),
     "all killed": Row(BRIEF, "node.serving"),
     "killed while starting": Row(BRIEF, "peer.restarted"),
-    "leader frozen": Row(DOWN, "loop.stalled", NOT_SERVING),
-    "follower frozen": Row(DOWN, "loop.stalled", NOT_SERVING),
+    "leader frozen": Row(DOWN, "loop.stalled", MEMBER_DOWN),
+    "follower frozen": Row(DOWN, "loop.stalled", MEMBER_DOWN),
     "restarted one by one": Row(BRIEF, "node.stopping"),
     "majority down for 30 s": Row(
         NO_QUORUM,
         "ensemble.no_leader",
-        LEADERLESS | STOPPED | _both("NoLeader"),
+        MEMBER_DOWN | LEADERLESS | STOPPED | {"NoLeader"},
     ),
     # The network
     "leader partitioned": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
     "follower partitioned": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
-    "isolated": Row(DOWN, "ensemble.no_leader", NOT_SERVING),
-    "tolerance exceeded": Row(DOWN + CUT_OFF, "lease.expired", NOT_SERVING, may_fire=NO_LEADER),
+    "isolated": Row(DOWN, "ensemble.no_leader", MEMBER_DOWN),
+    "tolerance exceeded": Row(DOWN + CUT_OFF, "lease.expired", may_fire=MEMBER_DOWN | LEADERLESS),
     "one link cut": Row(CUT_OFF, "peer.disconnected", LEADERLESS),
     # Every member still serves. Only the next election may suffer.
-    "followers' link cut": Row(CUT_OFF, "peer.disconnected"),
-    "inbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
-    "outbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
-    "slow links": Row(HEALTHY),
-    "limited bandwidth": Row(HEALTHY),
-    "one-way stall": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
-    "large packets lost": Row(
-        CUT_OFF + LAGGING, "peer.disconnected", NOT_SERVING, may_fire=NO_LEADER
-    ),
+    "followers' link cut": Row(CUT_OFF, "peer.disconnected", LEADERLESS),
+    "inbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS, may_fire=LAG),
+    "outbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS, may_fire=LAG),
+    "slow links": Row(HEALTHY, may_fire=LAG),
+    "limited bandwidth": Row(HEALTHY, may_fire=LAG),
+    "one-way stall": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS, may_fire=LAG),
+    "large packets lost": Row(CUT_OFF + LAGGING, "peer.disconnected", may_fire=LEADERLESS | LAG),
     # Disks
-    "slow leader disk": Row(HEALTHY + STALLED, "storage.slow", SLOW_FSYNC, may_fire=STALL),
-    "all disks slow": Row(HEALTHY, "", SLOW_FSYNC, may_fire=STALL),
+    "slow leader disk": Row(
+        HEALTHY + STALLED, "storage.slow", SLOW_FSYNC, may_fire=STALL | SLOW_DISK_EFFECTS
+    ),
+    "all disks slow": Row(HEALTHY, "", SLOW_FSYNC, may_fire=STALL | SLOW_DISK_EFFECTS),
     "disk full": Row(
         FULL_DISK,
         "storage.full",
-        NOT_SERVING | _both("WritesRejected"),
-        may_fire=_both("VolumeTooSmall"),
+        {"writes-rejected", "volume-nearly-full"},
+        may_fire=LAG | {"snapshots-failing"},
     ),
-    "write failed": Row(DOWN, "peer.disconnected", NOT_SERVING),
+    "write failed": Row(DOWN, "peer.disconnected", MEMBER_DOWN),
     "power lost": Row(BRIEF, "node.serving"),
-    "disk hung": Row(STALLED, "storage.stalled", STALL, may_fire=LONG_STALL),
-    "disk hung until handover": Row(STALLED, "storage.stalled", STALL | NOT_SERVING),
-    "power lost in a stall": Row(STALLED, "storage.stalled", STALL, may_fire=LONG_STALL),
+    "disk hung": Row(STALLED, "storage.stalled", STALL, may_fire=STALL_EFFECTS),
+    "disk hung until handover": Row(STALLED, "storage.stalled", STALL, may_fire=STALL_EFFECTS),
+    "power lost in a stall": Row(STALLED, "storage.stalled", STALL, may_fire=STALL_EFFECTS),
     "several disks stalled": Row(
-        ALL_STALLED, "storage.stalled", STALL | STOPPED | NOT_SERVING, may_fire=_both("NoLeader")
+        ALL_STALLED,
+        "storage.stalled",
+        STALL | STOPPED,
+        may_fire=STALL_EFFECTS | LEADERLESS | {"NoLeader"},
     ),
-    "stalled in a snapshot": Row(STALLED, "storage.stalled", STALL, may_fire=LONG_STALL),
-    # If the whole drive hangs, the member's event loop may wait for it, and then the member answers nobody.
+    "stalled in a snapshot": Row(STALLED, "storage.stalled", STALL, may_fire=STALL_EFFECTS),
     "stalled in an installation": Row(
-        STALLED + DOWN, "peer.restarted", NOT_SERVING, may_fire=STALL
+        STALLED + DOWN, "peer.restarted", may_fire=STALL | STALL_EFFECTS
     ),
-    "all disks hung for 30 s": Row(ALL_STALLED, "storage.stalled", STALL | STOPPED | NOT_SERVING),
-    "repeated short stalls": Row(BRIEF, "log.fsync_slow", _both("WritesStalling")),
+    "all disks hung for 30 s": Row(ALL_STALLED, "storage.stalled", STALL | STOPPED, may_fire=LAG),
+    "repeated short stalls": Row(BRIEF, "log.fsync_slow: CPU limit", {"WritesStalling"}),
     # Membership and leadership
     "volume lost": Row(BRIEF, "ensemble.membership"),
-    "3 to 5 to 3 members": Row(DOWN, "ensemble.membership", NOT_SERVING),
+    "3 to 5 to 3 members": Row(DOWN, "ensemble.membership", MEMBER_DOWN),
     "leadership transferred": Row(BRIEF, "ensemble.leader"),
     # Clients
-    "memory limit": Row(NO_MEMORY, "memory.alarm", _both("MemoryAlarm MemoryNearlyFull")),
+    "memory limit": Row(
+        NO_MEMORY, "memory.alarm", {"memory-alarm"}, may_fire={"memory-nearly-full"}
+    ),
     "watch limit": Row(HEALTHY, "client.limit_reached: client.memory_bytes_max"),
-    "list limit": Row(LONG_LIST, "client.limit_reached: client.unsent_bytes_max"),
-    "connection limit": Row(NO_CONNECTIONS, "client.limit_reached: client.connections_max"),
+    "list limit": Row(
+        LONG_LIST, "client.limit_reached: client.unsent_bytes_max", {"child-list-near-limit"}
+    ),
+    "connection limit": Row(
+        NO_CONNECTIONS, "client.limit_reached: client.connections_max", {"connection-limit"}
+    ),
     "login backlog": Row(HEALTHY, "client.login_backlog"),
     "TLS on the plaintext port": Row(HEALTHY, "client.wrong_port"),
     "plaintext on the TLS port": Row(HEALTHY, "client.wrong_port"),
@@ -135,6 +141,11 @@ TABLE = {
     "long replay": Row(CATCHING_UP, "node.serving", is_transient=True),
     "catch-up from the log": Row(CATCHING_UP, "node.serving", is_transient=True),
     "catch-up from a snapshot": Row(CATCHING_UP, "snapshot.restore", is_transient=True),
+    # Maintenance, which may interrupt a member or its links. The inspection follows it.
+    "rolling restart": Row(HEALTHY, "node.stopping"),
+    "secret rotated": Row(HEALTHY, "peer.revoked"),
+    "CA rotated": Row(HEALTHY, "peer.revoked"),
+    "24-hour certificates": Row(HEALTHY, is_ordinary=True),
 }
 
 SAMPLE = ("disk hung",)

@@ -221,7 +221,7 @@ class Peering:
         An unchanged report is repeated now and then, because messages can be lost.
         """
         # Ask on the leader too, because the call starts the handshakes that follow a reload.
-        unproven = self.restart_check.unproven_voters()
+        unproven = self.restart_check.track_unproven(self._clock.now_us())
         if not self._is_linked_to_leader:
             return
         unlinked = self.voter_links.missing()

@@ -25,12 +25,20 @@ class RestartCheck:
         """Returns the fault in this member's files, as a phrase that follows its name, or ''."""
         self.reported: dict[MemberId, Eligibility] = {}
         """On the leader, the latest report of each follower."""
+        self.unproven_since_us: dict[MemberId, int] = {}
+        """When each of `unproven_voters` became one, as of the last call of `track_unproven`."""
         self._core = core
         self._links = links
 
     def unproven_voters(self) -> frozenset[MemberId]:
         """Return the linked voters with which this member's current credentials are not known to work."""
         return frozenset(filter(self._core.membership.may_vote, self._links.unproven()))
+
+    def track_unproven(self, now_us: int) -> frozenset[MemberId]:
+        """Update `unproven_since_us`, and return `unproven_voters`."""
+        voters = self.unproven_voters()
+        self.unproven_since_us = {one: self.unproven_since_us.get(one, now_us) for one in voters}
+        return voters
 
     def blockers(self) -> dict[MemberId, str]:
         """Return why members could not rejoin after a restart, as phrases that follow their names."""

@@ -30,3 +30,11 @@ def test_report_of_a_member_without_a_link_is_ignored() -> None:
         check = leader(down=down)
         check.reported[2] = Eligibility(1, "", unproven=encode_members([3]))
         assert check.blockers().keys() == blocked
+
+
+def test_unproven_voter_keeps_its_first_time_and_a_proven_one_is_forgotten() -> None:
+    check = leader(unproven=(2,))
+    check.unproven_since_us = {3: 0}
+    check.track_unproven(5)
+    check.track_unproven(9)
+    assert check.unproven_since_us == {2: 5}
