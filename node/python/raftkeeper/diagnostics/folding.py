@@ -80,7 +80,9 @@ def fold_expiries(ends: Sequence[TimelineEntry], *, has_older: bool) -> list[Tim
             continue
         bound = "at least " if has_older and run is runs[0] else ""
         period = duration(max(1000, run[-1].time_ms - run[0].time_ms))
-        message = f"{bound}{len(run):,} sessions expired within {period}, starting with {run[0].session_id}"
+        message = (
+            f"{bound}{len(run):,} sessions expired within {period}, including {run[0].session_id}"
+        )
         members = sorted({member for end in run for member in end.member_ids})
         entries.append(replace(run[0], message=message, member_ids=tuple(members)))
     return entries

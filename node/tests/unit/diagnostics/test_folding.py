@@ -43,7 +43,7 @@ def test_repeats_are_folded_but_another_reason_and_a_relapse_are_not() -> None:
 def test_run_of_expiries_is_one_entry_that_admits_an_incomplete_count() -> None:
     later = replace(EXPIRY, time_ms=2 * RUN_GAP_MS)
     run, single = fold_expiries([*[EXPIRY] * 60, later], has_older=True)
-    assert run.message == "at least 60 sessions expired within 1 s, starting with 0x1"
+    assert run.message == "at least 60 sessions expired within 1 s, including 0x1"
     assert single == later
 
 

@@ -73,7 +73,7 @@ def events(
     if report.is_cut:
         sections.append(
             "Older entries were left out, starting with the most frequent events.\n"
-            "To see more, raise --limit or select a --kind."
+            "To see more, raise --limit (up to 500) or select a --kind."
         )
     print_report(report, sections, as_json=as_json)
 
