@@ -14,7 +14,8 @@ from raftkeeper.cli.on_call.text import Rows, format_clock, format_rate
 from raftkeeper.cli.output import format_table, paragraph, terminal_safe
 from raftkeeper.client.health import Health
 from raftkeeper.diagnostics.dashboard import Dashboard
-from raftkeeper.diagnostics.reports import MemberState, Overview
+from raftkeeper.diagnostics.folding import select_entries
+from raftkeeper.diagnostics.reports import MemberState, Overview, TimelineReport
 from raftkeeper.protocol.admin_models.member import Sample
 from raftkeeper.wording import count, duration, format_size
 
@@ -43,7 +44,8 @@ def draw(dashboard: Dashboard, view: View, width: int, height: int, now_ms: int)
     if view == "overview":
         lines += [Line(""), *_draw_members(dashboard.overview, dashboard.load, now_ms)]
     lines += [Line(error, "bad") for error in dashboard.errors]
-    tables = _select_tables(dashboard, view)
+    events = _event_rows(dashboard.events, height)
+    tables = _select_tables(dashboard, view, events)
     # Reserve a blank line and a header for each table, and divide the remaining height among the tables. Process
     # the shortest table first, so that its unused rows go to the longer tables.
     tables = tables[: max(1, (height - len(lines)) // 3)]
@@ -53,7 +55,9 @@ def draw(dashboard: Dashboard, view: View, width: int, height: int, now_ms: int)
         shares[position] = max(0, min(len(tables[position]) - 1, ceil(free / (len(tables) - done))))
         free -= shares[position]
     for position, rows in enumerate(tables):
-        header, *body = format_table(rows[: shares[position] + 1]).split("\n")
+        share = shares[position]
+        shown = _event_rows(dashboard.events, share) if rows is events else rows[: share + 1]
+        header, *body = format_table(shown).split("\n")
         lines += [Line(""), Line(header, "heading"), *map(Line, body)]
     return [Line(_crop(terminal_safe(line.text), width), line.style) for line in lines[:height]]
 
@@ -120,12 +124,21 @@ def _member_row(member: MemberState, sample: Sample | None) -> Sequence[object]:
     )
 
 
-def _select_tables(dashboard: Dashboard, view: View) -> list[Rows]:
-    events: Rows = [("TIME", "MEMBER", "KIND", "LATEST EVENTS")]
-    events += [
+def _event_rows(report: TimelineReport | None, limit: int) -> Rows:
+    """Return a header and up to `limit` events, newest first. Frequent events give way to rare ones."""
+    entries = select_entries(report.entries, limit) if report else ()
+    title = "LATEST EVENTS"
+    if report and (report.is_cut or len(entries) < len(report.entries)):
+        title += " (more in `raftkeeper events`)"
+    rows: Rows = [("TIME", "MEMBER", "KIND", title)]
+    rows += [
         (format_clock(entry.time_ms), text.join_ids(entry.member_ids), entry.kind, entry.message)
-        for entry in reversed(dashboard.events.entries if dashboard.events else ())
+        for entry in reversed(entries)
     ]
+    return rows
+
+
+def _select_tables(dashboard: Dashboard, view: View, events: Rows) -> list[Rows]:
     activity = dashboard.activity
     if activity is None or view == "events":
         return [events] if dashboard.events else []
