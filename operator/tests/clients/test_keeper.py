@@ -14,7 +14,7 @@ from tests.flow.keepers import Disk, Keepers, KeeperServers, Node
 from harness import cluster
 from harness.cluster.node import TOKEN
 from harness.cluster.ports import free_port
-from harness.polling import async_wait_until
+from harness.polling import async_wait_until, wait_until
 from raftkeeper_operator.act.member_actions import operation_of
 from raftkeeper_operator.clients import keeper as keeper_module
 from raftkeeper_operator.clients.keeper import (
@@ -210,5 +210,7 @@ async def test_real_node_says_that_it_is_low_on_space(client: KeeperClient, tmp_
     low = cluster.Node(tmp_path / "node", admin=True)
     low.environment["PYTHONPATH"] = str(tmp_path)
     with low:
+        # The node measures its volume in the background.
+        wait_until(lambda: 'nearly-full",severity="warning"} 1' in low.http_get("/metrics"))
         responses = await query_members(client, ACCESS, {"zoo-0": f"127.0.0.1:{low.admin_port}"})
     assert responses.nodes["zoo-0"].disk_warning.endswith("(14%) free on its data disk")

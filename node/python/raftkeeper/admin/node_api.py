@@ -1,8 +1,6 @@
 """HTTP handlers for a node's status and for moving its clients to other members."""
 
-import shutil
 from dataclasses import asdict
-from pathlib import Path
 from typing import Any
 
 from raftkeeper.admin import monitoring
@@ -237,20 +235,13 @@ def _memory(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
 
 def _disk(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
     config = monitoring.configuration(node.view)
-    path = node.view.config.storage.data_dir
+    volumes = parts.retention.volumes
     return {
         "writes_rejected": parts.writer.full,
         "warning": " and ".join(disk_warnings(node.view)),
         "log_bytes": config["dataLogSize"],
         "snapshot_bytes": config["dataDirSize"],
-        "free_bytes": _free_bytes(path),
-        "log_free_bytes": _free_bytes(path / "log"),
+        "free_bytes": next((one.free_bytes for one in volumes if one.has_snapshots), -1),
+        "log_free_bytes": next((one.free_bytes for one in volumes if one.has_log), -1),
         "log_first_index": parts.core.first_index,
     }
-
-
-def _free_bytes(path: Path) -> int:
-    try:
-        return shutil.disk_usage(path).free
-    except OSError:
-        return -1

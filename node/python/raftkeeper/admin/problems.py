@@ -1,6 +1,5 @@
 """Finds the problems that only a member itself can see. Each appears in `status`, and fires an alert (ADR 50)."""
 
-import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
@@ -25,7 +24,6 @@ from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.ports.reloading_files import watched
 from raftkeeper.server.ports.tls import LoadedTls, is_renewal_due
 from raftkeeper.server.state import sequence_counters
-from raftkeeper.storage.layout import LOG
 from raftkeeper.wording import duration, format_size
 
 DISK_FREE_FRACTION_MIN: Final = 0.15
@@ -39,7 +37,11 @@ CONNECTIONS_WARNING_PERCENT: Final = 90
 
 
 def find_problems(view: NodeView) -> list[Problem]:
-    """Return the current problems of this member, of its copy of the state, and of its followers if it leads."""
+    """Return the current problems of this member, of its copy of the state, and of its followers if it leads.
+
+    Every scrape calls this on the event loop. It must not access a volume, which may hang, or visit each znode or
+    client.
+    """
     parts = view.parts
     if parts is None:  # The member is still loading its data.
         return _own(view, *_resources(view), *_files(view))
@@ -90,19 +92,19 @@ def validity(certificates: Sequence[bytes]) -> Iterator[tuple[str, int, int]]:
 
 def disk_warnings(view: NodeView) -> Iterator[str]:
     """Yield why the member is low on disk space, as phrases that follow its name."""
-    data, devices = view.config.storage.data_dir, set()
-    state_bytes = read_alarm(view.parts.engine).state_bytes if view.parts else 0
-    ample = DISK_AMPLE_BYTES + 4 * state_bytes
-    for volume, path in (("data", data), ("log", data / LOG)):
-        with suppress(OSError):  # the directory may not exist yet
-            device, (_, used, free) = path.stat().st_dev, shutil.disk_usage(path)
-            # Like df, leave out the blocks that are reserved for other users.
-            if device not in devices and free < min(ample, DISK_FREE_FRACTION_MIN * (used + free)):
-                left = f"{format_size(free)} ({free * 100 // (used + free)}%)"
-                yield f"has only {left} free on its {volume} disk"
-            devices.add(device)
-    if view.parts and view.parts.retention.warning:
-        yield view.parts.retention.warning
+    if view.parts is None:  # The volumes are measured once the data is loaded.
+        return
+    retention = view.parts.retention
+    ample = DISK_AMPLE_BYTES + 4 * read_alarm(view.parts.engine).state_bytes
+    for volume in retention.volumes:
+        free = volume.free_bytes
+        # Like df, leave out the blocks that are reserved for other users.
+        size = volume.used_bytes + free
+        if free < min(ample, DISK_FREE_FRACTION_MIN * size):
+            left = f"{format_size(free)} ({free * 100 // size}%)"
+            yield f"has only {left} free on its {volume.name} disk"
+    if retention.warning:
+        yield retention.warning
 
 
 def _truncation(parts: NodeParts) -> Iterator[tuple[Runbook, str]]:

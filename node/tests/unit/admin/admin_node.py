@@ -126,7 +126,7 @@ class AdminNode:
             writer=SimpleNamespace(full="", depth=1),
             snapshotter=self.snapshotter,
             retention=SimpleNamespace(
-                warning="", log_directory_bytes=0, snapshots_directory_bytes=0
+                warning="", volumes=[], log_directory_bytes=0, snapshots_directory_bytes=0
             ),
         )
         self.view.parts = cast("Any", parts)

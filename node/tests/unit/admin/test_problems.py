@@ -18,7 +18,7 @@ from raftkeeper.server.clients.connection_limit import ConnectionLimit
 from raftkeeper.server.lifecycle.view import NodeView
 from raftkeeper.server.memory import budget
 from raftkeeper.server.ports.tls import LoadedTls
-from raftkeeper.server.settings.config import Config
+from raftkeeper.server.state.disk_budget import DiskSpace, measure_volumes
 
 ROOT = Path(__file__).parents[4]
 DAY_S = 86_400
@@ -43,9 +43,11 @@ def test_nearly_full_disk_is_reported_once(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, free: int, expected: list[str]
 ) -> None:
     view = build_view()
-    monkeypatch.chdir(tmp_path)
-    (view.config.storage.data_dir / "log").mkdir(parents=True)
+    assert view.parts is not None
+    for name in ("log", "snapshots"):
+        (tmp_path / name).mkdir()
     monkeypatch.setattr(shutil, "disk_usage", lambda _path: (100, 100 - free, free))
+    view.parts.retention.volumes = measure_volumes(tmp_path)
     assert found(view) == expected
 
 
@@ -133,15 +135,28 @@ def test_envi_has_the_problems_without_their_paths_or_errors(
     assert "secret" not in line
 
 
-def test_small_share_of_a_large_disk_is_not_a_problem(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+def test_small_share_of_a_large_disk_is_not_a_problem() -> None:
+    view = build_view()
+    assert view.parts is not None
+    view.parts.retention.volumes = [
+        DiskSpace(7 << 30, 0, has_log=True, has_snapshots=False, used_bytes=93 << 30),
+        DiskSpace(50 << 30, 0, has_log=False, has_snapshots=True, used_bytes=950 << 30),
+    ]
+    (problem,) = problems.find_problems(view)
+    assert problem.message.endswith("(7%) free on its log disk")
+
+
+@pytest.mark.parametrize("is_loading", [False, True])
+def test_problems_are_found_without_accessing_a_volume(
+    monkeypatch: pytest.MonkeyPatch, is_loading: bool
 ) -> None:
     view = build_view()
-    view.parts, view.config = None, Config.model_validate({"storage": {"data_dir": tmp_path}})
-    for free_gib, count in ((50, 0), (7, 1)):
-        usage = (1000 << 30, (1000 - free_gib) << 30, free_gib << 30)
-        monkeypatch.setattr(shutil, "disk_usage", lambda _path, usage=usage: usage)
-        assert sum("free on" in one.message for one in problems.find_problems(view)) == count
+    if is_loading:
+        view.parts = None
+    with monkeypatch.context() as patch:
+        for call in ("os.stat", "os.statvfs", "os.scandir"):
+            patch.setattr(call, lambda *_, **__: pytest.fail("a hung volume would block the loop"))
+        assert found(view) == []
 
 
 @pytest.mark.parametrize(

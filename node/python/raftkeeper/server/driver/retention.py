@@ -75,6 +75,8 @@ class Retention:
         self.log_directory_bytes = 0
         self.snapshots_directory_bytes = 0
         """The size of all files in each directory, as of the last measurement."""
+        self.volumes: list[DiskSpace] = []
+        """The latest measurement, with the log's volume first. Empty until the first one."""
         self.early_releases = 0
         """How often history within the retention period was released for lack of space."""
         self.warning = ""
@@ -90,10 +92,8 @@ class Retention:
         self._config = config
         self._measure_volumes = measure_volumes
 
-        self._volumes: list[DiskSpace] = []
-        """The latest measurement, with the log's volume first. Empty until the first one."""
         self._measured_index = 0
-        """The index of the newest snapshot when that measurement began."""
+        """The index of the newest snapshot when the latest measurement began."""
         self._measure_at_us = 0
         """When the next measurement is due. It is 0 while the budget has not been met, so that every check retries."""
         self._is_outdated = False
@@ -165,7 +165,7 @@ class Retention:
 
     def reserved_bytes(self) -> int:
         """Return the room that the next snapshot needs on the log's volume. Only a snapshot can shrink the log."""
-        if not self._volumes:
+        if not self.volumes:
             return 0
         return self._log_volume.share(0, self._unwritten_bytes())
 
@@ -214,7 +214,7 @@ class Retention:
         self._measured_index = newest_index
         self._is_outdated = False
         self._measure_at_us = 0
-        headers, self._volumes = await asyncio.to_thread(self._read_disk)
+        headers, self.volumes = await asyncio.to_thread(self._read_disk)
         self._driver.stall_buffer.is_volume_short = self._lacks_snapshot_room()
 
         if self._writer.allocation_error:
@@ -270,7 +270,7 @@ class Retention:
         if not self._snapshotter.why_blocked():
             return False
         # Invariant 4. On a full volume, the snapshot that repairs the state could not be received.
-        return not any(self._shortfall(volume) for volume in self._volumes)
+        return not any(self._shortfall(volume) for volume in self.volumes)
 
     def _find_bases(self, headers: Headers) -> list[Base]:
         applied_index = self._core.applied_index
@@ -284,7 +284,7 @@ class Retention:
     # Deleting files
 
     def _plan(self, bases: list[Base]) -> RetentionPlan:
-        shortfalls = [(volume, self._shortfall(volume)) for volume in self._volumes]
+        shortfalls = [(volume, self._shortfall(volume)) for volume in self.volumes]
 
         def is_enough(log_bytes: int, snapshot_bytes: int) -> bool:
             return all(
@@ -380,7 +380,7 @@ class Retention:
     # Starting snapshots
 
     def _snapshot_if_due(self) -> None:
-        if not self._volumes:  # every measurement has failed
+        if not self.volumes:  # every measurement has failed
             self._snapshotter.start_if_due(self._config.snapshot.every_log_bytes)
             return
         interval_bytes = disk_budget.decide_interval(
@@ -414,7 +414,7 @@ class Retention:
 
     @property
     def _log_volume(self) -> DiskSpace:
-        return self._volumes[0]
+        return self.volumes[0]
 
     def _lacks_snapshot_room(self) -> bool:
         return self._log_volume.free_bytes < self.reserved_bytes()
@@ -453,12 +453,11 @@ class Retention:
         snapshots_bytes = self.snapshot_bytes + self._next_snapshot_bytes()
         was_warned = bool(self.warning)
         self.warning = ""
-        for volume in self._volumes:
+        for volume in self.volumes:
             needed_bytes = volume.share(log_bytes, snapshots_bytes)
             if needed_bytes * 100 <= volume.budget_bytes * WARNING_PERCENT:
                 continue
-            name = "data" if volume.has_snapshots else "log"
-            self.warning = f"is outgrowing its {name} volume"
+            self.warning = f"is outgrowing its {volume.name} volume"
             if not was_warned:
                 sizes = f"{format_size(needed_bytes)} of {format_size(volume.budget_bytes)}"
                 reason = f"this member {self.warning}: it needs {sizes}"

@@ -45,6 +45,13 @@ class DiskSpace(NamedTuple):
     """The free space plus the member's own files. Unlike the volume's size, this suits a shared disk too."""
     has_log: bool
     has_snapshots: bool
+    used_bytes: int = 0
+    """The space that anyone's files take."""
+
+    @property
+    def name(self) -> str:
+        """What messages call the volume."""
+        return "data" if self.has_snapshots else "log"
 
     def share(self, log_bytes: int, snapshot_bytes: int) -> int:
         """Return how many of these bytes are on this volume."""
@@ -77,7 +84,7 @@ def directory_bytes(path: Path) -> int:
 
 def _measure_volume(*directories: Path) -> DiskSpace:
     """Measure the one volume that holds all of `directories`."""
-    free_bytes = shutil.disk_usage(directories[0]).free
+    _, used_bytes, free_bytes = shutil.disk_usage(directories[0])
     own_bytes = 0
     for directory in directories:
         for file in directory.iterdir():
@@ -92,6 +99,7 @@ def _measure_volume(*directories: Path) -> DiskSpace:
         budget_bytes=free_bytes + own_bytes,
         has_log=LOG in names,
         has_snapshots=SNAPSHOTS in names,
+        used_bytes=used_bytes,
     )
 
 
