@@ -28,6 +28,9 @@ CLIENT_SHARE = 0.5
 _CLIENT_KINDS = frozenset({"access", "limit", "session"})
 """The kinds of events that clients can cause at will."""
 
+_RECOVERY_WARNINGS = frozenset({"audit.resumed", "digest.repaired", "storage.space_available"})
+"""The recoveries that are logged as warnings. The others have the level `info`."""
+
 
 def fold_repeats(page: Events) -> Events:
     """Return one member's events, with each run of the same warning as one event."""
@@ -35,7 +38,7 @@ def fold_repeats(page: Events) -> Events:
     open_runs: dict[str, dict[Hashable, list[Event]]] = defaultdict(dict)
     for event in reversed(page.events):
         of_kind = open_runs[event.kind]
-        if event.level == "info":
+        if event.level == "info" or event.name in _RECOVERY_WARNINGS:
             # It may be a recovery, such as `lease.renewed`. A relapse must then appear after it.
             of_kind.clear()
         key = (event.name, topic_of(event.fields))

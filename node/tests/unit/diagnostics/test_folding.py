@@ -40,6 +40,17 @@ def test_repeats_are_folded_but_another_reason_and_a_relapse_are_not() -> None:
     ]
 
 
+def test_disk_that_is_full_again_does_not_end_with_its_recovery() -> None:
+    names = ["storage.full", "storage.space_available"] * 4 + ["storage.full"]
+    events = [
+        Event(
+            sequence=at, time_ms=at, kind="disk", name=name, level="warning", message="", fields={}
+        )
+        for at, name in enumerate(names)
+    ]
+    assert fold_repeats(Events(events=tuple(events[::-1]))).events[0] == events[-1]
+
+
 def test_run_of_expiries_is_one_entry_that_admits_an_incomplete_count() -> None:
     later = replace(EXPIRY, time_ms=2 * RUN_GAP_MS)
     run, single = fold_expiries([*[EXPIRY] * 60, later], has_older=True)
