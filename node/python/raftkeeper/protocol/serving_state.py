@@ -89,7 +89,8 @@ class ServingState(StrEnum):
 
 
 _STATE_RUNBOOKS = {
-    ServingState.READ_ONLY: Runbook.QUORUM_LOST,
+    # The other members may still have a quorum.
+    ServingState.READ_ONLY: Runbook.NO_LEADER,
     ServingState.LINKING: Runbook.NO_LEADER,
     ServingState.NO_LEASE: Runbook.NO_LEADER,
     ServingState.DRAINING: Runbook.MEMBER_DRAINED,

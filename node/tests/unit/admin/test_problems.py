@@ -12,7 +12,7 @@ from tests.unit.admin.fake_node import build_view
 from raftkeeper.admin import monitoring, problems
 from raftkeeper.console.pages.runbook import PAGES
 from raftkeeper.protocol.problems import Runbook
-from raftkeeper.protocol.serving_state import STALLED_DISK
+from raftkeeper.protocol.serving_state import STALLED_DISK, ServingState
 from raftkeeper.server.basics import limits
 from raftkeeper.server.clients.connection_limit import ConnectionLimit
 from raftkeeper.server.lifecycle.view import NodeView
@@ -31,6 +31,10 @@ def found(view: NodeView) -> list[str]:
 def test_every_problem_links_to_a_page_that_the_console_has() -> None:
     for page in Runbook:
         assert PAGES[page].read_bytes() == (ROOT / f"docs/runbook/{page}.md").read_bytes()
+
+
+def test_no_state_of_one_member_claims_that_the_quorum_is_lost() -> None:
+    assert Runbook.QUORUM_LOST not in {state.runbook for state in ServingState}
 
 
 def test_alert_on_stopped_writes_has_the_members_threshold() -> None:
