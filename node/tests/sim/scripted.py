@@ -4,11 +4,13 @@ from dataclasses import replace
 from typing import Any, ClassVar
 
 from harness.sim.disk import DiskOptions
+from harness.sim.full_node import FullNode
 from harness.sim.machine import Machine
 from harness.sim.network import NetworkOptions
 from harness.sim.options import FaultIntervals, draw_options
 from harness.sim.world import World
 from raftkeeper.server.basics import limits
+from raftkeeper.server.driver.driver import Driver
 
 SECOND_US = 1_000_000
 
@@ -53,3 +55,8 @@ class ScriptedWorld(World):
 
     def wait(self, seconds: float) -> None:
         self.loop.run_until(self.loop.now_us + int(seconds * SECOND_US))
+
+
+def driver_of(machine: Machine) -> Driver:
+    assert isinstance(machine.node, FullNode)
+    return machine.node.driver

@@ -3,16 +3,14 @@
 from typing import Any
 
 import pytest
-from tests.sim.scripted import SECOND_US, ScriptedWorld
+from tests.sim.scripted import SECOND_US, ScriptedWorld, driver_of
 
 from harness.faulty_files import Survival
 from harness.sim import full_node
 from harness.sim.faults.gray import GrayFaults
-from harness.sim.machine import Machine
 from harness.sim.options import TICK_US
 from raftkeeper.admin.disruptions import standing_of
 from raftkeeper.protocol import wire
-from raftkeeper.server.driver.driver import Driver
 from raftkeeper.server.write_path.stall_buffer import ENTRY_OVERHEAD_BYTES
 
 ROLES = ("leader", "follower")
@@ -22,11 +20,6 @@ WRITE_EVERY_US = 100_000
 @pytest.fixture(autouse=True)
 def segments_that_outlast_a_stall(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(full_node, "SEGMENT_BYTES", 256 * 1024)
-
-
-def driver_of(machine: Machine) -> Driver:
-    assert isinstance(machine.node, full_node.FullNode)
-    return machine.node.driver
 
 
 class Stall:

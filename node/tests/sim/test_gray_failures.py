@@ -6,10 +6,9 @@ All invariant checkers are enabled.
 from typing import cast
 
 import pytest
-from tests.sim.scripted import SECOND_US, ScriptedWorld
+from tests.sim.scripted import SECOND_US, ScriptedWorld, driver_of
 
 from harness.faulty_files import Survival
-from harness.sim import full_node
 from harness.sim.disk import DiskOptions
 from harness.sim.failure import SimFailure
 from harness.sim.faults.gray import GrayFaults
@@ -22,7 +21,6 @@ from harness.sim.observers import ObservedEngine
 from harness.sim.options import SHORT_LOG_STALL_MS
 from raftkeeper.protocol import wire
 from raftkeeper.server.basics import limits
-from raftkeeper.server.driver.driver import Driver
 from raftkeeper.server.peers import link_limits
 
 ROLES = ("leader", "follower")
@@ -56,11 +54,6 @@ class LockContest:
 
     def run(self, seconds: float) -> None:
         self.world.loop.run_until(self.world.loop.now_us + int(seconds * SECOND_US))
-
-
-def driver_of(machine: Machine) -> Driver:
-    assert isinstance(machine.node, full_node.FullNode)
-    return machine.node.driver
 
 
 @pytest.mark.parametrize("timeout_ms", [400, 4_000])

@@ -1,19 +1,13 @@
 """Two followers that reach the leader, but not each other."""
 
 import pytest
+from tests.sim.scripted import driver_of
 
 from harness.faulty_files import Survival
 from harness.sim.faults.moves import LINK_TIMEOUT_US, WATCH_US
-from harness.sim.full_node import FullNode
 from harness.sim.machine import Machine
 from harness.sim.world import World
 from raftkeeper.server.basics import limits
-from raftkeeper.server.driver.driver import Driver
-
-
-def driver_of(machine: Machine) -> Driver:
-    assert isinstance(machine.node, FullNode)
-    return machine.node.driver
 
 
 def awaited(machine: Machine) -> frozenset[int]:
