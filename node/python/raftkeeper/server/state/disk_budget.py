@@ -36,6 +36,12 @@ One snapshot is kept per `retention_ms / STEPS` of time or `bytes_max / STEPS` o
 states in between can be rebuilt from the log.
 """
 
+LOG_TO_SNAPSHOT_RATIO_MAX: Final = 4
+"""A returning follower gets the newest snapshot if that replaces more than this many times its size in log.
+
+The ratio is above 1 because a snapshot is compressed, and because the follower must rebuild its whole tree from it.
+"""
+
 
 class DiskSpace(NamedTuple):
     """The space on a volume that holds the log, the snapshots or both."""
@@ -150,7 +156,7 @@ class RetentionPlan:
     purge_index: int
     """The index up to which the log is deleted."""
     compact_index: int
-    """The index up to which the log is only history. A follower so far behind catches up faster from a snapshot."""
+    """The index up to which the log is not replicated. A follower so far behind catches up faster from a snapshot."""
     history_bytes: int
     """The disk space of what is kept only for point-in-time restore."""
     limited_by: str
@@ -218,10 +224,19 @@ def plan_retention(
         del kept[0]
         limited_by = "the size of the volume"
 
-    # Followers get the log from the oldest recent snapshot on, or from earlier if one of them needs that.
-    replicated_index = min(recent[0].index, followers_index)
+    # Followers get the log from where it is cheaper than the snapshot, or from earlier if one of them needs that.
+    replicated_index = min(_find_break_even(recent, log_bytes_until), followers_index)
     compact_index = max(purge_index, replicated_index)  # invariant 3
     return RetentionPlan(tuple(kept), purge_index, compact_index, history_bytes(kept), limited_by)
+
+
+def _find_break_even(recent: Sequence[Base], log_bytes_until: Callable[[int], int]) -> int:
+    """Return the lowest index, from the oldest recent snapshot on, after which the log is worth sending."""
+    oldest, newest = recent[0], recent[-1]
+    # The log after the newest snapshot is sent in either case.
+    excess_bytes = log_bytes_until(newest.index) - LOG_TO_SNAPSHOT_RATIO_MAX * newest.file_bytes
+    candidates = range(oldest.index, newest.index)
+    return oldest.index + bisect_left(candidates, excess_bytes, key=log_bytes_until)
 
 
 def _thin_out(

@@ -191,7 +191,8 @@ async def test_only_the_retained_snapshots_and_the_log_after_them_are_kept(membe
     assert member.snapshot_indexes == [80, 120]
     assert member.has_log_after(80)
     assert not member.has_log_after(40)
-    assert member.core.log.first_index == member.writer.first_index
+    # The snapshot is much smaller than a segment, so a follower gets it instead of that log.
+    assert member.core.log.first_index == member.writer.wal.first_index_after_purge(120)
     assert member.after_power_failure().core.last_index == LAST_INDEX
 
 

@@ -106,7 +106,7 @@ def test_log_is_kept_for_the_retained_snapshots_and_history_does_not_hold_back_r
     indexes: list[int], retention_ms: int, expected: tuple[int, int]
 ) -> None:
     result = plan_retention(
-        [Base(index, 1, index, 0, 0) for index in indexes],
+        [Base(index, 1, index, 0, file_bytes=10) for index in indexes],
         lambda index: index,
         retain=2,
         history=History(retention_ms=retention_ms),
@@ -115,6 +115,25 @@ def test_log_is_kept_for_the_retained_snapshots_and_history_does_not_hold_back_r
         is_enough=lambda *_: True,
     )
     assert (result.purge_index, result.compact_index) == expected
+
+
+@pytest.mark.parametrize(
+    ("snapshot_bytes", "followers_index", "compact_index"),
+    [(500, 3000, 1000), (100, 3000, 2600), (1, 3000, 2996), (1, 1500, 1500)],
+)
+def test_log_that_is_much_larger_than_the_snapshot_stays_on_disk_but_is_not_replicated(
+    snapshot_bytes: int, followers_index: int, compact_index: int
+) -> None:
+    result = plan_retention(
+        [Base(index, 1, index, 0, snapshot_bytes) for index in (1000, 2000, 3000)],
+        lambda index: index,
+        retain=3,
+        history=History(),
+        now_ms=0,
+        followers_index=followers_index,
+        is_enough=lambda *_: True,
+    )
+    assert (result.purge_index, result.compact_index) == (1000, compact_index)
 
 
 def test_interval_grows_with_the_snapshot_within_the_replay_limit_and_the_volume() -> None:
