@@ -1,12 +1,14 @@
 """Runs CI's exhaustive searches of the real core, and checks that the searches find the injected bugs."""
 
 import re
+from itertools import combinations
 from pathlib import Path
 
 import pytest
 
 from harness.explorer.bounds import Goal
 from harness.explorer.catalog import BUGS, SEARCHES
+from harness.explorer.pairs import FEATURES
 from harness.explorer.search import Search
 from harness.explorer.traces import show_trace
 from harness.selection import ROOT
@@ -57,5 +59,14 @@ def test_ci_pursues_every_goal() -> None:
 
 def test_documentation_gives_the_bounds_of_every_search() -> None:
     page = Path(ROOT, "docs/internals/explorer.md").read_text("utf-8")
-    rows = re.findall(r"^\| `([\w-]+)` \| `(\w+=.*?)` \|", page, re.MULTILINE)
-    assert rows == [(name, plan.bounds.describe()) for name, plan in SEARCHES.items()]
+    rows = re.findall(r"\| `([\w-]+)` \| `(\w+=.*?)` \|", page)
+    assert sorted(rows) == sorted((name, plan.bounds.describe()) for name, plan in SEARCHES.items())
+
+
+def test_documentation_names_a_search_that_reaches_each_pair_of_features() -> None:
+    page = Path(ROOT, "docs/internals/explorer.md").read_text("utf-8")
+    rows = re.findall(r"^\| (\w+) and (\w+) \| `([\w-]+)` \|", page, re.MULTILINE)
+    assert [(one, other) for one, other, _ in rows] == list(combinations(FEATURES, 2))
+    for one, other, name in rows:
+        assert name in IN_CI
+        assert {FEATURES[one], FEATURES[other]} <= set(SEARCHES[name].goals), name

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from harness.explorer.bounds import Bounds, Goal
+from harness.explorer.pairs import FEATURES, PAIRS
 
 
 class Plan(NamedTuple):
@@ -30,7 +31,7 @@ class Bug(NamedTuple):
 
 ALL = (1, 2, 3)
 FAILOVER = (Goal.FOLLOWER_COMMITS_FIRST, Goal.NEW_LEADER_COMMITS, Goal.TRUNCATION)
-READS = (Goal.FOLLOWER_COMMITS_FIRST, Goal.FOLLOWER_READ, Goal.READ_WAITS)
+READS = (Goal.FOLLOWER_COMMITS_FIRST, Goal.READ, Goal.FOLLOWER_READ, Goal.READ_WAITS)
 STALLED = (Goal.RECEIPT, Goal.APPLIED_AHEAD, Goal.NEW_LEADER_COMMITS, Goal.TRUNCATION)
 STALLED_LEARNER = Bounds(
     voters=1,
@@ -55,10 +56,21 @@ ACKNOWLEDGED_THEN_LOST = ("propose 1 a", "deliver to=2", "persist 2", "crash 1",
 """A follower's acknowledgement is in flight, and the leader has lost that entry in a crash."""
 
 SEARCHES = {
+    # Pairs of features come first, because they are the quickest.
+    **{
+        name: Plan(bounds, tuple(FEATURES[feature] for feature in name.split("-")))
+        for name, bounds in PAIRS.items()
+    },
     # Commit offers and receipts under one leader
     "stalls": Plan(
         Bounds(writes=1, crashes=1, slow=ALL, stalls=ALL, cache=False),
-        (Goal.FOLLOWER_COMMITS_FIRST, Goal.RECEIPT, Goal.APPLIED_AHEAD, Goal.DISK_READ),
+        (
+            Goal.FOLLOWER_COMMITS_FIRST,
+            Goal.RECEIPT,
+            Goal.APPLIED_AHEAD,
+            Goal.DISK_READ,
+            Goal.RESTART,
+        ),
     ),
     "stalled-leader": Plan(
         Bounds(writes=2, slow=(1,), stalls=(1,), cache=False),
@@ -77,12 +89,13 @@ SEARCHES = {
     ),
     # Elections
     "rivals": Plan(
-        Bounds(crashes=1, terms=1, candidates=(2, 3), slow=(2, 3)), (Goal.NEW_LEADER_COMMITS,)
+        Bounds(crashes=1, terms=1, candidates=(2, 3), slow=(2, 3)),
+        (Goal.NEW_LEADER_COMMITS, Goal.RESTART),
     ),
     "pre-vote": Plan(Bounds(timeouts=3, terms=1), (Goal.PRE_VOTE_WON, Goal.NEW_LEADER_COMMITS)),
     "transfer": Plan(
         Bounds(writes=1, transfers=1, terms=1),
-        (Goal.FOLLOWER_COMMITS_FIRST, Goal.NEW_LEADER_COMMITS),
+        (Goal.TRANSFER, Goal.FOLLOWER_COMMITS_FIRST, Goal.NEW_LEADER_COMMITS),
     ),
     "failover": Plan(Bounds(writes=1, terms=1, candidates=(2,), slow=(1, 2)), FAILOVER),
     "two-voters": Plan(
@@ -104,16 +117,21 @@ SEARCHES = {
         Bounds(writes=1, reads=1, terms=1, candidates=(2,), readers=(2,), waiting=(3,)),
         (*READS, Goal.NEW_LEADER_COMMITS, Goal.READ_FAILS),
     ),
-    "read-restart": Plan(Bounds(voters=2, writes=1, reads=2, crashes=1, readers=(2,)), READS),
+    "read-restart": Plan(
+        Bounds(voters=2, writes=1, reads=2, crashes=1, readers=(2,)), (*READS, Goal.RESTART)
+    ),
     "deposed-leader": Plan(
         Bounds(reads=1, leases=1, terms=1, candidates=(2,), readers=(1,)),
-        (Goal.LEASE, Goal.NEW_LEADER_COMMITS, Goal.READ_FAILS),
+        (Goal.READ, Goal.LEASE, Goal.NEW_LEADER_COMMITS, Goal.READ_FAILS),
     ),
     # Membership changes
-    "replace": Plan(Bounds(learners=1, crashes=1, changes=("replace 3 4",)), (Goal.CHANGE,)),
+    "replace": Plan(
+        Bounds(learners=1, crashes=1, changes=("replace 3 4",)),
+        (Goal.JOINT, Goal.CHANGE, Goal.RESTART),
+    ),
     "promote": Plan(
         Bounds(voters=2, learners=1, writes=1, changes=("promote 3",), waiting=(3,)),
-        (Goal.CHANGE, Goal.FOLLOWER_COMMITS_FIRST),
+        (Goal.JOINT, Goal.CHANGE, Goal.FOLLOWER_COMMITS_FIRST),
     ),
     "remove-leader": Plan(
         Bounds(writes=1, changes=("remove 1",)),
@@ -126,7 +144,7 @@ SEARCHES = {
     "failover-crash": Plan(
         Bounds(writes=1, crashes=1, terms=1, candidates=(2,), slow=(1,)), FAILOVER, is_large=True
     ),
-    "snapshot-crash": Plan(
+    "install-crash": Plan(
         Bounds(writes=1, ticks=2, crashes=1, snapshots=1, slow=(3,), waiting=()),
         (Goal.SNAPSHOT,),
         is_large=True,
@@ -158,7 +176,9 @@ BUGS = {
     "read_before_the_first_commit": Bug("read-failover", "LinearizableReads"),
     "read_without_a_quorum": Bug("deposed-leader", "LeaseConfirmation"),
     "read_ids_reused_after_restart": Bug("read-restart", "LinearizableReads"),
+    "read_ignores_outgoing_voters": Bug("joint-read", "LinearizableReads"),
     # Plain Raft
+    "snapshot_keeps_a_conflicting_log": Bug("election-snapshot", "NoLostWrites"),
     "two_votes_in_a_term": Bug("rivals", "ElectionSafety"),
     "reply_of_an_earlier_term_counted": Bug("re-election", "NextElection"),
     "vote_for_a_shorter_log": Bug("failover", "LeaderCompleteness"),

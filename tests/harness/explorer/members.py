@@ -27,6 +27,7 @@ from raftkeeper.raft import (
     Receipt,
     SnapshotFetch,
     SnapshotMeta,
+    TimeoutNow,
     TransferRejected,
     VoteReply,
 )
@@ -199,6 +200,10 @@ class Members:
             self._unchanged = (member, node)
         elif isinstance(step.message, Receipt) and member.is_leader and after.is_leader:
             self._reached.add(Goal.RECEIPT)
+        elif isinstance(step.message, TimeoutNow) and node.alive.term > step.message.term:
+            self._reached.add(Goal.TRANSFER)
+        elif after.starts > member.starts:
+            self._reached.add(Goal.RESTART)
         # A leader starts a new round for every copy of a read request, so repeating one would never end.
         consumed = 0
         if isinstance(step.message, ReadRequest):

@@ -137,6 +137,8 @@ def find_goals(node: Node, before: Before, readys: list[Ready]) -> Iterator[Goal
         yield Goal.READ_WAITS
     if before.role is Role.PRE_CANDIDATE and core.role is Role.CANDIDATE:
         yield Goal.PRE_VOTE_WON
+    if core.membership.is_joint:
+        yield Goal.JOINT
     if core.memberships.before_current.is_joint and core.commit_index >= core.config_index:
         yield Goal.CHANGE
     if core.lost_tail > (0, 0) and not core.has_lost_entries:
@@ -153,5 +155,7 @@ def find_goals(node: Node, before: Before, readys: list[Ready]) -> Iterator[Goal
         for grant in ready.reads:
             if grant.token >= LEASE_TOKENS:
                 yield Goal.LEASE
-            elif leader is None:
+                continue
+            yield Goal.READ
+            if leader is None:
                 yield Goal.FOLLOWER_READ

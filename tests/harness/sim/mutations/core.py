@@ -25,6 +25,7 @@ from raftkeeper.raft import (
     RaftCore,
     Ready,
     Role,
+    SnapshotMeta,
     VoteRequest,
     leader,
     membership_change,
@@ -259,12 +260,30 @@ def append_without_term_check(replace: Replace) -> None:
     replace(Follower, "on_append", skip_check)
 
 
+@mutation("a follower keeps a log that has another entry at the index of its fetched snapshot")
+def snapshot_keeps_a_conflicting_log(replace: Replace) -> None:
+    def ignore_term(self: Follower, meta: SnapshotMeta) -> bool:
+        own_term = self._state.term_at(meta.index)
+        return install_snapshot(self, meta._replace(term=own_term or meta.term))
+
+    install_snapshot = Follower.install_snapshot
+    replace(Follower, "install_snapshot", ignore_term)
+
+
 # Injected bugs in reads
 
 
 @mutation("a leader grants reads without confirming its leadership")
 def read_without_a_quorum(replace: Replace) -> None:
     replace(reads, "has_quorum", lambda *_: True)
+
+
+@mutation("the new voters alone confirm a read during joint consensus")
+def read_ignores_outgoing_voters(replace: Replace) -> None:
+    def has_new_majority(membership: Membership, members: list[int]) -> bool:
+        return len(membership.voters & set(members)) >= majority(len(membership.voters))
+
+    replace(reads, "has_quorum", has_new_majority)
 
 
 @mutation("a new leader grants reads before committing an entry in its own term")
