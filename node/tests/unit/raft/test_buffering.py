@@ -134,3 +134,11 @@ def test_receipt_before_the_probed_entry_does_not_end_the_probe() -> None:
 def test_receipt_beyond_the_log_is_invalid() -> None:
     with pytest.raises(InvalidMessage, match="claims to have entry 3"):
         core_of(ensemble(), 1).step(Receipt(2, 1, 2, 3))
+
+
+def test_member_is_ahead_of_its_disk_only_while_a_buffered_entry_is_not_durable() -> None:
+    scenario, seen = ensemble(), []
+    for command in ("propose 1 a", "stall 1", "persist 1"):
+        scenario.run(command)
+        seen.append(core_of(scenario, 1).is_ahead_of_disk)
+    assert seen == [False, True, False]

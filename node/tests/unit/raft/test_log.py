@@ -97,3 +97,20 @@ def test_compaction_keeps_term_of_last_compacted_entry() -> None:
     log.compact(4)
     assert (log.first_index, log.last_index, log.term_at(4)) == (5, 4, 3)
     log.check()
+
+
+@pytest.mark.parametrize("start", [(7, 2), (3, 3), (3, 1)], ids=["gap", "later", "earlier"])
+def test_log_with_a_gap_or_another_term_at_its_snapshot_is_rejected(start: tuple[int, int]) -> None:
+    with pytest.raises(InvariantViolation, match="must continue the snapshot"):
+        RaftLog(snapshot=(5, 2), term_starts=[start], last_index=8, cache_bytes_max=9)
+
+
+def test_entry_is_not_appended_twice() -> None:
+    with pytest.raises(InvariantViolation, match="must directly follow entry 2"):
+        log_of((1, 1), (2, 1), (2, 1))
+
+
+def test_single_entry_is_compacted() -> None:
+    log = log_of((1, 1), (2, 1))
+    log.compact(1)
+    assert log.first_index == 2

@@ -87,12 +87,13 @@ def test_follower_stops_only_if_the_leader_has_committed_a_different_entry(
         core.step(append)
 
 
-def test_follower_that_has_not_compared_its_log_serves_no_read() -> None:
+@pytest.mark.parametrize("read_index", [12, 50])
+def test_follower_that_has_not_compared_its_log_serves_no_read(read_index: int) -> None:
     core = restarted(first_index=5)
     core.step(Heartbeat(1, 3, 9, 0, 1))
     core.read_index(77)
     (request,) = (one for one in core.ready().messages if isinstance(one, ReadRequest))
-    core.step(ReadReply(1, 3, 9, request.context, 12))
+    core.step(ReadReply(1, 3, 9, request.context, read_index))
     assert core.ready().reads == ()
 
 
@@ -193,7 +194,7 @@ def test_clock_that_is_behind_does_not_lower_the_term() -> None:
     assert core.term == 2 * RESTART_TERM + 1
 
 
-@pytest.mark.parametrize(("term", "commit_index"), [(3, 60), (4, 50)])
+@pytest.mark.parametrize(("term", "commit_index"), [(2, 50), (3, 60), (4, 50)])
 def test_entry_from_before_a_restart_is_committed_only_if_the_log_has_its_term(
     term: int, commit_index: int
 ) -> None:

@@ -169,6 +169,31 @@ def test_disk_read_is_dropped_if_the_follower_has_caught_up() -> None:
     assert not [m for m in node.alive.ready().messages if isinstance(m, Append)]
 
 
+def reading_from_disk() -> tuple[RaftCore, DiskRead]:
+    """Return a leader, and its request to read entries 3 to 5 for member 3."""
+    scenario = ensemble(cache_bytes_max=0)
+    for command in ("cut 3", *["propose 1 x"] * 3, "settle", "heal", "tick 1 2", *["deliver"] * 4):
+        scenario.run(command)
+    (disk_read,) = scenario.nodes[1].to_read
+    assert (disk_read.first, disk_read.last) == (3, 5)
+    return core_of(scenario, 1), disk_read
+
+
+@pytest.mark.parametrize("indexes", [(2, 4), (4, 4), (3, 3), (3, 5)], ids=str)
+def test_disk_read_that_returns_other_entries_stops_the_leader(indexes: tuple[int, ...]) -> None:
+    core, disk_read = reading_from_disk()
+    with pytest.raises(InvariantViolation, match="disk read must return a prefix"):
+        core.entries_read(disk_read, [Entry(index, 2, 2, b"x") for index in indexes])
+
+
+def test_entries_that_were_compacted_during_their_disk_read_are_not_sent() -> None:
+    """The term before them is no longer known, and the follower would take the append for another history."""
+    core, disk_read = reading_from_disk()
+    core.compact(3)
+    core.entries_read(disk_read, [Entry(3, 2, 2, b"x")])
+    assert not [one for one in core.ready().messages if isinstance(one, Append)]
+
+
 def test_entry_beyond_the_log_is_neither_counted_nor_committed() -> None:
     core = core_of(ensemble(), 1)
     with pytest.raises(InvalidMessage, match="member 2 claims to have entry 3"):
