@@ -62,6 +62,7 @@ class PeerNode:
         self.received: list[Any] = []
         self.events: list[tuple[Any, ...]] = []
         self.snapshots: list[Any] = []
+        self.awaited: set[int] = set()
 
     async def serve(
         self,
@@ -85,7 +86,13 @@ class PeerNode:
     ) -> None:
         identity = Identity(cluster_id, self.member_id, incarnation or disk(self.member_id))
         self.snapshot_store = snapshots
-        self.transport.serve(identity, self, snapshots, why_no_snapshot=why_no_snapshot)
+        self.transport.serve(
+            identity,
+            self,
+            snapshots,
+            why_no_snapshot=why_no_snapshot,
+            is_awaited=self.awaited.__contains__,
+        )
 
     def set_peers(self, *others: "PeerNode", level: int = 1, **addresses: str) -> None:
         """Set the known members and the feature level.

@@ -149,6 +149,25 @@ async def test_snapshot_transfer_respects_the_rate_limit() -> None:
 
 
 @on_uvloop
+async def test_awaited_member_gets_its_snapshot_despite_the_limits_that_hold_back_others(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(link_limits, "SNAPSHOT_SENDS_MAX", 1)
+    leader, voter, _ = await members(bytes(1_000_000), bytes_per_s=1)
+    observer = await PeerNode(3).serve(snapshots=Disk())
+    observer.set_peers(leader)
+    leader.set_peers(voter, observer)
+    leader.awaited.add(voter.member_id)
+    observer.transport.fetch_snapshot(1, 7)
+    await async_wait_until(lambda: observer.transport.metrics.snapshot_bytes_fetched)
+    voter.transport.fetch_snapshot(1, 7)
+    await async_wait_until(lambda: voter.snapshots)
+    assert voter.snapshots[0] is not None
+    assert not any(observer.snapshots)
+    await stop(leader, voter, observer)
+
+
+@on_uvloop
 @pytest.mark.parametrize("content", [b"", b"x" * 100])
 async def test_fetch_of_a_missing_or_stale_snapshot_fails_immediately(
     content: bytes,

@@ -321,6 +321,7 @@ class FullNode:
             self.data.snapshots,
             on_missing=lambda: self.loop.soon(self._snapshot_for_peer),
             why_no_snapshot=lambda: self.driver.installer.diverged,
+            is_awaited=self.driver.awaited_members.includes,
         )
         ticker.start()
 

@@ -129,6 +129,9 @@ def _followers(parts: NodeParts) -> Iterator[Problem]:
         if member.role == "leader" or not (member.active and member.link_up):
             continue
         runbook, reason = Runbook.MEMBER_LAGGING, member.ineligible or ""
+        if wait := parts.driver.awaited_members.reported.get(member.id):
+            yield Problem(runbook=runbook, message=wait, member_id=member.id)
+            continue
         if reason == STALLED_DISK:
             runbook, phrase = Runbook.STORAGE_STALL, HAS_STALLED_DISK
         elif reason.startswith(IS_CATCHING_UP):

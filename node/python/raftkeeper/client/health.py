@@ -22,6 +22,7 @@ from raftkeeper.protocol.problems import (
     HAS_NO_LINK,
     HAS_STALLED_DISK,
     NOT_IN_SYNC,
+    WRITES_WAIT_FOR_MEMBER,
     Problem,
     Runbook,
 )
@@ -358,8 +359,9 @@ def assess_health(members: Sequence[MemberCondition]) -> Assessment:
     is_serving = any(member.state and member.state.is_serving for member in members)
     problems = [problem for member in members for problem in _list_problems(member, members)]
     stalled = [member for member in members if has_stalled_disk(member.id, problems)]
-    if stalled:
-        # Every member reports a stalled log if most disks hang. The stalled disks are the cause.
+    waits = _find_waits(members, problems)
+    if stalled or waits:
+        # Every member reports a stalled log if most disks hang, or if the quorum needs a member that is behind.
         symptom = ServingState.LOG_STALLED.fault
         problems = [one for one in problems if not one.message.endswith(symptom)]
     # Members report a problem of the shared state separately, with slightly different figures.
@@ -372,7 +374,13 @@ def assess_health(members: Sequence[MemberCondition]) -> Assessment:
     in_sync, voters = next((m.replication for m in members if m.replication), (0, 0))
     if voters:
         summary = f"{in_sync} of {voters} voters in sync"
-    if not is_serving:
+    if waits:
+        # Opening a session is a write. The ensemble has a leader, so a member that lacks its lease is a symptom.
+        is_serving = False
+        symptoms = {Runbook.NO_LEADER, Runbook.QUORUM_LOST}
+        others = [one for one in problems if one.runbook not in symptoms and one not in waits]
+        problems = [*waits, *others]
+    elif not is_serving:
         outage = _explain_outage(members, stalled, problems)
         others = [one for one in problems if one.runbook != Runbook.NO_LEADER]
         problems = [outage, *(one for one in others if not outage.message.endswith(one.message))]
@@ -393,6 +401,22 @@ def assess_health(members: Sequence[MemberCondition]) -> Assessment:
 def has_stalled_disk(member_id: int | None, problems: Sequence[Problem]) -> bool:
     """Return whether an ensemble's problems say that this member's own disk is stalled."""
     return any(one.member_id == member_id and HAS_STALLED_DISK in one.message for one in problems)
+
+
+def _find_waits(members: Sequence[MemberCondition], problems: Sequence[Problem]) -> list[Problem]:
+    """Return the leader's reports that writes wait for a member to catch up, unless its disk keeps it from that."""
+    full = {member.id for member in members if member.state is ServingState.DISK_FULL}
+    waits = {
+        one.member_id: one
+        for member in members
+        for one in member.problems
+        if one.message.startswith(WRITES_WAIT_FOR_MEMBER)
+    }
+    return [
+        wait
+        for member_id, wait in waits.items()
+        if member_id not in full and not has_stalled_disk(member_id, problems)
+    ]
 
 
 def _rank(problem: Problem) -> float:
@@ -446,7 +470,10 @@ def _explain_outage(
 ) -> Problem:
     """Return why no member serves clients, given those with a stalled disk and the problems in order of urgency."""
     voters = {member.name: member for member in members if member.voter}.values()
-    reached, quorum = sum(voter.responded for voter in voters), len(voters) // 2 + 1
+    # The leader reports only on members that it is in contact with. Their client ports may be closed.
+    relayed = {one.member_id for member in members for one in member.problems if one.member_id}
+    reached = sum(voter.responded or voter.id in relayed for voter in voters)
+    quorum = len(voters) // 2 + 1
     votes = f"{reached} of {count(len(voters), 'voter')}, {quorum} needed"
     # Only a member that has a leader reports that it is held or drained.
     if any(member.state is ServingState.HELD for member in members):

@@ -16,6 +16,9 @@ HAS_STALLED_DISK: Final = "has a stalled disk"
 HAS_NO_LINK: Final = "has no link"
 NOT_IN_SYNC: Final = "is not in sync with the leader"
 
+WRITES_WAIT_FOR_MEMBER: Final = "writes wait for member"
+"""The start of a leader's report that it can commit nothing until a member has caught up."""
+
 
 class Runbook(StrEnum):
     """The pages in docs/runbook that problems link to, most urgent first."""

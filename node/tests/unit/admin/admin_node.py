@@ -76,7 +76,9 @@ class AdminNode:
             status=self.ensemble.status,
             members=self.ensemble.members,
             serving_gate=SimpleNamespace(why_closed=lambda: None),
+            awaited_members=SimpleNamespace(reported={}),
             storage_health=SimpleNamespace(
+                awaits_quorum=False,
                 disk_fault="",
                 hung_write="",
                 is_disk_late=False,

@@ -142,7 +142,9 @@ def build_view(**four_letter: Any) -> NodeView:
         clock=view.clock,
         metrics=DriverMetrics(),
         draining=False,
+        awaited_members=SimpleNamespace(reported={}),
         storage_health=SimpleNamespace(
+            awaits_quorum=False,
             disk_fault="",
             hung_write="",
             is_disk_late=False,

@@ -103,6 +103,7 @@ def test_follower_and_learner_report_their_mode() -> None:
         ("disk_fault", "buffering"),
         ("disk_fault draining", "draining"),
         ("disk_fault no_lease behind reported", "disk_stalled"),
+        ("awaits_quorum", "log_stalled"),
         ("not_caught_up", "catching_up"),
         ("draining read_only_mode", "draining"),
         ("draining no_lease", "no_lease"),
@@ -119,6 +120,7 @@ def test_state_of_a_member_with_several_conditions(conditions: str, state: str) 
     parts.driver.storage_health.behind = "behind" * has("behind")
     parts.driver.storage_health.reported = "stalled" * has("reported")
     parts.driver.storage_health.disk_fault = "stalled" * has("disk_fault")
+    parts.driver.storage_health.awaits_quorum = has("awaits_quorum")
     parts.driver.peering.may_serve = not has("not_caught_up")
     assert assess_serving(view).state == state
     has_mode = "Mode: " in (FourLetter(view).execute(b"srvr") or "")
@@ -144,6 +146,15 @@ def test_member_that_has_fallen_behind_can_be_backed_up_but_not_one_that_starts(
     replaying = Serving(ServingState.CATCHING_UP, "replaying the log: entry 5")
     parts.driver.serving_gate = SimpleNamespace(why_closed=lambda: replaying)
     assert not can_be_backed_up()
+
+
+@pytest.mark.parametrize("has_lease", [False, True])
+def test_leader_gives_the_member_that_it_awaits_as_its_reason(*, has_lease: bool) -> None:
+    view = view_of(FakeEnsemble(own=1, leader=1))
+    parts = cast("Any", view.parts)
+    parts.engine.read_only, parts.driver.storage_health.awaits_quorum = not has_lease, True
+    parts.driver.awaited_members.reported = {2: "writes wait for member 2"}
+    assert assess_serving(view).reason == "writes wait for member 2"
 
 
 def test_leader_command_reports_the_current_leader() -> None:

@@ -224,3 +224,16 @@ def test_failing_credentials_snapshots_and_cleanups_are_problems_once_they_last(
     view.clock.us += problems.LASTING_S * 1_000_000
     view.parts.snapshotter.consecutive_failures = 2
     assert found(view) == ["restart-would-fail", "snapshots-failing", "snapshots-failing"]
+
+
+def test_leader_reports_the_member_that_writes_wait_for() -> None:
+    view = build_view()
+    driver = cast("Any", view.parts).driver
+    driver.members = FakeEnsemble(lagging={3}).members
+    driver.awaited_members.reported = {3: "writes wait"}
+    (problem,) = problems.find_problems(view)
+    assert (problem.runbook, problem.message, problem.member_id) == (
+        "member-lagging",
+        "writes wait",
+        3,
+    )

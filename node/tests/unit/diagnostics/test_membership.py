@@ -201,6 +201,41 @@ def test_outage_names_the_stalled_disks_and_not_the_member_that_waits_for_them(
     }
 
 
+WAIT = Problem(
+    runbook=Runbook.MEMBER_LAGGING, message="writes wait for member 2 to catch up", member_id=2
+)
+
+
+@pytest.mark.parametrize("responds", [False, True])
+@pytest.mark.parametrize("state", ["serving", "log_stalled", "no_lease", "read_only"])
+def test_outage_names_the_member_that_writes_wait_for(state: str, *, responds: bool) -> None:
+    results = ensemble() | {3: DOWN}
+    results[1] = replace(results[1], state=ServingState(state), problems=(WAIT,))
+    results[2] = replace(results[2], state=ServingState.CATCHING_UP) if responds else DOWN
+    overview = observe(results)
+    assert (overview.health, overview.problems[0]) == (Health.UNAVAILABLE, WAIT)
+    assert overview.problems.count(WAIT) == 1
+    assert {one.runbook for one in overview.problems} <= {"member-lagging", "member-down"}
+
+
+def test_outage_names_the_disk_that_keeps_an_awaited_member_from_catching_up() -> None:
+    results = ensemble() | {3: DOWN}
+    results[1] = replace(results[1], state=ServingState.LOG_STALLED, problems=(WAIT,))
+    full = replace(results[2], state=ServingState.DISK_FULL)
+    hung = with_hung_disk(results[2], ServingState.CATCHING_UP)
+    assert observe(results | {2: full}).problems[0].runbook == "writes-rejected"
+    assert observe(results | {2: hung}).problems[0].runbook == "storage-stall"
+
+
+def test_voter_that_only_the_leader_reaches_counts_toward_the_quorum() -> None:
+    results = ensemble() | {2: DOWN, 3: DOWN}
+    relayed = Problem(
+        runbook=Runbook.STORAGE_STALL, message="member 2 has a stalled disk", member_id=2
+    )
+    results[1] = replace(results[1], state=ServingState.LOG_STALLED, problems=(relayed,))
+    assert observe(results).reason == "writes wait for the stalled disk of member 2"
+
+
 def test_outage_names_the_fault_that_leaves_another_member_without_a_leader() -> None:
     results = {n: replace(one, state=ServingState.CORRUPT) for n, one in ensemble().items()}
     results[1] = replace(results[1], state=ServingState.NO_QUORUM)

@@ -126,14 +126,20 @@ async def replay_log(context: FaultContext) -> None:
         await throttle
 
 
-async def catch_up(context: FaultContext, *, from_snapshot: bool) -> None:
-    """Keep a follower down while much is written, and let it catch up at a limited rate."""
+async def leave_follower_behind(context: FaultContext) -> int:
+    """Stop a follower, write much without it, and return its slot."""
     ensemble, slot = context.ensemble, await context.pick_follower()
     await ensemble.nodes[slot].shut_down()
     async with session_on(ensemble, await ensemble.leader()) as session:
         for number in range(MISSED_MEGABYTES):
             # Snapshots are compressed, so the data is random.
             await write(session, Create(f"/missed{number}", context.rng.randbytes(MEGABYTE)))
+    return slot
+
+
+async def catch_up(context: FaultContext, *, from_snapshot: bool) -> None:
+    """Keep a follower down while much is written, and let it catch up at a limited rate."""
+    ensemble, slot = context.ensemble, await leave_follower_behind(context)
     if from_snapshot:
         await compact_logs(ensemble, ensemble.members - {slot})
     ensemble.nodes[slot].boot()

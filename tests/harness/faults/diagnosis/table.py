@@ -36,6 +36,7 @@ DOWN = (Headline(Health.DEGRADED, "member-down", "is unreachable"),)
 CUT_OFF = (Headline(Health.DEGRADED, "no-leader", "has no (leader|lease|link)"),)
 LAGGING = (Headline(Health.DEGRADED, "member-lagging", "is not in sync|is catching up"),)
 CATCHING_UP = (Headline(Health.DEGRADED, "member-lagging", r"is catching up.*: .*\(\d+%\)"),)
+AWAITED = (Headline(Health.UNAVAILABLE, "member-lagging", r"^writes wait .* catch up: .*\(\d+%\)"),)
 STALLED = (Headline(Health.DEGRADED, "storage-stall", "has a stalled disk"),)
 ALL_STALLED = (Headline(Health.UNAVAILABLE, "storage-stall", "stalled disks"),)
 FULL_DISK = (Headline(Health.DEGRADED, "writes-rejected", "cannot write to its log"),)
@@ -70,6 +71,9 @@ TABLE = {
         NO_QUORUM,
         "ensemble.no_leader",
         MEMBER_DOWN | LEADERLESS | STOPPED | {"NoLeader"},
+    ),
+    "follower killed during a catch-up": Row(
+        AWAITED, "ensemble.awaiting_member", NOT_SERVING | STOPPED
     ),
     # The network
     "leader partitioned": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),

@@ -17,6 +17,7 @@ from raftkeeper._engine import Engine
 from raftkeeper.raft import Message, RaftCore, Ready, Role
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.ensemble.awaited_members import AwaitedMembers
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
 from raftkeeper.server.ensemble.disk_latency import DiskLatency
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
@@ -89,6 +90,7 @@ class Driver:
     serving_gate: ServingGate
     installer: SnapshotInstaller
     catch_up_reads: CatchUpReads
+    awaited_members: AwaitedMembers
     consistency: ConsistencyCheck
     reconfigs: ReconfigRequests
     leases: Leases

@@ -145,7 +145,17 @@ class Ticker:
         driver.writer.tick()
         driver.check_disk_full()
         has_leader = bool(driver.core.leader_id)
-        driver.storage_health.sample(driver.core, driver.writer.in_flight, has_leader=has_leader)
+        driver.awaited_members.tick()
+        awaits_member = bool(driver.awaited_members.reported)
+        if awaits_member:
+            # A leader that has just started serves only after a commit. `raftkeeper status` must be able to ask why.
+            driver.serving_gate.port_may_open.set()
+        driver.storage_health.sample(
+            driver.core,
+            driver.writer.in_flight,
+            has_leader=has_leader,
+            may_await_member=awaits_member or driver.core.leader is None,
+        )
         driver.leases.apply_storage_health(now_us)
         if has_leader and self._can_complete_writes():
             driver.write_stalls.record_writable(now_us)

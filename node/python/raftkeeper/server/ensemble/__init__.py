@@ -13,7 +13,8 @@ simulator runs the same code.
 - Disruptions (ADR 32). The leader decides whether a member may stop (`protocol/disruption.py`), and the membership
   holds one grant. A member whose files would not let it rejoin may not stop (`restart_check`).
 - Catch-up. A member that is far behind downloads a snapshot over a separate connection. It disconnects its clients and
-  fails readiness while it cannot apply committed entries.
+  fails readiness while it cannot apply committed entries. The leader limits the rate, unless writes wait for that
+  member (`awaited_members`).
 - Upgrades (ADR 10). Finalizing an upgrade raises the feature level. A change to a replicated format, or to the result
   of applying an entry, needs a new level in `basics/feature_level.py`. Always read the new format, but write it only
   when the level is in use.

@@ -3,9 +3,11 @@
 The core requests entries as fast as the member's window allows. Serving them at that rate would
 take event loop time and CPU from client requests. Entries still in memory bypass this module, so a
 slightly lagging member is not slowed down. The log bypasses the page cache, so another thread waits for the disk.
+
+A member that writes wait for (`awaited_members.py`) is served first, and is not limited.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 
 from raftkeeper.raft import DiskRead, Entry, MemberId, RaftCore, Role
@@ -31,6 +33,7 @@ class CatchUpReads:
         loop: Loop,
         clock: Clock,
         bytes_per_s: int,
+        is_awaited: Callable[[MemberId], bool],
     ) -> None:
         self._runner = runner
         self._core = core
@@ -38,9 +41,13 @@ class CatchUpReads:
         self._loop = loop
         self._clock = clock
         self._bytes_per_s = bytes_per_s
+        self._is_awaited = is_awaited
         self._waiting: dict[MemberId, DiskRead] = {}
         """Pending reads in request order. A member's newer request replaces its older one."""
         self._due = False
+        """Whether a read is about to start, or in progress."""
+        self._is_pausing = False
+        """Whether the timer of the rate limit is running. An awaited member's read does not wait for it."""
         self._debt_bytes = 0.0
         """Bytes read in excess of the rate limit."""
         self._paid_us = clock.now_us()
@@ -59,16 +66,28 @@ class CatchUpReads:
     def _work_soon(self) -> None:
         if self._due or not self._waiting:
             return
-        self._due = True
-        pause_s = self._pause_s()
-        if pause_s:
-            self._loop.call_later(pause_s, self._runner.guarded, self._work)
-        else:
+        pause_s = self._pause_s(self._next_member())
+        if not pause_s:
+            self._due = True
             self._loop.call_soon(self._runner.guarded, self._work)
+        elif not self._is_pausing:
+            self._is_pausing = True
+            self._loop.call_later(pause_s, self._runner.guarded, self._end_pause)
+
+    def _end_pause(self) -> None:
+        self._is_pausing = False
+        if self._waiting and not self._due:
+            self._due = True
+            self._work()
+
+    def _next_member(self) -> MemberId:
+        oldest = next(iter(self._waiting))
+        return next(filter(self._is_awaited, self._waiting), oldest)
 
     def _work(self) -> None:
-        if self._waiting and not self._pause_s():
-            wanted = self._waiting.pop(next(iter(self._waiting)))
+        member = self._next_member()
+        if not self._pause_s(member):
+            wanted = self._waiting.pop(member)
             if self._is_current(wanted):
                 bytes_max = self._core.config.append_bytes_max
                 self._collect(wanted, self._writer.read_later(wanted.first, wanted.last, bytes_max))
@@ -96,22 +115,25 @@ class CatchUpReads:
 
     def _deliver(self, wanted: DiskRead, records: list[Record]) -> None:
         entries: list[Entry] = []
-        total = 0
+        total = cost_bytes = 0
         for record in records:
             entries.append(Entry(*record))
             total += len(record[3])
-            self._debt_bytes += max(len(record[3]), limits.CATCH_UP_ENTRY_COST_BYTES)
+            cost_bytes += max(len(record[3]), limits.CATCH_UP_ENTRY_COST_BYTES)
             if total >= self._core.config.append_bytes_max:
                 break
+        # A debt for an awaited member would stop every other catch-up, long after the outage.
+        if not self._is_awaited(wanted.to):
+            self._debt_bytes += cost_bytes
         self._core.entries_read(wanted, tuple(entries))
         self._runner.schedule()
 
-    def _pause_s(self) -> float:
-        """Return how long the next read must wait to respect the rate limit.
+    def _pause_s(self, member: MemberId) -> float:
+        """Return how long the next read for a member must wait to respect the rate limit.
 
         An idle period earns a burst of at most one read.
         """
-        if not self._bytes_per_s:
+        if not self._bytes_per_s or self._is_awaited(member):
             return 0.0
         now_us, logged = self._clock.now_us(), self._writer.bytes_written
         paid = (now_us - self._paid_us) * self._bytes_per_s / 1e6

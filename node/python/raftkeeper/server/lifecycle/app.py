@@ -315,6 +315,7 @@ class Node:
                 joining.wrap_snapshots(directory.snapshots) if joining else directory.snapshots,
                 on_missing=snapshotter.start_if_available,
                 why_no_snapshot=lambda: driver.installer.diverged,
+                is_awaited=driver.awaited_members.includes,
             )
         parts = NodeParts(
             engine=data.engine,

@@ -11,6 +11,10 @@ NO_LEASE = (
     "in both directions and with large packets"
 )
 
+NO_COMMITS = (
+    "the log is stalled, because no quorum stores new entries: `raftkeeper status` says why"
+)
+
 DRAINING = "this node is draining: clients are redirected to other members"
 
 HELD = "no clients are admitted until the migration into this ensemble is complete"
@@ -55,6 +59,7 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
     """Return the state of a member that accepts connections, which depends on how the engine treats a handshake."""
     driver = parts.driver
     health, has_leader = driver.storage_health, parts.core.leader_id != NO_MEMBER
+    waits = "; ".join(driver.awaited_members.reported.values())
     if parts.writer.full:
         return Serving(ServingState.DISK_FULL, f"cannot create sessions: {parts.writer.full}")
     if parts.engine.read_only:
@@ -65,7 +70,8 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
         elif health.behind:
             cause = Serving(ServingState.CATCHING_UP, BEHIND)
         else:
-            cause = Serving(ServingState.NO_LEASE, NO_LEASE)
+            # A new leader grants no lease before its first commit.
+            cause = Serving(ServingState.NO_LEASE, waits or NO_LEASE)
         if read_only_mode and not (driver.draining or parts.engine.held):
             return Serving(ServingState.READ_ONLY, cause.reason)
         return cause
@@ -73,6 +79,8 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
         return Serving(ServingState.ELECTING, explain_no_leader(parts.core).reason)
     if not driver.peering.may_serve:
         return Serving(ServingState.CATCHING_UP, "catching up with the new leader")
+    if health.awaits_quorum and not health.reported:
+        return Serving(ServingState.LOG_STALLED, waits or NO_COMMITS)
     if health.stalled and not health.reported:
         return Serving(ServingState.CATCHING_UP, BEHIND)
     if health.stalled:

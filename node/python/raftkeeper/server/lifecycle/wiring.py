@@ -8,6 +8,7 @@ from raftkeeper.raft import RaftCore
 from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.basics.scheduler import Scheduler
 from raftkeeper.server.driver.driver import Driver
+from raftkeeper.server.ensemble.awaited_members import AwaitedMembers
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
 from raftkeeper.server.ensemble.disk_latency import DiskLatency
 from raftkeeper.server.ensemble.leader_placement import LeaderPlacement
@@ -111,6 +112,8 @@ def build_driver(
         election_us=settings.election_us,
     )
 
+    storage_health = StorageHealth(settings)
+    awaited_members = AwaitedMembers(core, links, storage_health)
     catch_up_reads = CatchUpReads(
         runner,
         core=core,
@@ -118,10 +121,10 @@ def build_driver(
         loop=loop,
         clock=clock,
         bytes_per_s=settings.catch_up_bytes_per_s,
+        is_awaited=awaited_members.includes,
     )
     memory_alarm = MemoryAlarm(engine, core, links, clock, settings.state_bytes_max)
     barriers = Barriers(engine, core)
-    storage_health = StorageHealth(settings)
     leases = Leases(
         engine=engine,
         core=core,
@@ -186,6 +189,7 @@ def build_driver(
         serving_gate=serving_gate,
         installer=installer,
         catch_up_reads=catch_up_reads,
+        awaited_members=awaited_members,
         consistency=consistency,
         reconfigs=reconfigs,
         leases=leases,

@@ -76,6 +76,7 @@ MESSAGES: dict[str, dict[str, str]] = {
     },
     "health": {
         "loop.stalled": "the process was stalled for {late_ms} ms",
+        "ensemble.awaiting_member": "writes wait for member {member} to catch up",
         "node.not_serving": "stopped serving: {reason}",
         "node.data_corrupt": "{reason}",
         "digest.diverged": "this member's state differs from the ensemble's",

@@ -147,6 +147,9 @@ Each measurement costs a few round trips.
 SNAPSHOT_SENDS_MAX: Final = 2
 """Maximum number of concurrent snapshot sends, which compete with appends for disk and network."""
 
+AWAITED_SNAPSHOT_SENDS_MAX: Final = 2 * SNAPSHOT_SENDS_MAX
+"""The same limit for a member that writes wait for. Throttled sends to other members can last for minutes."""
+
 SNAPSHOT_IDLE_TIMEOUT_S: Final = 10.0
 """Idle timeout of a snapshot transfer, long enough for a slow disk on either side."""
 

@@ -2,9 +2,9 @@
 
     fetcher: request     sender: metadata, or a rejection     fetcher: start offset     sender: chunks
 
-The sender reads the snapshot file in a worker thread and sends it unchanged. All transfers share one rate limit.
-The file stays open, so deleting it during a transfer is harmless. The fetcher acknowledges each chunk, which lets a
-`SendWindow` keep the transfer from delaying heartbeats.
+The sender reads the snapshot file in a worker thread and sends it unchanged. All transfers share one rate limit,
+except those to a member that writes wait for. The file stays open, so deleting it during a transfer is harmless. The
+fetcher acknowledges each chunk, which lets a `SendWindow` keep the transfer from delaying heartbeats.
 
 An interrupted fetch resumes from the bytes already on disk. The file gets its final name only once it is verified
 and durable. Only one fetch runs at a time, and its result is reported exactly once. Repeated failures are reported
@@ -73,10 +73,12 @@ class SnapshotServer:
         metrics: PeerMetrics,
         now_us: Callable[[], int],
         on_missing: Callable[[], object] = lambda: None,
+        is_awaited: Callable[[int], bool] = lambda _member: False,
         make_executor: MakeExecutor = ThreadPoolExecutor,
     ) -> None:
         self._snapshots = snapshots
         self._on_missing = on_missing
+        self._is_awaited = is_awaited
         self._metrics = metrics
         self._now_us = now_us
         self._pacer = Pacer(bytes_per_s, now_us)
@@ -85,9 +87,10 @@ class SnapshotServer:
         """Index and term of the last snapshot sent completely to each member."""
         self._thread = make_executor(link_limits.SNAPSHOT_SENDS_MAX, "snapshot-send")
 
-    @property
-    def is_busy(self) -> bool:
-        """Whether the limit on concurrent sends has been reached."""
+    def is_busy_for(self, member_id: int) -> bool:
+        """Return whether the limit on concurrent sends keeps a member from starting another."""
+        if self._is_awaited(member_id):
+            return len(self._sends) >= link_limits.AWAITED_SNAPSHOT_SENDS_MAX
         return len(self._sends) >= link_limits.SNAPSHOT_SENDS_MAX
 
     def serve(self, connection: PeerConnection, member_id: int) -> None:
@@ -153,7 +156,7 @@ class SnapshotServer:
                 await _receive_map(connection)
                 window.on_acknowledged(self._now_us())
                 continue
-            if pause_s := self._pacer.pause_s(length):
+            if not self._is_awaited(member_id) and (pause_s := self._pacer.pause_s(length)):
                 await asyncio.sleep(pause_s)
             chunk = await loop.run_in_executor(self._thread, file.read, offset, length)
             if len(chunk) != length:

@@ -159,6 +159,8 @@ class PeerTransport:
         snapshots: Snapshots,
         on_missing: Callable[[], object] = lambda: None,
         why_no_snapshot: Callable[[], str] = lambda: "",
+        *,
+        is_awaited: Callable[[int], bool] = lambda _member: False,
     ) -> None:
         """Start accepting connections from other members. `set_members` determines which members are dialed.
 
@@ -169,6 +171,7 @@ class PeerTransport:
             on_missing: Called when a peer requests a snapshot that does not exist yet. The peer
                 will retry.
             why_no_snapshot: Returns why no snapshot may be sent now, or '' if one may.
+            is_awaited: Returns whether writes wait for a member, whose snapshot is then not throttled.
         """
         self._why_no_snapshot = why_no_snapshot
         local = self._local_member(identity.cluster_id, identity.member_id, identity.incarnation)
@@ -192,6 +195,7 @@ class PeerTransport:
             metrics=self.metrics,
             now_us=self._clock.now_us,
             on_missing=on_missing,
+            is_awaited=is_awaited,
             make_executor=self._make_executor,
         )
         self._fetcher = SnapshotFetcher(
@@ -386,7 +390,7 @@ class PeerTransport:
             expected = link_table.incarnation_of(hello.member_id)
             rejection = check_dialer(hello, local, expected, in_use)
             rejection = rejection or link_table.locator.check(hello)
-            if rejection is None and server.is_busy:
+            if rejection is None and server.is_busy_for(hello.member_id):
                 rejection = Rejection(
                     RejectionCause.BUSY, "too many snapshot transfers in progress; try again later"
                 )

@@ -232,14 +232,15 @@ class Peer(Section):
         le=100 * 1024 * MIB,
         description="Total rate limit for reading old log entries from disk to send to lagging members; 0 "
         "for no limit. In addition to this limit, each member may receive twice the current "
-        "write rate, so that it eventually catches up. Entries still in memory are not counted.",
+        "write rate, so that it eventually catches up. Entries still in memory are not counted. "
+        "The limit does not apply to a member that writes wait for.",
     )
     snapshot_bytes_per_s: int = Field(
         32 * MIB,
         ge=0,
         le=100 * 1024 * MIB,
         description="Total rate limit for sending snapshots to other members; 0 for no limit. Snapshots "
-        "use dedicated connections.",
+        "use dedicated connections. The limit does not apply to a member that writes wait for.",
     )
     tls_certificate: str = Field(
         "",

@@ -6,7 +6,9 @@
     why_not_lead   a write hangs while other members commit         leadership is transferred
     stalled        an entry stays unapplied                         readiness fails
     halted         stalled, and no entry at all is applied          the leader expires no session
-    reported       a disk stalls, or halted for lack of commits     metric, event and alert
+    awaits_quorum  halted, because the leader commits nothing       the state is `log_stalled`
+    reported       a disk stalls, or this leader awaits a quorum    metric, event and alert
+                   although no catch-up explains that
     behind         a committed entry stays unapplied,               clients are disconnected too
                    or is not on this disk for 30 s
     why_restart    behind, a write hangs, the leader is healthy     liveness fails
@@ -53,12 +55,14 @@ class StorageHealth:
         self.disk_fault = ""
         self.stalled = ""
         self.behind = ""
+        self.awaits_quorum = False
         self.reported = ""
         self.reported_count = 0
         """How often `reported` has begun."""
         self.is_disk_late = False
         """Whether an entry has waited for this member's disk for as long as a stall takes. The disk may be working."""
         self._samples_with_leader = 0
+        self._samples_without_catch_up = 0
         self._sample_s = max(limits.SLOW_TICK_S, settings.tick_s)
         self._stall_samples = math.ceil(settings.log_stall_s / self._sample_s)
         hung_s = limits.DISK_STALL_ELECTIONS * settings.election_ticks * settings.tick_s
@@ -132,10 +136,18 @@ class StorageHealth:
         self._is_leader_stalled = grant.log_stalled
         self._samples_since_healthy_leader = self._stall_samples if grant.log_stalled else 0
 
-    def sample(self, core: LogPositions, write: int | None, *, has_leader: bool = True) -> None:
+    def sample(
+        self,
+        core: LogPositions,
+        write: int | None,
+        *,
+        has_leader: bool = True,
+        may_await_member: bool = False,
+    ) -> None:
         """Update the health conditions from one sample of the log indexes.
 
         `write` is the sequence number of the oldest disk write in progress, or None if the disk is idle.
+        `may_await_member` is whether commits may be waiting for a member to catch up. Only a leader can rule that out.
         """
         committed = max(core.commit_index, self._leader_commit)
         self._samples_since_healthy_leader += 1
@@ -149,6 +161,9 @@ class StorageHealth:
                 self._previous_write_samples = self._write_samples
             self._write, self._write_samples, self._outrun_samples = write, 0, 0
         self._samples_with_leader = self._samples_with_leader + 1 if has_leader else 0
+        self._samples_without_catch_up = (
+            0 if may_await_member else self._samples_without_catch_up + 1
+        )
         self._persisted = core.persisted_index
         self._check_disk(core)
         self._check_progress(core)
@@ -205,11 +220,16 @@ class StorageHealth:
         was_reported, appended = self.reported, self._long_appended(core)
         self.is_disk_late = self._write is not None and core.persisted_index < appended
         # A committed entry waits only to arrive or to be applied, and a snapshot or one large write can take long.
-        awaits_quorum = committed < appended
+        is_uncommitted = committed < appended
         # Without a leader, nothing commits even on perfect disks. Blame them only if a leader has had time to commit.
         had_leader = bool(was_reported) or self._samples_with_leader >= self._stall_samples
+        self.awaits_quorum = bool(self.halted) and is_uncommitted and had_leader
+        # Nor does anything commit while the quorum needs a member that is catching up.
+        had_quorum = bool(was_reported) or self._samples_without_catch_up >= self._stall_samples
         # Work that advances is no stall (ADR 42), so this needs `halted`.
-        self.reported = self.halted if self.is_disk_late or (awaits_quorum and had_leader) else ""
+        self.reported = (
+            self.halted if self.is_disk_late or (self.awaits_quorum and had_quorum) else ""
+        )
         if self.disk_fault:
             self.reported = self.stalled or describe_disk_lag(core)
         elif self._write_samples >= self._stall_samples:

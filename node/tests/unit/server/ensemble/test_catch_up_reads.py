@@ -56,6 +56,7 @@ class Fixture:
         self.writer: Any = FakeLogWriter()
         self.writer.records = [(index, 1, 2, b"x" * ENTRY_BYTES) for index in range(1, 21)]
         self.scheduled = 0
+        self.awaited: set[int] = set()
         self.set_rate(bytes_per_s)
 
     def set_rate(self, bytes_per_s: int) -> None:
@@ -67,6 +68,7 @@ class Fixture:
             loop=self.loop,
             clock=self.clock,
             bytes_per_s=bytes_per_s,
+            is_awaited=self.awaited.__contains__,
         )
 
     def guarded(self, step: Callable[..., object], *arguments: object) -> None:
@@ -112,6 +114,27 @@ def test_catch_up_read_returns_only_as_many_entries_as_fit_in_one_message(fixtur
 def test_catch_up_reads_respect_the_rate_limit(fixture: Fixture) -> None:
     fixture.request(2)
     assert fixture.run(10 * ENTRY_US, again=True) in (10, 11)
+
+
+def test_rate_limit_is_lifted_while_a_member_is_awaited_and_leaves_no_debt(
+    fixture: Fixture,
+) -> None:
+    fixture.request(2)
+    assert fixture.run(ENTRY_US // 2, again=True) == 1
+    fixture.awaited.add(2)
+    assert fixture.run(ENTRY_US // 2, again=True) > 50
+    fixture.awaited.clear()
+    assert fixture.run(10 * ENTRY_US, again=True) in (10, 11)
+
+
+def test_awaited_member_does_not_queue_behind_a_throttled_one(fixture: Fixture) -> None:
+    fixture.request(3)
+    fixture.loop.turn()
+    fixture.request(3)
+    fixture.awaited.add(2)
+    fixture.request(2)
+    assert fixture.run(100_000, again=True) >= 100
+    assert {disk_read.to for disk_read, _ in fixture.core.disk_read[1:]} == {2}
 
 
 def test_tiny_rate_limit_delay_does_not_busy_loop(fixture: Fixture) -> None:

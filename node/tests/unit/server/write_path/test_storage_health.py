@@ -72,6 +72,15 @@ def test_lost_quorum_is_not_reported_as_a_storage_stall() -> None:
     assert "check the disks of all voters" in health.reported
 
 
+def test_wait_for_a_catch_up_blames_no_disk_until_the_quorum_has_had_time_to_commit() -> None:
+    health = StorageHealth(EnsembleSettings())
+    for may_await_member in [True] * 40 + [False] * 19:
+        health.sample(Log(1, 2, 1, 2), write=None, may_await_member=may_await_member)
+    assert (health.awaits_quorum, health.reported_count) == (True, 0)
+    health.sample(Log(1, 2, 1, 2), write=None)
+    assert health.reported
+
+
 def test_hung_write_is_reported_even_without_a_leader() -> None:
     health = StorageHealth(EnsembleSettings())
     for _ in range(21):

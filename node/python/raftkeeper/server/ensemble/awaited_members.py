@@ -1,0 +1,114 @@
+"""Decides whether writes wait for a member that is catching up (ADR 14).
+
+A catch-up is background work, which the leader limits to protect its clients. But if another voter fails meanwhile, no
+quorum may be left without the member that is behind. That member is then *awaited*: the limits would only prolong an
+outage, so none applies to it, and the diagnosis names it.
+
+Invariants:
+
+1.  Only a leader awaits members, and only voters.
+2.  No member is awaited while the voters that keep up form a quorum.
+3.  No member is awaited unless catching up can restore a quorum.
+
+The result affects only rates and reports, and never what is committed.
+"""
+
+from raftkeeper.progress import ProgressReport
+from raftkeeper.protocol.problems import WRITES_WAIT_FOR_MEMBER
+from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
+from raftkeeper.raft import FollowerState, Index, MemberId, RaftCore
+from raftkeeper.raft.progress import FollowerStatus
+from raftkeeper.raft.quorum import has_quorum
+from raftkeeper.server.interfaces import PeerLinks
+from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.write_path.storage_health import StorageHealth
+
+log = get_logger(__name__)
+
+
+class AwaitedMembers:
+    """The members that must catch up before this leader can commit."""
+
+    def __init__(self, core: RaftCore, links: PeerLinks, health: StorageHealth) -> None:
+        self.reported: dict[MemberId, str] = {}
+        """For each member that was awaited at the last tick, a sentence that says so, with its progress."""
+        self._core = core
+        self._links = links
+        self._health = health
+        self._ticked_commit: Index = 0
+        self._start_indexes: dict[MemberId, Index] = {}
+        """For each reported member that receives the log, the match index from which its progress is counted."""
+
+    def includes(self, member: MemberId) -> bool:
+        """Return whether a member is awaited now. Every limit on catching up must ask this."""
+        return any(follower.member == member for follower in self._find())
+
+    def tick(self) -> None:
+        """Update `reported`, and log the members that are new in it. Called four times a second."""
+        # A voter counts as keeping up only a few ticks after a pause. A commit proves sooner that writes do not wait.
+        has_committed = self._core.commit_index > self._ticked_commit
+        self._ticked_commit = self._core.commit_index
+        awaited = [] if has_committed else self._find()
+        for follower in awaited:
+            if follower.member not in self.reported:
+                log.warning(
+                    "ensemble.awaiting_member",
+                    member=follower.member,
+                    reason="the voters that keep up are no quorum",
+                    effect="writes wait until the member has caught up, at full speed",
+                )
+        self._start_indexes = {
+            follower.member: self._start_indexes.get(follower.member, follower.match_index)
+            for follower in awaited
+            if follower.state is FollowerState.REPLICATE
+        }
+        self.reported = {follower.member: self._describe(follower) for follower in awaited}
+
+    def _find(self) -> list[FollowerStatus]:
+        core = self._core
+        # A quorum need not include the leader, and cannot while its disk hangs.
+        keeping_up = [] if self._health.hung_write else [core.config.member_id]
+        behind = []
+        for follower in core.followers():
+            # A member that has just stopped counts as active for an election timeout.
+            is_running = follower.active and self._links.is_up(follower.member)
+            if not is_running or follower.ineligible == STALLED_DISK:
+                continue  # It acknowledges nothing, however fast the entries are sent.
+            if not core.membership.may_vote(follower.member):
+                continue  # invariant 1
+            if self._is_behind(follower):
+                behind.append(follower)
+            elif follower.caught_up or follower.match_index == core.last_index:
+                # Having every committed entry is not enough. If its disk hangs, the commit index stops with it.
+                keeping_up.append(follower.member)
+        if has_quorum(core.membership, keeping_up):
+            return []  # invariant 2
+        if not has_quorum(core.membership, [*keeping_up, *(one.member for one in behind)]):
+            return []  # invariant 3
+        return behind
+
+    def _is_behind(self, follower: FollowerStatus) -> bool:
+        """Return whether a follower waits for old entries, and not merely for its own disk."""
+        core = self._core
+        if follower.member in self.reported:
+            # Its last entries may be in flight for a long time on a slow link.
+            return follower.match_index < core.last_index
+        # A leader that has restarted does not know the commit index. All of its entries on disk are old.
+        last_old_index = max(core.commit_index, core.log.first_cached - 1)
+        if follower.ineligible.startswith(IS_CATCHING_UP):
+            # It does not blame its disk, so what it has not acknowledged is still on the way.
+            return follower.match_index < last_old_index
+        return follower.next_index <= last_old_index
+
+    def _describe(self, follower: FollowerStatus) -> str:
+        sentence = f"{WRITES_WAIT_FOR_MEMBER} {follower.member} to catch up"
+        if follower.state is FollowerState.REPLICATE:
+            # The member cannot tell how far it has to go, unless this leader has committed an entry.
+            start = self._start_indexes[follower.member]
+            done, total = follower.match_index - start, self._core.last_index - start
+            progress = ProgressReport("Receiving the log", done, total)
+            return f"{sentence}: {progress.describe()}"
+        if follower.ineligible.startswith(IS_CATCHING_UP):
+            # Only the member knows how much of a snapshot it has.
+            return sentence + follower.ineligible.removeprefix(IS_CATCHING_UP)
+        return sentence
