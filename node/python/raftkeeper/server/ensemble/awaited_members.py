@@ -95,7 +95,9 @@ class AwaitedMembers:
             return follower.match_index < core.last_index
         # A leader that has restarted does not know the commit index. All of its entries on disk are old.
         last_old_index = max(core.commit_index, core.log.first_cached - 1)
-        if follower.ineligible.startswith(IS_CATCHING_UP):
+        # A new leader's match index is 0 until a probe succeeds, even if the follower has every entry.
+        is_position_known = follower.state is not FollowerState.PROBE
+        if is_position_known and follower.ineligible.startswith(IS_CATCHING_UP):
             # It does not blame its disk, so what it has not acknowledged is still on the way.
             return follower.match_index < last_old_index
         return follower.next_index <= last_old_index

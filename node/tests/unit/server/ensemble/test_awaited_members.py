@@ -126,6 +126,16 @@ def test_new_leader_awaits_nobody_beside_a_voter_that_has_its_whole_log() -> Non
     assert leader.awaited == []
 
 
+def test_new_leader_does_not_await_a_starting_member_before_it_knows_its_log() -> None:
+    leader = Leader(absent=())
+    leader.run("crash 1", "restart 1", "force 1", "persist 1")
+    core = core_of(leader.scenario, 1)
+    leader.members = AwaitedMembers(core, leader.links, leader.health)
+    leader.run("deliver", "persist 2", "deliver", f"ineligible 1 2 {IS_CATCHING_UP}")
+    assert [follower.match_index for follower in core.followers()] == [0, 0]
+    assert leader.awaited == []
+
+
 def test_member_that_has_been_sent_every_entry_is_awaited_only_if_it_is_catching_up() -> None:
     leader = Leader()
     leader.send_old_entries(MISSED_ENTRIES - 1)
