@@ -134,6 +134,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "state": serving.state,
         "corruption": view.corruption,
         "reason": serving.reason,
+        "fallen_behind": serving.has_fallen_behind,
         "progress": _describe_work(view.loading),
         "peer_errors": list(map(asdict, view.transport.errors())) if view.transport else [],
         "client_address": format_address(view.config.client.listen, view.config.client.port),

@@ -79,7 +79,7 @@ def _collect(view: NodeView) -> Iterator[Metric]:
     yield _scalar("info", 1, version=view.version, mode=describe_mode(view))
     yield _scalar("connection_limit_info", 1, source=view.connection_limit.source)
     yield from _credential_files(view)
-    yield _problems(view, state)
+    yield _problems(view)
     if parts is None:
         # The alert on restarts must also see a member that always crashes while it loads its data.
         yield _scalar("process_start_time_seconds", view.started_ms / 1000)
@@ -144,11 +144,12 @@ def _labeled(key: str, label: str, values: Mapping[str, float]) -> Metric:
     return _family(key, (({label: name}, value) for name, value in values.items()))
 
 
-def _problems(view: NodeView, state: ServingState) -> Metric:
+def _problems(view: NodeView) -> Metric:
     """Return the gauge from which all alerts on problems follow. What a leader says of a follower has its ID."""
     values: dict[tuple[str, int | None], int] = {(page, None): 0 for page in Runbook}
-    if not state.is_ready:
-        values[state.runbook, None] = 1
+    serving = assess_serving(view)
+    if not (serving.state.is_ready or serving.is_symptom):
+        values[serving.state.runbook, None] = 1
     for problem in find_problems(view):
         follower = None if problem.member_id == own_id(view) else problem.member_id
         values[problem.runbook, follower] = 1

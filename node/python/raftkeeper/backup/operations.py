@@ -42,7 +42,7 @@ from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.ensemble import Status
 from raftkeeper.protocol.admin_models.route import NoParameters
-from raftkeeper.protocol.serving_state import BEHIND, Service, ServingState
+from raftkeeper.protocol.serving_state import Service, ServingState
 from raftkeeper.raft import Member, Membership, MembershipTooNew
 from raftkeeper.server.lifecycle.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.settings.config import Config
@@ -321,7 +321,7 @@ def is_source(status: Status) -> bool:
     """Return whether a member's data may be backed up."""
     # Under overload, every member may be behind, and a backup must remain possible. One that is catching up after a
     # start or with a snapshot is left out, because its state may be much older than one that it has already served.
-    return status["state"] in _SOURCES or status["reason"].startswith(BEHIND)
+    return status["state"] in _SOURCES or status["fallen_behind"]
 
 
 def _rank_as_source(status: Status) -> tuple[bool, bool, bool, int]:

@@ -19,9 +19,6 @@ STALLED_DISK = "a disk write is stalled"
 IS_CATCHING_UP = "it is catching up"
 """The start of another such reason. The member's progress may follow."""
 
-BEHIND = "catching up after falling behind"
-"""The reason for `catching_up` of a member that has its state, but applies entries late. Its progress may follow."""
-
 
 class Service(IntEnum):
     """What a member offers to clients, from least to most."""
@@ -114,3 +111,7 @@ class Serving:
     state: ServingState
     reason: str = ""
     """What the member is waiting for and what to check. Empty only in the state `serving`."""
+    is_symptom: bool = False
+    """Whether the leader reports the cause as a problem. The state's own page would mislead, so it fires no alert."""
+    has_fallen_behind: bool = False
+    """Whether a member in the state `catching_up` has its state, and merely applies entries late."""

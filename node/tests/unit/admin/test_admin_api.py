@@ -122,6 +122,7 @@ async def test_status_is_available_without_a_leader(node: AdminNode) -> None:
     assert status["config_index"] == 10
     assert (status["last_term"], status["draining"]) == (3, False)
     assert (status["leader_age_ms"], status["corruption"]) == (700, "")
+    assert status["fallen_behind"] is False
     assert status["digest"] == {"index": 42, "value": "0000000000d16e57"}
 
 

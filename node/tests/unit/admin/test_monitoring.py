@@ -1,5 +1,6 @@
 """Tests of how commands, metrics and health checks report a node's role."""
 
+import re
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -140,7 +141,8 @@ def test_member_that_has_fallen_behind_can_be_backed_up_but_not_one_that_starts(
     def can_be_backed_up() -> bool:
         serving = assess_serving(view)
         assert serving.state is ServingState.CATCHING_UP
-        return is_source(cast("Any", {"state": serving.state, "reason": serving.reason}))
+        status = {"state": serving.state, "fallen_behind": serving.has_fallen_behind}
+        return is_source(cast("Any", status))
 
     assert can_be_backed_up()
     replaying = Serving(ServingState.CATCHING_UP, "replaying the log: entry 5")
@@ -155,6 +157,33 @@ def test_leader_gives_the_member_that_it_awaits_as_its_reason(*, has_lease: bool
     parts.engine.read_only, parts.driver.storage_health.awaits_quorum = not has_lease, True
     parts.driver.awaited_members.reported = {2: "writes wait for member 2"}
     assert assess_serving(view).reason == "writes wait for member 2"
+
+
+@pytest.mark.parametrize(
+    ("conditions", "page"),
+    [
+        ("waits", "member-lagging"),
+        ("waits no_lease", "member-lagging"),
+        ("waits no_lease read_only_mode", "member-lagging"),
+        ("no_lease", "no-leader"),
+        ("reported", "storage-stall"),
+        ("follows", ""),
+        ("follows reported", "storage-stall"),
+    ],
+)
+async def test_alert_for_a_stalled_log_names_only_its_cause(conditions: str, page: str) -> None:
+    has = conditions.split().__contains__
+    view = view_of(FakeEnsemble(own=3 if has("follows") else 1, leader=1))
+    client = view.config.client.model_copy(update={"read_only_mode": has("read_only_mode")})
+    view.config = view.config.model_copy(update={"client": client})
+    parts = cast("Any", view.parts)
+    parts.engine.read_only = has("no_lease")
+    parts.driver.awaited_members.reported = {2: "writes wait for member 2"} if has("waits") else {}
+    health = parts.driver.storage_health
+    health.awaits_quorum, health.stalled = True, "stalled"
+    health.reported = "stalled" * has("reported")
+    metrics = (await render_metrics(view)).decode()
+    assert re.findall(r'runbook="([^"]+)".*} 1', metrics) == page.split()
 
 
 def test_leader_command_reports_the_current_leader() -> None:

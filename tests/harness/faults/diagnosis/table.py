@@ -73,7 +73,7 @@ TABLE = {
         MEMBER_DOWN | LEADERLESS | STOPPED | {"NoLeader"},
     ),
     "follower killed during a catch-up": Row(
-        AWAITED, "ensemble.awaiting_member", NOT_SERVING | STOPPED
+        AWAITED, "ensemble.awaiting_member", LAG | MEMBER_DOWN | STOPPED
     ),
     # The network
     "leader partitioned": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),

@@ -352,6 +352,8 @@ class Status(_ImportField):
     corruption: str
     reason: str
     """Why the node is not serving clients. Empty if it is serving."""
+    fallen_behind: bool
+    """Whether the state is `catching_up` because the node applies entries late, and not because it has just started."""
     progress: WorkStatus
     """The progress toward serving: a forced recovery, loading or receiving a snapshot, and replaying the log."""
     peer_errors: list[PeerError]

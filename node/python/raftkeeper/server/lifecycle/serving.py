@@ -1,6 +1,8 @@
 """Decides a member's `ServingState`. Nothing else may define whether a member is serving (ADR 29)."""
 
-from raftkeeper.protocol.serving_state import BEHIND, Serving, ServingState
+from dataclasses import replace
+
+from raftkeeper.protocol.serving_state import Serving, ServingState
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.ensemble.serving_gate import explain_no_leader
 from raftkeeper.server.lifecycle.view import NodeParts, NodeView
@@ -14,6 +16,8 @@ NO_LEASE = (
 NO_COMMITS = (
     "the log is stalled, because no quorum stores new entries: `raftkeeper status` says why"
 )
+
+BEHIND = "catching up after falling behind"
 
 DRAINING = "this node is draining: clients are redirected to other members"
 
@@ -46,7 +50,7 @@ def assess_serving(view: NodeView) -> Serving:
         return Serving(ServingState.STARTING, "opening the client port")
     serving = _assess_open(view.parts, read_only_mode=view.config.client.read_only_mode)
     if serving.state is ServingState.CATCHING_UP and view.loading.latest.is_active:
-        return Serving(serving.state, _with_progress(serving.reason, view))
+        return replace(serving, reason=_with_progress(serving.reason, view))
     return serving
 
 
@@ -68,21 +72,22 @@ def _assess_open(parts: NodeParts, *, read_only_mode: bool) -> Serving:
         elif health.behind and health.reported:
             cause = Serving(ServingState.DISK_STALLED, health.behind)
         elif health.behind:
-            cause = Serving(ServingState.CATCHING_UP, BEHIND)
+            cause = Serving(ServingState.CATCHING_UP, BEHIND, has_fallen_behind=True)
         else:
             # A new leader grants no lease before its first commit.
-            cause = Serving(ServingState.NO_LEASE, waits or NO_LEASE)
+            cause = Serving(ServingState.NO_LEASE, waits or NO_LEASE, is_symptom=bool(waits))
         if read_only_mode and not (driver.draining or parts.engine.held):
-            return Serving(ServingState.READ_ONLY, cause.reason)
+            return Serving(ServingState.READ_ONLY, cause.reason, is_symptom=cause.is_symptom)
         return cause
     if not has_leader:
         return Serving(ServingState.ELECTING, explain_no_leader(parts.core).reason)
     if not driver.peering.may_serve:
         return Serving(ServingState.CATCHING_UP, "catching up with the new leader")
     if health.awaits_quorum and not health.reported:
-        return Serving(ServingState.LOG_STALLED, waits or NO_COMMITS)
+        # This member's disk works. Only the leader knows whether other disks or a catch-up are to blame.
+        return Serving(ServingState.LOG_STALLED, waits or NO_COMMITS, is_symptom=True)
     if health.stalled and not health.reported:
-        return Serving(ServingState.CATCHING_UP, BEHIND)
+        return Serving(ServingState.CATCHING_UP, BEHIND, has_fallen_behind=True)
     if health.stalled:
         return Serving(ServingState.LOG_STALLED, health.stalled)
     if driver.draining:
