@@ -95,6 +95,9 @@ class Snapshotter:
     @property
     def is_available(self) -> bool:
         """Whether snapshots are neither blocked, nor waiting to be retried after a failure."""
+        if self._core.term_at(self._engine.applied_index) is None:
+            # A repair replays the log from an older snapshot. The core may have forgotten those entries' terms.
+            return False
         return not self.why_blocked() and self._clock.now_us() >= self._not_before_us
 
     @property

@@ -196,6 +196,18 @@ async def test_only_the_retained_snapshots_and_the_log_after_them_are_kept(membe
     assert member.after_power_failure().core.last_index == LAST_INDEX
 
 
+async def test_no_snapshot_starts_while_a_repair_replays_entries_that_the_core_has_forgotten(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    retention = await member.start_retention(retain=2)
+    await retention.check()
+    repaired = SimpleNamespace(applied_index=80)
+    monkeypatch.setattr(member.snapshotter, "_engine", repaired)
+    assert not member.snapshotter.is_available
+    repaired.applied_index = member.core.first_index - 1
+    assert member.snapshotter.is_available
+
+
 async def test_history_is_kept_on_disk_until_the_volume_is_short(member: Member) -> None:
     member.clock.us += 600_000
     retention = await member.start_retention(retention_ms=60_000)
