@@ -17,6 +17,21 @@ REPLACE_TIMEOUT_S = 300
 def test_member_with_a_lost_volume_is_replaced_by_a_new_member(
     ensemble: Ensemble, load: Load, api: Api
 ) -> None:
+    lose_first_volume(ensemble, load, api)
+
+
+def test_first_member_of_a_cluster_that_grew_from_one_is_replaced(
+    ensemble: Ensemble, load: Load, api: Api
+) -> None:
+    ensemble.apply(replicas=1)
+    ensemble.wait_settled(1)
+    ensemble.scale(3)
+    ensemble.wait_settled(3, timeout_s=300)
+    lose_first_volume(ensemble, load, api)
+
+
+def lose_first_volume(ensemble: Ensemble, load: Load, api: Api) -> None:
+    """Delete the first of three members' volume under load, and check that a new member replaces it."""
     load.start(ensemble.host, NODE_IMAGE)
     before = {member.pod: member.id for member in ensemble.members()}
     claims = ensemble.claims()

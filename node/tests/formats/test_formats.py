@@ -56,7 +56,7 @@ def make_node(directory: Path) -> Node:
     return Node(
         directory,
         admin=True,
-        peer_enabled="true",
+        ensemble_join="true",
         peer_port=free_port(),
         peer_secret_file=directory / "secret",
         client_address=samples.CLIENT_ADDRESS,

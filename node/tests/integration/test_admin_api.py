@@ -389,7 +389,7 @@ def inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]
 
 def test_sole_voter_and_its_learner_reconnect_after_both_addresses_change(tmp_path: Path) -> None:
     """Update the learner's address and then the voter's, as the operator does after volumes are moved."""
-    with AdminEnsemble(tmp_path, size=1) as ensemble:
+    with AdminEnsemble(tmp_path, size=1, ensemble_bootstrap_managed="true") as ensemble:
         ensemble.client(1).change(
             routes.ADD_MEMBER, models.AddMember(address=ensemble.start_waiting(2)), None
         )

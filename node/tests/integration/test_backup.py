@@ -104,7 +104,7 @@ def test_backup_taken_under_write_load_can_be_restored(tmp_path: Path, client_of
     assert restored["cluster_id"] != backup["cluster_id"]
     admin_port, old = free_port(), ensemble.nodes[1].settings
     common = {name: old[name] for name in ("admin_token_file", "peer_secret_file")}
-    first = Node(target, peer_enabled="true", peer_port=peer_port, admin_port=admin_port, **common)
+    first = Node(target, ensemble_join="true", peer_port=peer_port, admin_port=admin_port, **common)
     second_port = free_port()
     (tmp_path / "second").mkdir()
     second = Node(tmp_path / "second", ensemble_join="true", peer_port=second_port, **common)

@@ -51,7 +51,7 @@ def test_console_of_an_ensemble_member_requires_a_shared_token(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     flags = ["--storage-data-dir", str(tmp_path / "data"), "--peer-secret-file", "secret"]
-    assert run_server(["--console", "--peer-enabled", "true", *flags]) == 2
+    assert run_server(["--console", "--ensemble-join", "true", *flags]) == 2
     assert "give all members the same file" in capsys.readouterr().err
     assert not (tmp_path / "data").exists()
 

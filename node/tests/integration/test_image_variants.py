@@ -372,6 +372,12 @@ class StatefulSet:
             client.create("/precious")
         return pods
 
+    def create_one_and_list(self, size: int) -> None:
+        """Start the first pod as a single node, and restart it with a list of `size` pods, so that they can join."""
+        (first,) = self.create(1)
+        self.set_list(size, self.pods[:size])
+        first.restart()
+
     def roll(self, pods: Sequence[Container]) -> None:
         """Replace the pods with empty ones, each at the first moment that the previous one passes any probe."""
         for pod in reversed(pods):
@@ -434,10 +440,9 @@ def test_empty_observer_and_voter_replace_themselves_over_quorum_tls(
 def test_ensemble_grows_before_the_old_pods_list_the_new_ones_and_shrinks(make: Make) -> None:
     deployment = StatefulSet(make, 5)
     pods = deployment.pods
-    deployment.create(1)
-    deployment.set_list(3, pods[1:3])
+    deployment.create_one_and_list(3)
     wait_until_serving([pod.launch() for pod in pods[1:3]])
-    deployment.roll(pods[:1])  # it still lists only itself, and must not start a second ensemble
+    deployment.roll(pods[:1])
     deployment.check(pods[:3])
 
     deployment.set_list(5, pods[3:])
@@ -458,20 +463,44 @@ def test_ensemble_grows_before_the_old_pods_list_the_new_ones_and_shrinks(make: 
 
 
 @pytest.mark.slow
-def test_new_pods_wait_for_a_single_node_without_a_peer_port(make: Make) -> None:
+def test_new_pods_wait_until_a_single_node_lists_them(make: Make) -> None:
     deployment = StatefulSet(make, 3)
     first, *others = pods = deployment.pods
-    del first.environment["RAFTKEEPER_PEER_SECRET"]
     deployment.create(1)
     for pod in others:
         pod.launch()
     for pod in others:
         pod.wait_for_error("ensemble.cannot_join", "restart it with the new ZOO_SERVERS")
         assert not pod.passes_a_probe()
-    first.environment["RAFTKEEPER_PEER_SECRET"] = SECRET
     deployment.set_list(3, [first])
     first.restart()
     deployment.check(pods)
+
+    first.stop()
+    deployment.set_list(1, [first])
+    assert "Restore its list of members" in first.refusal()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("observers", [0, 1], ids=["voter", "observer"])
+def test_first_pod_creates_no_second_ensemble_while_the_other_is_down(
+    make: Make, observers: int
+) -> None:
+    deployment = StatefulSet(make, 2, observers)
+    first, second = pods = deployment.pods
+    if observers:
+        deployment.create()
+    else:
+        deployment.create_one_and_list(2)
+        second.launch()
+    deployment.check(pods)
+    second.kill()
+    first.wipe()
+    # It responds to probes only after the point at which it would have created an ensemble.
+    assert_alive_but_not_serving(first.launch())
+    assert "creates a new, empty ensemble" not in first.log_path.read_text()
+    second.launch()
+    wait_until((first.data_directory / "raftkeeper/joining").exists, "it finds the ensemble")
 
 
 @pytest.mark.slow
@@ -538,7 +567,7 @@ def test_join_finishes_although_a_liveness_probe_keeps_killing_the_member(make: 
     random = Random(1)
     # Converted data exists only as a snapshot, here of about 1.5 MB.
     first.write_zookeeper_data(*(f"/{random.randbytes(1000).hex()}" for _ in range(1500)))
-    deployment.create(1)
+    deployment.create_one_and_list(2)
     sizes = [0]
 
     def has_downloaded(size: int) -> bool:
@@ -561,7 +590,7 @@ def test_member_that_loses_its_volume_again_while_joining_leaves_no_learner(make
     first, second, third = pods = deployment.pods
     random = Random(1)
     first.write_zookeeper_data(*(f"/{random.randbytes(1000).hex()}" for _ in range(700)))
-    deployment.create(1)
+    deployment.create_one_and_list(3)
     second.launch()
     wait_until(lambda: any(second.data_directory.glob("*/joining/*")))
     second.wipe()

@@ -86,6 +86,7 @@ def test_small_observer_stops_alone_and_resumes_after_data_is_deleted(
         AdminEnsemble(
             tmp_path,
             size=1,
+            ensemble_bootstrap_managed="true",
             memory_limit_bytes=8 * LIMIT_BYTES,
             snapshot_every_log_bytes=snapshot_bytes,
             snapshot_retain=1,

@@ -135,7 +135,7 @@ def test_sole_voter_without_a_list_records_its_moves(tmp_path: Path) -> None:
             voter.kill()
             port = free_port()
             address = f"{HOST}:{port}"
-            voter.settings |= {"peer_enabled": "true", "peer_port": port, "peer_address": address}
+            voter.settings |= {"ensemble_join": "true", "peer_port": port, "peer_address": address}
             voter.start()
             wait_until(
                 lambda: ensemble.client(1).members()["members"][0]["address"] == address,

@@ -65,7 +65,9 @@ def test_no_listener_logs_a_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         log_audit_file=audit,
         auth_sasl_users_file=users,
         console_port=console,
-        peer_enabled="true",
+        ensemble_members=f"1=127.0.0.1:{peer}",
+        ensemble_member=1,
+        ensemble_bootstrap="true",
         peer_port=peer,
     ) as node:
         wait_until(lambda: "Console:" in node.log_path.read_text(), "the console listens")

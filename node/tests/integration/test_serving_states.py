@@ -175,7 +175,7 @@ def diverged_without_a_source_for_repair(directory: Path) -> Iterator[Node]:
 
 @contextmanager
 def outgrown_observer(directory: Path) -> Iterator[Node]:
-    with AdminEnsemble(directory, size=1) as ensemble:
+    with AdminEnsemble(directory, size=1, ensemble_bootstrap_managed="true") as ensemble:
         # These buffers leave only the minimum capacity of 16 MiB.
         ensemble.options |= {"memory_limit_bytes": 256 << 20, "client_memory_bytes_max": 256 << 20}
         address = ensemble.start_waiting(2)

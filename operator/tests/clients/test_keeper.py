@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 from tests.flow.keepers import Disk, Keepers, KeeperServers, Node
+from tests.manifests.clusters import make_cluster
 
 from harness import cluster
 from harness.cluster.node import TOKEN
@@ -26,6 +27,7 @@ from raftkeeper_operator.clients.keeper import (
     trust,
 )
 from raftkeeper_operator.decide import plan as plans
+from raftkeeper_operator.manifests.node_config import node_settings
 from raftkeeper_operator.observe.members import query_members
 from raftkeeper_operator.tls.rotation import renew_authority, renew_leaf
 
@@ -50,6 +52,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         peer_address=f"127.0.0.1:{peer_port}",
         ensemble_members=f"1=127.0.0.1:{peer_port}",
         ensemble_bootstrap="true",
+        ensemble_bootstrap_managed=node_settings(make_cluster({}))["ensemble"]["bootstrap_managed"],
     ) as started:
         yield f"127.0.0.1:{started.admin_port}"
 

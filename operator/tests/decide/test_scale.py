@@ -133,6 +133,15 @@ def test_scale_up_keeps_a_leftover_volume_of_another_ensemble() -> None:
     assert (plan.action, plan.reason) == (None, "VolumeRetained")
 
 
+def test_no_member_is_added_while_a_restarted_pod_could_bootstrap() -> None:
+    """The operator promises this to the node with `ensemble.bootstrap_managed` (ADR 48)."""
+    state = change_stateful_set(newcomer(), "x", replicas=5)
+    state = add_pod(state, make_pod("x-4", make_waiting("life-5"), ready=False))
+    assert state.bootstrap is not None
+    state = replace(state, bootstrap=replace(state.bootstrap, open=True))
+    assert decide(state).reason == "Bootstrapped"
+
+
 def test_empty_pod_is_added_as_a_learner_once_all_new_pods_run() -> None:
     assert decide(newcomer()).action == ScaleStatefulSet("x", 5, "rv-x")
     state = change_stateful_set(newcomer(), "x", replicas=5)

@@ -41,7 +41,7 @@ from raftkeeper.server.basics.feature_level import why_not_raise, why_too_low
 from raftkeeper.server.basics.member_bounds import PRIORITY_MAX, ZONE_CHARACTERS_MAX
 from raftkeeper.server.driver.operations import Operations
 from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
-from raftkeeper.server.lifecycle.bootstrap import Discovery
+from raftkeeper.server.lifecycle.bootstrap import FOUNDS_ALONE, FOUNDS_ALONE_HINT, Discovery
 from raftkeeper.server.memory.alarm import why_too_small
 from raftkeeper.server.peers.handshake import Hello
 
@@ -88,6 +88,7 @@ class MembershipChanges:
         check_address(new.address)
         check_zone(new.zone or "")
         check_priority(1 if new.priority is None else new.priority)
+        self.check_may_grow()
         node = None if new.incarnation else await self.identify_node(new.address, cluster_id)
         incarnation = node.incarnation if node else new.incarnation
         existing = next((m for m in self._views.members() if m.incarnation == incarnation), None)
@@ -396,6 +397,18 @@ class MembershipChanges:
                 "upgrade the new node to the release that this member runs",
             )
 
+    def check_may_grow(self) -> None:
+        """Raise AdminApiError if this node must remain the only member (ADR 48).
+
+        This includes learners: their clients would otherwise share a connection string with a second ensemble.
+        """
+        if self._views.founds_alone():
+            raise AdminApiError(
+                Code.WRONG_ROLE,
+                f"member {self._views.status().member_id} cannot add members: {FOUNDS_ALONE}",
+                f"on that member, {FOUNDS_ALONE_HINT}",
+            )
+
     def check_capacity(self, node: Hello | None, address: str) -> None:
         """Raise AdminApiError if the node to be added cannot hold the state.
 
@@ -437,7 +450,8 @@ class MembershipChanges:
             raise AdminApiError(
                 Code.WRONG_ROLE,
                 f"the node at {address} belongs to another ensemble (cluster ID {node.cluster_id.hex()})",
-                "if its data is no longer needed, restart it with an empty data directory",
+                "if its data is no longer needed, restart it with an empty data directory and with "
+                "ensemble.join = true",
             )
         if node.member_id and not self._role(node.member_id):
             # Reject a node that still has a removed member's data. It would keep the old member ID, and every peer

@@ -32,6 +32,9 @@ class Views(Protocol):
     def why_not_promote(self, member: MemberId) -> str:
         """Return why promoting a learner would raise the memory alarm, or '' if it would not."""
 
+    def founds_alone(self) -> bool:
+        """Return whether this node would create a new ensemble by itself after losing its disk."""
+
 
 class NodeAccess:
     """Gives the admin API access to a running node's status, membership, operations and peer discovery."""
@@ -64,6 +67,9 @@ class NodeAccess:
 
     def why_not_promote(self, member: MemberId) -> str:
         return self.parts().driver.memory_alarm.why_not_promote(member)
+
+    def founds_alone(self) -> bool:
+        return self.view.config.founds_alone
 
     def inspector(self) -> Inspector:
         return Inspector(self.parts().engine)

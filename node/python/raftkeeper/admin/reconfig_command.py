@@ -257,6 +257,8 @@ class ReconfigCommand:
         for server in joining:
             member = known.get(server.id)
             if member is None:
+                # A standalone node has no peer port, so it would report the new server as unreachable.
+                self._changes.check_may_grow()
                 if server.id != next_id:
                     raise ReconfigError(
                         f"cannot add server.{server.id}: the next member must be server.{next_id}, "

@@ -63,6 +63,7 @@ class AdminNode:
             {
                 "storage": {"data_dir": directory / "data"},
                 "admin": {"token_file": str(token_file)},
+                "ensemble": {"join": True},
             }
         )
         self.view = NodeView(config, FakeClock(), version="0.1.0", host_name="keeper", pid=1)

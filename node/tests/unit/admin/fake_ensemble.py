@@ -127,6 +127,9 @@ class FakeEnsemble:
     def needed_bytes(self) -> int:
         return 90
 
+    def founds_alone(self) -> bool:
+        return False
+
     def why_not_promote(self, member: int) -> str:
         return "too small" if member in self.small else ""
 

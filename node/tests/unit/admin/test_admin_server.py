@@ -201,7 +201,7 @@ def test_admin_address_is_advertised_only_if_other_hosts_can_reach_it(
         "--admin-token-file": "t",
         "--admin-listen": listen,
         "--admin-address": explicit,
-        "--peer-enabled": "true",
+        "--ensemble-join": "true",
         "--peer-address": peer,
     }
     assert load_config(None, {}, flags).admin_address == expected

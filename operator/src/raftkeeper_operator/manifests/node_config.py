@@ -101,9 +101,11 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
             "election_ticks": round(raft.election_timeout_ms / raft.heartbeat_interval_ms),
             "outage_tolerance_ms": raft.outage_tolerance_ms,
             "preferred_zones": list(spec.placement.leader_zones),
+            # A container keeps the permission to bootstrap that it started with. The operator revokes it for the next
+            # start before it adds a member, so a single member can grow without a restart (ADR 48).
+            "bootstrap_managed": True,
         },
         "peer": {
-            "enabled": True,
             "listen": ALL_INTERFACES,
             "port": PEER_PORT,
             "secret_file": f"{TOKEN_DIR}/{MEMBERS_SECRET_FILE}",

@@ -23,7 +23,7 @@ imagePullSecrets:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-77c83e437f
+  name: zoo-config-587984c10e
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -77,9 +77,9 @@ data:
     preferred_zones = [
         "b",
     ]
+    bootstrap_managed = true
 
     [peer]
-    enabled = true
     listen = "::"
     port = 2888
     secret_file = "/etc/raftkeeper/admin/members-secret"
@@ -854,7 +854,7 @@ spec:
         raftkeeper.io/zone: b
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: 6f8db8d0b1
+        raftkeeper.io/revision: 6eaa0ba850
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -1056,7 +1056,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-77c83e437f
+          name: zoo-config-587984c10e
           defaultMode: 292
       - name: admin
         secret:

@@ -21,7 +21,7 @@ automountServiceAccountToken: false
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: zoo-config-886257ecb9
+  name: zoo-config-ee651859e9
   namespace: default
   labels:
     app.kubernetes.io/name: raftkeeper
@@ -66,9 +66,9 @@ data:
     election_ticks = 10
     outage_tolerance_ms = 10000
     preferred_zones = []
+    bootstrap_managed = true
 
     [peer]
-    enabled = true
     listen = "::"
     port = 2888
     secret_file = "/etc/raftkeeper/admin/members-secret"
@@ -356,7 +356,7 @@ spec:
         raftkeeper.io/zone: default
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: c805a430c9
+        raftkeeper.io/revision: 7ae1ee2494
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -536,7 +536,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-886257ecb9
+          name: zoo-config-ee651859e9
           defaultMode: 292
       - name: admin
         secret:

@@ -49,7 +49,7 @@ spec:
         raftkeeper.io/zone: observer
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: 6f8db8d0b1
+        raftkeeper.io/revision: 6eaa0ba850
         raftkeeper.io/placement: 0c712374ca
     spec:
       serviceAccountName: zoo
@@ -253,7 +253,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-77c83e437f
+          name: zoo-config-587984c10e
           defaultMode: 292
       - name: admin
         secret:

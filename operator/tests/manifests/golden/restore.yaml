@@ -48,7 +48,7 @@ spec:
         raftkeeper.io/zone: default
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
-        raftkeeper.io/revision: c805a430c9
+        raftkeeper.io/revision: 7ae1ee2494
     spec:
       serviceAccountName: zoo
       automountServiceAccountToken: false
@@ -228,7 +228,7 @@ spec:
           sizeLimit: 64Mi
       - name: config
         configMap:
-          name: zoo-config-886257ecb9
+          name: zoo-config-ee651859e9
           defaultMode: 292
       - name: admin
         secret:

@@ -112,7 +112,10 @@ def explain_waiting(
             f"delete their volumes or the directory {marker or 'raftkeeper/joining'} on each"
         )
     elif Finding.ABSENT in found:
-        hint = f"a new ensemble forms only once all voting members run. {_START_TOGETHER}"
+        hint = (
+            "a new ensemble forms only once all voting members run, or a sole voter and its observers. "
+            f"{_START_TOGETHER}"
+        )
     else:
         hint = (
             "only the member with the lowest ID creates an ensemble. Check its log, that all members have the same "

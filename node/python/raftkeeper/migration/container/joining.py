@@ -66,7 +66,7 @@ class JoinAttempt:
         self._config = config
         self._marker = config.storage.data_dir / JOINING
         self._was_interrupted = self.is_pending
-        self._voters = set(parse_members(config.ensemble.members).values()) - {config.peer_address}
+        voters = set(parse_members(config.ensemble.members).values()) - {config.peer_address}
         self._client_addresses = {
             line.member.address: format_address(
                 line.member.host, line.client_port or config.client.port
@@ -74,8 +74,10 @@ class JoinAttempt:
             for line in servers
         }
         self._callers: set[str] = set()
-        self.listed = self._voters | self._client_addresses.keys()
+        self.listed = voters | self._client_addresses.keys()
         """The peer addresses of the other listed members."""
+        self._witnesses = voters or self.listed
+        """The members that must be empty for a new ensemble. A sole voter can only ask its observers (ADR 48)."""
         self.role = JoinRole.OBSERVER if config.ensemble.join else JoinRole.VOTER
 
     @property
@@ -84,7 +86,7 @@ class JoinAttempt:
         return self._marker.exists()
 
     def find_ensemble(self, *, may_found: bool) -> bool:
-        """Wait until this member belongs to an ensemble or, with `may_found`, until all other voters are empty.
+        """Wait until this member belongs to an ensemble or, with `may_found`, until the others are empty too.
 
         Returns:
             Whether this member must create a new ensemble.
@@ -173,7 +175,7 @@ class JoinAttempt:
                     quiet_since_s, responds = loop.time(), False
                     probes.close()
                 elif loop.time() - quiet_since_s >= QUIET_S:
-                    if may_found and all(findings[one] is Finding.EMPTY for one in self._voters):
+                    if may_found and all(findings[one] is Finding.EMPTY for one in self._witnesses):
                         return
                     if not responds:
                         probes.enter_context(respond_to_probes(self._config))

@@ -145,15 +145,14 @@ def _put_credentials(
 def _put_sole_member(
     translation: Translation, own: Member, settings: dict[str, str], variant: Variant, private: Path
 ) -> bool:
-    """Open a single node's peer port if it has a peer secret, and return whether it does.
+    """Give a single node its peer settings if it has a peer secret, and return whether it does.
 
-    New members can then copy its data before a rolling update restarts it.
+    Its peer port stays closed (ADR 48) unless `ensemble.recovery` is set, which names the survivor by this address.
     """
     secret = find_peer_secret(variant.variables, variant.quorum_password, private)
     if not secret or own.host in ALL_ADDRESSES or settings.get("sslQuorum", "").lower() == "true":
         return False
     origin = f"server.{own.number}"
-    translation.put("peer.enabled", True, "lets new members join")
     translation.put("peer.listen", "127.0.0.1" if is_loopback(own.host) else "::", origin)
     translation.put("peer.port", own.port, origin)
     translation.put("peer.address", own.address, origin)
@@ -190,6 +189,9 @@ def _put_ensemble(
             "ensemble.bootstrap",
             True,
             "forms a new ensemble unless the volume contains ZooKeeper data",
+        )
+        translation.put(
+            "ensemble.bootstrap_managed", True, "each start first asks the other servers"
         )
 
 

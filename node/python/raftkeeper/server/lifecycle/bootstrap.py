@@ -4,6 +4,10 @@ The listed member with the lowest ID (the founder) creates the ensemble, but onl
 reported that it is waiting to join one. A founder whose disk was wiped therefore finds the existing ensemble and
 does not create a second one.
 
+A node that has nobody to ask (`Config.founds_alone`) cannot tell a lost disk from its first start. Invariant: such a
+node is the only member of its ensemble (ADR 48). It adds no member, and `check_sole_member` stops it at startup if its
+data belongs to a larger ensemble.
+
 The first log entry records each member's incarnation, a random ID of its data directory. A wiped disk gets a new
 incarnation, so it cannot be mistaken for the original.
 """
@@ -16,6 +20,7 @@ from typing import Protocol
 from raftkeeper.raft import Member, Membership
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers.handshake import Hello
 from raftkeeper.server.settings.config import Config
@@ -28,6 +33,13 @@ FIRST_MEMBER_ID = 1
 
 DEFAULT_PRIORITY = 1
 """The default leader priority of a member, which expresses no preference."""
+
+FOUNDS_ALONE = "with its configuration, it would create a second ensemble after losing its disk"
+FOUNDS_ALONE_HINT = (
+    "set ensemble.join = true instead of any ensemble.members, ensemble.member and ensemble.bootstrap, set "
+    "peer.address, and restart the node, which keeps its data; see "
+    "docs/getting-started/without-kubernetes.md#grow-from-one-node"
+)
 
 
 class Discovery(Protocol):
@@ -56,7 +68,7 @@ async def find_identity(
         return identity, None
     settings = config.ensemble
     recovery = parse_recovery(settings.recovery)
-    if transport is None or not (settings.members or settings.join or recovery):
+    if transport is None:
         return _bootstrap_alone(config, directory, identity)
     identity = _as_waiting(directory, identity, recovery.epoch if recovery else 0)
     listed = parse_members(settings.members)
@@ -113,6 +125,17 @@ async def resume_bootstrap(
     never: asyncio.Future[Identity] = asyncio.get_running_loop().create_future()
     listed = parse_members(config.ensemble.members)
     return await _wait_for_members(config, listed, identity.incarnation, transport, never)
+
+
+def check_sole_member(config: Config, identity: Identity, membership: Membership) -> None:
+    """Raise NodeError if a node that would found an ensemble alone is not the only member of its own."""
+    # The membership is empty if the node was added to an ensemble, but stopped before it received the log.
+    if not config.founds_alone or membership.member_ids == {identity.member_id}:
+        return
+    raise NodeError(
+        f"{config.storage.data_dir} holds member {identity.member_id} of an ensemble with other members, but "
+        f"{FOUNDS_ALONE}. Restore its list of members, or {FOUNDS_ALONE_HINT}"
+    )
 
 
 def parse_members(items: tuple[str, ...]) -> dict[int, str]:

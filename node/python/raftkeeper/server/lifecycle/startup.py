@@ -23,7 +23,12 @@ from raftkeeper.server.basics.clock import Clock, SystemClock
 from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 from raftkeeper.server.basics.node_error import CorruptData, NodeError
 from raftkeeper.server.basics.threads import finish_in_thread
-from raftkeeper.server.lifecycle.bootstrap import Discovery, find_identity, resume_bootstrap
+from raftkeeper.server.lifecycle.bootstrap import (
+    Discovery,
+    check_sole_member,
+    find_identity,
+    resume_bootstrap,
+)
 from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory.budget import read_budget, response_limit
 from raftkeeper.server.settings.config import Config
@@ -218,12 +223,7 @@ async def open_data(
             reason="the data directory already has a membership in which this node is the only member",
             hint="add the other nodes with `raftkeeper member add HOST:PORT`",
         )
-    if core.members and not config.has_peer_port:
-        members = ", ".join(map(str, sorted(core.members)))
-        raise NodeError(
-            f"the data directory belongs to an ensemble (other members: {members}), but the "
-            "peer port is disabled; set peer.enabled to true"
-        )
+    check_sole_member(config, identity, core.membership)
     return OpenData(identity, engine, core, recovered.snapshot, snapshot_load_us)
 
 

@@ -318,8 +318,19 @@ class Config(Section):
     def has_peer_port(self) -> bool:
         """Whether the peer port is opened."""
         ensemble = self.ensemble
-        asked_for = bool(ensemble.members or ensemble.recovery)
-        return self.peer.enabled or asked_for or ensemble.join
+        return bool(ensemble.members or ensemble.join or ensemble.recovery)
+
+    @property
+    def founds_alone(self) -> bool:
+        """Whether a start with an empty data directory would create an ensemble without asking any other node."""
+        ensemble = self.ensemble
+        if not self.has_peer_port:
+            return True
+        if ensemble.recovery:
+            return False  # An ensemble exists, so `bootstrap` is ignored.
+        if ensemble.bootstrap_managed:
+            return False  # `bootstrap` applies only to this start.
+        return ensemble.bootstrap and self.is_founder and len(ensemble.members) == 1
 
     @property
     def open_addresses(self) -> dict[str, str]:

@@ -42,8 +42,8 @@ def parse_recovery(text: str) -> RecoverySetting | None:
 class Ensemble(Section):
     """Ensemble formation, leader preference and failure detection.
 
-    By default a node runs standalone. Once the data directory contains a membership, `bootstrap` and
-    `join` are ignored, and `members` only locates members that have moved.
+    By default a node runs standalone, and cannot have other members. `bootstrap` and `join` decide what a node does
+    with an empty data directory. Once that contains a membership, `members` only locates members that have moved.
     """
 
     members: tuple[str, ...] = Field(
@@ -63,7 +63,14 @@ class Ensemble(Section):
         False,
         description="Create a new ensemble once all nodes listed in ensemble.members are "
         "reachable and none belongs to an existing one. Only the member with the lowest ID "
-        "does this, and only if its data directory is empty.",
+        "does this, and only if its data directory is empty. If the list has no other node, no "
+        "member can be added while this is set.",
+    )
+    bootstrap_managed: bool = Field(
+        False,
+        description="Set by the operator and the image variants, which decide before every start whether the node may "
+        "bootstrap. It allows adding members to a node that has bootstrapped alone. Do not set it yourself: after "
+        "losing its disk, the node would create a second ensemble.",
     )
     hold: bool = Field(
         False,
@@ -73,7 +80,8 @@ class Ensemble(Section):
     )
     join: bool = Field(
         False,
-        description="If the data directory is empty, wait to be added to an existing ensemble through the admin API.",
+        description="If the data directory is empty, wait to be added to an existing ensemble through the admin API. "
+        "Also set it on a single node before adding a second member. The node keeps its data.",
     )
     recovery: str = Field(
         "",
@@ -196,14 +204,11 @@ def _member_id(item: str) -> int:
 
 
 class Peer(Section):
-    """Connections between members."""
+    """Connections between members.
 
-    enabled: bool = Field(
-        False,
-        description="Accept connections from other members. Enabled automatically if "
-        "ensemble.members or ensemble.join is set. Enable it on a standalone node before "
-        "adding a second member.",
-    )
+    The peer port opens only if `ensemble.members`, `ensemble.join` or `ensemble.recovery` is set.
+    """
+
     listen: str = Field(
         "127.0.0.1", description="Address on which to accept connections from other members."
     )

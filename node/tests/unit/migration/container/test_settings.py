@@ -258,11 +258,9 @@ def test_bitnami_admin_server_address_is_honored(container: Container) -> None:
 
 
 @pytest.mark.parametrize("secret", ["", SECRET])
-def test_single_node_opens_its_peer_port_only_with_a_secret(
-    container: Container, secret: str
-) -> None:
+def test_single_node_keeps_its_peer_port_closed(container: Container, secret: str) -> None:
     config = container.load("bitnami", ZOO_SERVERS="a:2888:3888::5", RAFTKEEPER_PEER_SECRET=secret)
-    assert (config.has_peer_port, config.ensemble.members) == (bool(secret), ())
+    assert (config.has_peer_port, config.ensemble.members) == (False, ())
     assert not secret or (config.peer_address, config.client.address) == ("a:2888", "")
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from itertools import product
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -11,15 +12,18 @@ from structlog.testing import capture_logs
 
 from harness.faulty_files import FaultyFiles
 from harness.polling import async_wait_until
-from raftkeeper.raft import Member
+from raftkeeper.raft import Member, Membership
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.server.lifecycle.bootstrap import (
+    check_sole_member,
     find_identity,
     resume_bootstrap,
     warn_on_member_config_mismatch,
 )
 from raftkeeper.server.peers.handshake import Hello, LocalMember, Purpose
+from raftkeeper.server.settings.config import Config
 from raftkeeper.storage import DataDirectory, Identity, StorageOptions
 
 MEMBERS = ("1=a:1", "2=b:1", "3=c:1")
@@ -288,3 +292,35 @@ async def test_interrupted_bootstrap_repeats_discovery() -> None:
     assert membership.voters == {1, 2, 3}
     network.identities["b:1"] = Identity(b"x" * 16, 1, b"b" * 16)
     assert await resume_bootstrap(config_of(1), identity, network) is None
+
+
+@pytest.mark.parametrize(
+    "section",
+    [
+        {},
+        {"join": True},
+        {"members": ["1=a:1"]},
+        {"members": ["5=a:1"], "member": 5},
+        {"members": ["1=b:1"]},
+        {"members": ["1=a:1", "2=b:1"]},
+        {"members": ["1=b:1", "2=a:1"]},
+    ],
+    ids=str,
+)
+@pytest.mark.parametrize(("bootstrap", "recovery"), list(product([False, True], ["", "1@a:1"])))
+async def test_founds_alone_predicts_what_an_empty_node_does_without_its_peers(
+    directory: DataDirectory, section: dict[str, object], bootstrap: bool, recovery: str
+) -> None:
+    ensemble = {**section, "bootstrap": bootstrap, "recovery": recovery}
+    config = Config.model_validate({"ensemble": ensemble, "peer": {"address": "a:1"}})
+    network = Network() if config.has_peer_port else None
+    finding = asyncio.ensure_future(find_identity(config, directory, network))
+    for _ in range(10):
+        await asyncio.sleep(0)
+    assert finding.done() == config.founds_alone
+    finding.cancel()
+
+
+def test_added_node_without_a_log_does_not_start_with_a_founding_configuration() -> None:
+    with pytest.raises(NodeError, match="second ensemble"):
+        check_sole_member(Config(), Identity(b"k" * 16, 2, b"b" * 16), Membership(frozenset()))

@@ -174,9 +174,9 @@ def test_high_limit_reserves_only_a_part_of_a_segment(flag: str) -> None:
 
 @pytest.mark.parametrize("listen", ["0.0.0.0", "::", "10.0.0.1", "keeper-1"])
 def test_non_loopback_peer_port_requires_secret_or_tls(tmp_path: Path, listen: str) -> None:
-    (problem,) = problems_of(tmp_path, f"[peer]\nenabled = true\nlisten = '{listen}'\n")
+    (problem,) = problems_of(tmp_path, f"[ensemble]\njoin = true\n[peer]\nlisten = '{listen}'\n")
     assert "raftkeeper secret create" in problem
-    flags = {"--peer-enabled": "true", "--peer-listen": listen}
+    flags = {"--ensemble-join": "true", "--peer-listen": listen}
     assert load_config(None, {}, flags | {"--peer-secret-file": "s"}).has_peer_port
     tls = {"--peer-tls-certificate": "c", "--peer-tls-ca": "a"}
     assert load_config(None, {}, flags | tls).has_peer_port
@@ -184,7 +184,7 @@ def test_non_loopback_peer_port_requires_secret_or_tls(tmp_path: Path, listen: s
 
 @pytest.mark.parametrize("listen", ["127.0.0.1", "::1", "localhost"])
 def test_loopback_peer_port_needs_no_configured_secret(listen: str) -> None:
-    flags = {"--peer-enabled": "true", "--peer-listen": listen}
+    flags = {"--ensemble-join": "true", "--peer-listen": listen}
     assert load_config(None, {}, flags).has_peer_port
 
 
@@ -334,7 +334,7 @@ def test_enabled_listeners_cannot_share_a_port() -> None:
     load_config(None, {}, {"--client-port": "9000", "--peer-port": "9000"})
     with pytest.raises(ConfigError, match=r"client.port and peer.port are both 9000"):
         load_config(
-            None, {}, {"--client-port": "9000", "--peer-port": "9000", "--peer-enabled": "true"}
+            None, {}, {"--client-port": "9000", "--peer-port": "9000", "--ensemble-join": "true"}
         )
 
 
