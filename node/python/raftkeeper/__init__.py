@@ -7,7 +7,8 @@ ARCHITECTURE.md lists the packages. These modules import only the standard libra
     daemon_threads   runs calls that may hang, so that they delay neither the event loop nor the exit
     private_files    creates the files for secrets, and for copies of the state outside a data directory
     progress         reports the progress of long work
-    signals          prints thread stacks on SIGQUIT, and treats SIGTERM like Ctrl-C
+    signals          treats SIGTERM like Ctrl-C
+    thread_dump      prints thread stacks on SIGQUIT
     writeback        writes large files at the pace of their disk
     wording          formats and parses counts, sizes and durations
     testing          a disposable server for applications' tests, which `pytest_plugin` provides as fixtures

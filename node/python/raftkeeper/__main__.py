@@ -10,7 +10,8 @@ import signal
 import sys
 import threading
 
-from raftkeeper.signals import dump_stacks_on_signals, interrupt_on_termination
+from raftkeeper.signals import interrupt_on_termination
+from raftkeeper.thread_dump import dump_stacks_on_signals
 
 EXIT_INTERRUPTED = 130
 """The shell's conventional exit code for SIGINT (128 + 2)."""

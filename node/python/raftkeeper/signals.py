@@ -1,20 +1,7 @@
 """The signals that every process of this package handles alike. Importing this module must stay fast."""
 
-import faulthandler
 import signal
-import sys
 from types import FrameType
-
-
-def dump_stacks_on_signals() -> None:
-    """Print the Python stack of every thread to standard error on SIGQUIT, and when native code crashes.
-
-    The process continues after SIGQUIT, as a JVM does. The handler needs neither the event loop nor the GIL.
-    """
-    # If standard error is closed, its descriptor may later belong to a data file.
-    if sys.__stderr__ is not None:
-        faulthandler.enable(sys.__stderr__)
-        faulthandler.register(signal.SIGQUIT, sys.__stderr__)
 
 
 def interrupt_on_termination() -> None:

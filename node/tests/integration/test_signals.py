@@ -29,6 +29,73 @@ except KeyboardInterrupt:
     print("cleaned up")
 """
 
+WITH_DUMPS = """
+import _thread, ctypes, os, signal, sys, time
+from raftkeeper.thread_dump import dump_stacks_on_signals
+
+dump_stacks_on_signals()
+"""
+
+SHORT_THREADS = """
+import queue, threading
+
+def recurse(depth):
+    return depth and sum(map(recurse, [depth - 1]))
+
+def churn():
+    done = queue.SimpleQueue()
+    while True:
+        _thread.start_new_thread(lambda: done.put(recurse(50)), ())
+        done.get()
+
+for _ in range(3):
+    threading.Thread(target=churn, daemon=True).start()
+print(flush=True)
+sys.stdin.read()
+"""
+
+NATIVE_DEADLOCK = """
+def deadlock():
+    mutex, lock = ctypes.create_string_buffer(64), ctypes.CDLL(None).pthread_mutex_lock
+    print(flush=True)
+    list(map(lock, [mutex, mutex]))
+
+deadlock()
+"""
+
+BLOCKED_STANDARD_ERROR = """
+os.dup2(os.pipe()[1], 2)
+os.set_blocking(2, False)
+os.write(2, bytes(1 << 22))
+os.set_blocking(2, True)
+for _ in range(20):
+    os.kill(os.getpid(), signal.SIGQUIT)
+    time.sleep(0.005)
+"""
+
+
+@pytest.mark.parametrize(
+    ("script", "dumps"), [(SHORT_THREADS, 300), (NATIVE_DEADLOCK, 3)], ids=["churn", "deadlock"]
+)
+def test_every_sigquit_prints_the_main_thread(script: str, dumps: int) -> None:
+    command = [sys.executable, "-c", f"{WITH_DUMPS}signal.alarm({TIMEOUT_S}){script}"]
+    pipe = subprocess.PIPE
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as process:
+        assert process.stdout is not None
+        assert process.stderr is not None
+        try:
+            process.stdout.readline()
+            for _ in range(dumps):
+                process.send_signal(signal.SIGQUIT)
+                assert any("in <module>" in line for line in process.stderr), process.wait()
+        finally:
+            process.kill()
+
+
+def test_dump_to_a_blocked_standard_error_stops_neither_the_process_nor_its_exit() -> None:
+    command = [sys.executable, "-c", WITH_DUMPS + BLOCKED_STANDARD_ERROR]
+    subprocess.run(command, timeout=TIMEOUT_S, check=True)
+
 
 @pytest.mark.real_command
 def test_node_prints_its_stacks_on_sigquit_and_in_a_native_crash(tmp_path: Path) -> None:

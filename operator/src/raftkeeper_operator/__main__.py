@@ -6,7 +6,6 @@ SIGINT it finishes in-flight reconciles and releases the Lease.
 """
 
 import asyncio
-import faulthandler
 import os
 import signal
 import sys
@@ -26,6 +25,7 @@ from raftkeeper_operator.clients.errors import KubeError
 from raftkeeper_operator.clients.kube_access import KubeAccess
 from raftkeeper_operator.manifests.cluster_context import OperatorContext
 from raftkeeper_operator.report.metrics import Metrics
+from raftkeeper_operator.thread_dump import dump_stacks_on_signals
 
 log = structlog.get_logger(__name__)
 
@@ -39,10 +39,7 @@ THREAD_STACK_BYTES = 16 << 20
 
 def main() -> None:
     """Run the `raftkeeper-operator` command."""
-    # Print every thread's stack after a native crash, and on SIGQUIT, which does not end the process.
-    if sys.__stderr__ is not None:
-        faulthandler.enable(sys.__stderr__)
-        faulthandler.register(signal.SIGQUIT, sys.__stderr__)
+    dump_stacks_on_signals()
     sys.setrecursionlimit(RECURSION_MAX)
     threading.stack_size(THREAD_STACK_BYTES)
     settings = read_settings(sys.argv[1:], os.environ)

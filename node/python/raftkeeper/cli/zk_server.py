@@ -10,7 +10,7 @@ from pathlib import Path
 
 from raftkeeper.migration.container.variants import VARIANTS, Variant
 from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, NodeError
-from raftkeeper.signals import dump_stacks_on_signals
+from raftkeeper.thread_dump import dump_stacks_on_signals
 
 VARIANT_VARIABLE = "RAFTKEEPER_IMAGE_VARIANT"
 """The environment variable that names the ZooKeeper image to emulate.
