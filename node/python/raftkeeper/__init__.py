@@ -5,6 +5,7 @@ This file imports nothing, so that every command loads only what it needs.
 ARCHITECTURE.md lists the packages. These modules import only the standard library:
 
     daemon_threads   runs calls that may hang, so that they delay neither the event loop nor the exit
+    exit_guard       keeps daemon threads from aborting the process at its exit
     private_files    creates the files for secrets, and for copies of the state outside a data directory
     progress         reports the progress of long work
     signals          treats SIGTERM like Ctrl-C

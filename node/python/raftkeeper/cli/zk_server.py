@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
+from raftkeeper.exit_guard import run_with_exit_guard
 from raftkeeper.migration.container.variants import VARIANTS, Variant
 from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, NodeError
 from raftkeeper.thread_dump import dump_stacks_on_signals
@@ -96,4 +97,4 @@ if __name__ == "__main__":
     # kill this process, possibly in the middle of converting ZooKeeper's data.
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
     dump_stacks_on_signals()
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(run_with_exit_guard(partial(main, sys.argv[1:])))

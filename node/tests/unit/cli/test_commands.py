@@ -126,8 +126,9 @@ sys.exit(main())
     [
         ("--version", 0, metadata.version("raftkeeper")),
         ("status --server 127.0.0.1:1", 1, "cannot reach"),
+        ("server --client-listen 192.0.2.1", 1, "node.failed"),
     ],
-    ids=["success", "failure"],
+    ids=["success", "failure", "server"],
 )
 def test_command_with_a_running_thread_exits_with_its_own_code_and_output(
     words: str, code: int, text: str
