@@ -42,13 +42,16 @@ def check_new_directory(directory: Path) -> None:
 
 
 def check_used_directory(directory: Path) -> None:
-    """Raise WrongUser if a node has used the data directory as another user.
+    """Raise WrongUser if this process is root, and a node has used the data directory as another user.
 
     The lock file shows that user, even on a volume whose top directory belongs to root.
     """
-    lock = directory / LOCK
-    # A normal user cannot look into a private directory.
-    if (owner := _other_owner(lock if os.access(directory, os.X_OK) else directory)) is not None:
+    # Any other user either cannot open the data, or shares it on purpose, as with a pod's fsGroup.
+    if os.geteuid() != ROOT:
+        return
+    # Root cannot look into a private directory either, if it has dropped its capabilities.
+    witness = directory / LOCK if os.access(directory, os.X_OK) else directory
+    if (owner := _other_owner(witness)) is not None:
         raise WrongUser(_describe(directory, owner), hint=_advise_user(owner))
 
 

@@ -93,7 +93,9 @@ def recover(
 def _recover(settings: Config, survivor: Survivor, progress: Progress) -> dict[str, Any]:
     path: Path = settings.storage.data_dir
     check_used_directory(path)
-    if not (path / LOCK).exists():
+    # `open_directory` explains a directory that this user cannot look into.
+    is_private = os.access(path, os.F_OK) and not os.access(path, os.X_OK)
+    if not is_private and not (path / LOCK).exists():
         raise RecoveryRejected(f"{path} is not a data directory: it has no lock file")
     directory = open_directory(settings, survivor.epoch)
     directory.snapshots.progress = progress

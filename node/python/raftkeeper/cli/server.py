@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from raftkeeper.cli.directory_owner import ROOT, check_used_directory
+from raftkeeper.cli.directory_owner import check_used_directory
 from raftkeeper.cli.settings_help import build_help
 from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK, EXIT_USAGE, WrongUser
 from raftkeeper.server.memory.system import tune_allocator
@@ -42,9 +42,7 @@ def run_server(arguments: Sequence[str]) -> int:
                 flags = cleanup.enter_context(dev_flags(flags))
             console_flags = _take_console_flags(flags) if CONSOLE in arguments else None
             config = load_config(file, os.environ, flags)
-            # Another user either cannot open the data, or shares it on purpose, as with a pod's fsGroup.
-            if os.geteuid() == ROOT:
-                check_used_directory(config.storage.data_dir)
+            check_used_directory(config.storage.data_dir)
             tasks = []
             if console_flags is not None:
                 from raftkeeper.cli.console_process import enable_admin_api, prepare_console

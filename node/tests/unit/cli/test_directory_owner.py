@@ -93,3 +93,11 @@ def test_normal_user_may_fill_a_shared_directory_but_not_a_private_one(
     with pytest.raises(WrongUser) as raised:
         check_new_directory(directory)
     assert "  sudo " in raised.value.hint
+
+
+def test_recovery_accepts_a_volume_that_was_handed_to_a_new_user(
+    directory: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(os, "geteuid", lambda: SERVICE_USER + 1)
+    main([word.format(directory) for word in WRITERS["recover"].split()])
+    assert "owner" not in capsys.readouterr().err
