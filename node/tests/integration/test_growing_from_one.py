@@ -177,3 +177,9 @@ def test_neither_voter_nor_observer_restarts_with_a_founding_configuration(
             assert HINT in node.events("node.failed")[0]["reason"]
         configure(node, join="true")
         node.start()
+
+
+def test_status_names_two_ensembles() -> None:
+    with Node() as one, Node() as other:
+        status = run_command("status", "--server", f"{one.address},{other.address}").stdout
+    assert status.startswith("Degraded: the servers belong to 2 different ensembles")

@@ -122,6 +122,8 @@ def environment(view: NodeView) -> dict[str, str]:
     It includes what `raftkeeper status` needs in every state, because ZooKeeper's "not currently serving" response
     has no room for it. Callers are not authenticated, so the problems have no paths.
     """
+    identity = view.identity
+    cluster_id = "" if identity is None or identity.is_waiting else identity.cluster_id.hex()
     members = ""
     if view.parts is not None:
         port = view.config.client.port if view.config.client.plaintext else -1
@@ -134,6 +136,7 @@ def environment(view: NodeView) -> dict[str, str]:
         "raftkeeper.version": view.version,
         "raftkeeper.state": serving.state,
         "raftkeeper.reason": " ".join(serving.reason.split()),
+        "raftkeeper.cluster_id": cluster_id,
         "raftkeeper.members": members,
         "raftkeeper.problems": json.dumps(problems),
         "host.name": view.host_name,

@@ -8,7 +8,7 @@ import asyncio
 import json
 import re
 import ssl
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -43,6 +43,7 @@ _STATES_WITH_PROGRESS = frozenset({ServingState.STARTING, ServingState.CATCHING_
 
 _SERVER_ID = re.compile(r"\bserverId=(\d+)")
 _MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;(\S*))?")
+_CLUSTER_ID = re.compile(r"^raftkeeper\.cluster_id=(\w+)$", re.MULTILINE)
 _PROBLEMS = re.compile(r"^raftkeeper\.problems=(.*)$", re.MULTILINE)
 _STATE = re.compile(r"^raftkeeper\.state=(.*)\nraftkeeper\.reason=(.*)$", re.MULTILINE)
 _WILDCARD_HOSTS = ("0.0.0.0:", "[::]:", "[0:0:0:0:0:0:0:0]:")
@@ -115,6 +116,8 @@ class MemberReport:
 
     address: str
     id: int | None = None
+    cluster_id: str = ""
+    """Empty if the server does not report one, as ZooKeeper does not."""
     role: str = "unknown"
     """The server's mode, or its state if it is not serving."""
     responded: bool = False
@@ -278,6 +281,8 @@ def _read_details(report: MemberReport, details: str) -> None:
     """Complete a report from the output of `conf` and `envi`. ZooKeeper's has no state or problems."""
     if match := _SERVER_ID.search(details):
         report.id = int(match[1])
+    if match := _CLUSTER_ID.search(details):
+        report.cluster_id = match[1]
     report.has_plaintext_port = bool(re.search(r"\bclientPort=[1-9]", details))
     members = _MEMBER.findall(details)
     report.peers = {
@@ -347,14 +352,18 @@ def assess_reports(reports: Sequence[MemberReport]) -> Assessment:
                 else None,
             )
             for report in reports
-        ]
+        ],
+        {report.address: report.cluster_id for report in reports if report.cluster_id},
     )
 
 
-def assess_health(members: Sequence[MemberCondition]) -> Assessment:
+def assess_health(
+    members: Sequence[MemberCondition], cluster_ids: Mapping[str, str] | None = None
+) -> Assessment:
     """Return the ensemble's health and problems. Every tool that reports health uses this rule.
 
-    The first problem is the headline, so a cause comes before its symptoms (ADR 45).
+    The first problem is the headline, so a cause comes before its symptoms (ADR 45). `cluster_ids` has the cluster ID
+    that each address has reported.
     """
     is_serving = any(member.state and member.state.is_serving for member in members)
     problems = [problem for member in members for problem in _list_problems(member, members)]
@@ -392,6 +401,9 @@ def assess_health(members: Sequence[MemberCondition]) -> Assessment:
         runbook_name = next((one.runbook for one in causes if one.member_id), runbook)
         tally = Problem(runbook=runbook_name, message=f"{summary}, {voters // 2 + 1} needed")
         problems.insert(len(causes), tally)
+    if split := _find_split(cluster_ids or {}):
+        # Every other finding assumes one ensemble, and may be a symptom.
+        problems.insert(0, split)
     if not problems:
         return Assessment(Health.HEALTHY, summary, ())
     health = Health.DEGRADED if is_serving else Health.UNAVAILABLE
@@ -424,6 +436,21 @@ def _rank(problem: Problem) -> float:
     if HAS_NO_LINK in problem.message:
         return _URGENCY[Runbook.MEMBER_LAGGING] + 0.5
     return _URGENCY.get(problem.runbook, len(_URGENCY))
+
+
+def _find_split(cluster_ids: Mapping[str, str]) -> Problem | None:
+    """Return a problem if the addresses lead to more than one ensemble."""
+    ensembles: dict[str, list[str]] = {}
+    for address, cluster_id in cluster_ids.items():
+        ensembles.setdefault(cluster_id, []).append(address)
+    if len(ensembles) < 2:
+        return None
+    groups = " and ".join(
+        f"cluster {cluster_id[:8]} ({', '.join(addresses)})"
+        for cluster_id, addresses in ensembles.items()
+    )
+    message = f"the servers belong to {len(ensembles)} different ensembles: {groups}"
+    return Problem(runbook=Runbook.CLUSTER_ID_MISMATCH, message=message)
 
 
 def _list_problems(member: MemberCondition, members: Sequence[MemberCondition]) -> list[Problem]:

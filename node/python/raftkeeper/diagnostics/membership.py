@@ -95,8 +95,13 @@ def build_overview(
         else member
         for member in members
     ]
+    cluster_ids = {
+        endpoint: result.cluster_id
+        for endpoint, result in results.items()
+        if isinstance(result, Summary) and result.member_id
+    }
     health, reason, problems = assess_health(
-        [_condition(member, members, leader, errors) for member in members]
+        [_condition(member, members, leader, errors) for member in members], cluster_ids
     )
     return Overview(
         collected_ms=collected_ms,

@@ -23,6 +23,7 @@ WRITES_WAIT_FOR_MEMBER: Final = "writes wait for member"
 class Runbook(StrEnum):
     """The pages in docs/runbook that problems link to, most urgent first."""
 
+    CLUSTER_ID_MISMATCH = "cluster-id-mismatch"
     QUORUM_LOST = "quorum-lost"
     LOG_TRUNCATED = "log-truncated"
     NO_LEADER = "no-leader"

@@ -114,6 +114,7 @@ def test_endpoint_of_another_ensemble_is_reported_and_ignored() -> None:
     overview = observe(results)
     assert overview.leader_id == 1
     assert [failure.code for failure in overview.failures] == ["WRONG_CLUSTER"]
+    assert overview.reason.startswith("the servers belong to 2 different ensembles")
 
 
 def drain(results: dict[int, Any], *members: int) -> dict[int, Any]:
