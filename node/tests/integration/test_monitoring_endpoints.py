@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from harness.cluster import Node, four_letter
+from harness.command import run_command
 from harness.raw_client import RawClient
 from raftkeeper.protocol.wire import EPHEMERAL, GET_DATA, read_body
 
@@ -125,3 +127,15 @@ def test_wchc_is_rejected_when_it_is_not_in_the_whitelist(tmp_path: Path) -> Non
         assert four_letter(node.port, "wchc") == (
             "wchc is not executed because it is not in the whitelist.\n"
         )
+
+
+def test_status_needs_the_commands_that_the_translation_adds(tmp_path: Path) -> None:
+    file = tmp_path / "zoo.cfg"
+    file.write_text(f"dataDir={tmp_path}\nclientPort=2181\n4lw.commands.whitelist=srvr,mntr\n")
+    translated = run_command("config", "translate", file).stdout
+    assert "four_letter.whitelist also allows envi for" in translated
+    words = ",".join(tomllib.loads(translated)["four_letter"]["whitelist"])
+    for whitelist, is_checked in (("srvr,mntr", False), (words, True)):
+        with Node(four_letter_whitelist=whitelist) as node:
+            status = run_command("status", "--server", node.address).stdout
+        assert ("not checked" not in status) == is_checked, status

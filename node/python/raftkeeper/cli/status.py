@@ -63,8 +63,9 @@ def status(
     """Show the health, problems and members of an ensemble.
 
     One address is enough; the other members are discovered from it. This command uses the client
-    port and needs no admin token. It exits with 0 if the ensemble is healthy or degraded,
-    and with 1 if it is unavailable.
+    port and needs no admin token. The health is unknown unless four_letter.whitelist
+    includes mntr and envi. It exits with 1 if the ensemble is unavailable or no server
+    responds to mntr, and otherwise with 0.
     """
     addresses = parse_servers(servers, "--server", allows_chroot=True)
     server = with_node_defaults(Server(addresses, tls=tls))
@@ -78,7 +79,7 @@ def status(
         members = [{name: getattr(report, name) for name in fields} for report in reports]
         print_json({"health": health, "reason": reason, "problems": problems, "members": members})
     else:
-        color = {Health.HEALTHY: "green", Health.DEGRADED: "yellow"}.get(health, "red")
+        color = {Health.HEALTHY: "green", Health.UNAVAILABLE: "red"}.get(health, "yellow")
         word, _, rest = "\n".join(format_health(health, reason, problems)).partition(":")
         typer.echo(f"{typer.style(word, fg=color, bold=True)}:{rest}\n")
         print(_format_members(reports, problems))

@@ -35,6 +35,13 @@ RESPONSE_BYTES_MAX = 4 * 1024 * 1024
 NOT_SERVING = "not currently serving requests"
 """Part of the response of a server that accepts no sessions."""
 
+STATUS_COMMANDS = ("mntr", "envi")
+"""The commands that a node must allow for its health to be checked. Only ZooKeeper needs `conf`."""
+
+_NOT_ALLOWED = "is not executed"
+"""Part of the response to a command that the whitelist lacks."""
+_ALLOW_COMMANDS = f"four_letter.whitelist must include {' and '.join(STATUS_COMMANDS)}"
+
 DRAINED = "is drained, so it accepts no clients"
 
 _URGENCY: dict[str, int] = {runbook: rank for rank, runbook in enumerate(Runbook)}
@@ -69,6 +76,8 @@ class Health(StrEnum):
     """The overall state of an ensemble."""
 
     HEALTHY = "healthy"
+    UNKNOWN = "unknown"
+    """Serving, with no known problem, but a member that was reached did not reveal its problems."""
     DEGRADED = "degraded"
     """Serving, but with at least one problem."""
     UNAVAILABLE = "unavailable"
@@ -96,6 +105,8 @@ class MemberCondition:
     standalone: bool = False
     problems: tuple[Problem, ...] = ()
     """The problems that the member reports. The leader's include those of the members that are behind."""
+    why_unchecked: str = ""
+    """Why the member's problems are unknown although it was reached, or ''."""
     replication: tuple[int, int] | None = None
     """The number of voters in sync and the total number of voters. Only the leader reports these."""
 
@@ -138,6 +149,8 @@ class MemberReport:
     observers: frozenset[int] = frozenset()
     """The members in `peers` that do not vote."""
     problems: tuple[Problem, ...] = ()
+    why_unchecked: str = ""
+    """Why `problems` is incomplete although the server was reached, or ''."""
 
 
 async def exchange_command(
@@ -209,10 +222,8 @@ def fetch_metrics(
 ) -> dict[str, str]:
     """Return the `mntr` metrics, keyed by name without the `zk_` prefix. Raise ProbeError on failure."""
     text = send_command(address, "mntr", timeout_s, tls)
-    if "not executed" in text:
-        raise CommandNotAllowed(
-            f"{address} does not allow the mntr command; add mntr to four_letter.whitelist"
-        )
+    if _NOT_ALLOWED in text:
+        raise CommandNotAllowed(f"{address} does not allow the mntr command; {_ALLOW_COMMANDS}")
     if NOT_SERVING in text:
         raise NotServing(f"{address} is not serving clients")
     if not text:
@@ -261,7 +272,7 @@ def _probe(
     except NotServing as error:
         report.role, report.error = "not serving", str(error)
     except CommandNotAllowed as error:
-        report.error = str(error)
+        report.error, report.why_unchecked = str(error), _ALLOW_COMMANDS
         return report
     except ProbeError as error:
         report.role, report.error = "unreachable", str(error)
@@ -313,9 +324,8 @@ def _read_details(report: MemberReport, details: str) -> None:
             )
             return
     if "raftkeeper" in report.metrics.get("version", ""):
-        report.error = (
-            f"{report.address} did not answer envi, so its disk and files were not checked"
-        )
+        is_refused = f"envi {_NOT_ALLOWED}" in details
+        report.why_unchecked = _ALLOW_COMMANDS if is_refused else "envi got no valid response"
     if report.metrics.get("memory_alarm") == "1":
         message = "writes that add data are rejected, because of the memory alarm"
         report.problems = (Problem(runbook=Runbook.MEMORY_ALARM, message=message),)
@@ -340,13 +350,14 @@ def assess_reports(reports: Sequence[MemberReport]) -> Assessment:
                 name=f"member {report.id}" if report.id else report.address,
                 voter=report.id in peers - observers or not peers,
                 responded=report.responded,
-                error="" if report.responded else report.error,
+                error="" if report.responded or report.why_unchecked else report.error,
                 refused=report.refused,
                 state=report.state,
                 reason=report.reason,
                 in_sync=True if leader and in_sync[report.id not in observers] else None,
                 standalone=report.role == "standalone",
                 problems=report.problems,
+                why_unchecked=report.why_unchecked,
                 replication=(voters_in_sync, voters)
                 if leader and report.metrics is leader
                 else None,
@@ -404,7 +415,14 @@ def assess_health(
     if split := _find_split(cluster_ids or {}):
         # Every other finding assumes one ensemble, and may be a symptom.
         problems.insert(0, split)
+    unchecked = _find_unchecked(members)
+    if unchecked and not problems:
+        return Assessment(Health.UNKNOWN, unchecked[0].message, tuple(unchecked))
+    problems += unchecked
     if not problems:
+        # The ensemble reports no fault of these members, so the caller probably has no route to them.
+        if unreached := [member.name for member in members if not member.responded]:
+            summary += f"; not reached, so not checked: {', '.join(unreached)}"
         return Assessment(Health.HEALTHY, summary, ())
     health = Health.DEGRADED if is_serving else Health.UNAVAILABLE
     return Assessment(health, problems[0].message, tuple(problems))
@@ -436,6 +454,20 @@ def _rank(problem: Problem) -> float:
     if HAS_NO_LINK in problem.message:
         return _URGENCY[Runbook.MEMBER_LAGGING] + 0.5
     return _URGENCY.get(problem.runbook, len(_URGENCY))
+
+
+def _find_unchecked(members: Sequence[MemberCondition]) -> list[Problem]:
+    """Return one problem for each reason for which members did not reveal their own."""
+    names: dict[str, list[str]] = {}
+    for member in members:
+        if member.why_unchecked:
+            names.setdefault(member.why_unchecked, []).append(member.name)
+    return [
+        Problem(
+            runbook=Runbook.NOT_CHECKED, message=f"not checked, because {why} ({', '.join(who)})"
+        )
+        for why, who in names.items()
+    ]
 
 
 def _find_split(cluster_ids: Mapping[str, str]) -> Problem | None:

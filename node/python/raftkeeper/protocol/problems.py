@@ -48,6 +48,7 @@ class Runbook(StrEnum):
     RENEWAL_DUE = "renewal-due"
     CHILD_LIST_NEAR_LIMIT = "child-list-near-limit"
     SEQUENCE_COUNTER_NEAR_LIMIT = "sequence-counter-near-limit"
+    NOT_CHECKED = "not-checked"
 
 
 CRITICAL: Final = frozenset(

@@ -27,6 +27,8 @@ def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
             raise health.ProbeError(f"cannot reach {address}")
         if "refuses" in servers[address]:
             raise health.Refused("Connection refused")
+        if command == servers[address].get("forbids"):
+            return f"{command} is not executed because it is not in the whitelist.\n"
         if command == "envi" and "problems" in servers[address]:
             return f"raftkeeper.problems={servers[address]['problems']}\n"
         if "state" in servers[address]:
@@ -112,7 +114,28 @@ def test_status_is_healthy_if_only_the_cli_cannot_reach_a_member(
     servers: Servers, capsys: pytest.CaptureFixture[str]
 ) -> None:
     del servers["zk-3:2181"]
-    assert status(capsys)[0].startswith("Healthy")
+    assert (
+        status(capsys)[0] == "Healthy: 3 of 3 voters in sync; not reached, so not checked: member 3"
+    )
+
+
+@pytest.mark.parametrize("member", [2, 3], ids=["leader", "follower"])
+@pytest.mark.parametrize(
+    ("forbids", "why"),
+    [("envi", "four_letter.whitelist"), ("mntr", "four_letter.whitelist"), ("conf", "envi got no")],
+)
+def test_status_is_unknown_if_a_member_does_not_reveal_its_problems(
+    servers: Servers, capsys: pytest.CaptureFixture[str], member: int, forbids: str, why: str
+) -> None:
+    servers[f"zk-{member}:2181"] |= {"version": "3.9.7-raftkeeper-1", "forbids": forbids}
+    lines = status(capsys)
+    assert lines[0].startswith(f"Unknown: not checked, because {why}")
+    assert f"(member {member})" in " ".join(lines)
+
+    servers["zk-1:2181"]["memory_alarm"] = 1
+    report = json.loads("".join(status(capsys, "--json")))
+    assert report["health"] == "degraded"
+    assert [one["runbook"] for one in report["problems"]] == ["memory-alarm", "not-checked"]
 
 
 def test_status_is_degraded_when_the_leader_is_unreachable(
@@ -174,7 +197,7 @@ def test_server_that_does_not_allow_mntr_gets_no_hint_about_its_port(
     monkeypatch.setattr(health, "send_command", lambda *_: "mntr is not executed")
     assert main(["status"]) == 1
     error = capsys.readouterr().err
-    assert "add mntr to four_letter.whitelist" in error
+    assert "four_letter.whitelist must include mntr and envi" in " ".join(error.split())
     assert "hint:" not in error
 
 

@@ -26,6 +26,7 @@ Style = Literal["", "heading", "good", "warning", "bad"]
 
 _HEALTH_STYLES: dict[Health, Style] = {
     Health.HEALTHY: "good",
+    Health.UNKNOWN: "warning",
     Health.DEGRADED: "warning",
     Health.UNAVAILABLE: "bad",
 }

@@ -6,11 +6,13 @@ steps and the settings that have no equivalent.
 """
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 
 import tomli_w
 
+from raftkeeper.client.health import STATUS_COMMANDS
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.config import section_models
 from raftkeeper.server.settings.sources import ConfigError, validate_settings
@@ -103,6 +105,8 @@ class Translation:
     tasks: list[Task] = field(default_factory=list)
     changes: list[str] = field(default_factory=list)
     """Notes about settings that have no exact equivalent."""
+    added_words: list[str] = field(default_factory=list)
+    """The four-letter commands in the whitelist that the source did not allow."""
     errors: list[str] = field(default_factory=list)
     """Security settings that cannot be translated."""
     sasl_users: dict[str, str] = field(default_factory=dict, repr=False)
@@ -144,12 +148,26 @@ class Translation:
             self.put("client.tls_port", secure[1], secure[0])
 
     def put_words(self, words: list[str], origin: str) -> None:
-        """Set the four-letter command whitelist, and report the commands that are not supported."""
+        """Set the four-letter command whitelist, with the commands of `status`, and report unsupported ones."""
         known = [word for word in words if word == "*" or word in FOUR_LETTER_WORDS]
         self.put("four_letter.whitelist", known, origin)
         unknown = [word for word in words if word not in known]
         if unknown:
             self.changes.append(f"{origin}: unsupported commands: {', '.join(unknown)}")
+        self.allow_words(STATUS_COMMANDS, "`raftkeeper status`")
+
+    def allow_words(self, words: Sequence[str], purpose: str) -> None:
+        """Add commands to the whitelist that `put_words` has set, and report those that the source did not allow."""
+        allowed = self.get("four_letter.whitelist")
+        assert isinstance(allowed, list)
+        added = [word for word in words if word not in allowed]
+        if not added or "*" in allowed:
+            return
+        allowed += added
+        self.added_words += added
+        self.changes.append(
+            f"four_letter.whitelist also allows {' and '.join(added)} for {purpose}, unlike the old whitelist"
+        )
 
     def get(self, setting: str) -> object:
         """Return the translated value of a setting, or its default."""

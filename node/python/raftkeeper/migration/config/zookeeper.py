@@ -197,10 +197,10 @@ def _put_commands(translation: Translation, reader: SettingReader) -> None:
     )
     if unknown := [word for word in listed if word not in {*WORDS, "*"}]:
         translation.changes.append(f"{name}: unsupported commands: {', '.join(unknown)}")
-    if "mntr" not in words:
+    if not listed:
         translation.add_task(
-            "add mntr to four_letter.whitelist if you want to use `raftkeeper status`. ZooKeeper before 3.5.3 allowed "
-            "most commands by default: add those that your monitoring uses",
+            "ZooKeeper before 3.5.3 allowed most four-letter commands by default: add those that your monitoring "
+            "uses to four_letter.whitelist",
             host_only=True,
         )
 

@@ -106,9 +106,7 @@ def _put_listeners(translation: Translation, settings: dict[str, str]) -> None:
     for setting in ("client.listen", "http.listen", "peer.listen"):
         if translation.get(setting) in ALL_ADDRESSES:
             translation.put(setting, "::", "the JVM listens on IPv4 and IPv6")
-    words = translation.values["four_letter"]["whitelist"]
-    assert isinstance(words, list)
-    translation.put_words(list(dict.fromkeys([*words, "ruok"])), "health checks use ruok")
+    translation.allow_words(["ruok"], "health checks")
     translation.put("four_letter.ruok_while_starting", True, "as in ZooKeeper")
     if settings.get("admin.enableServer") != "false":
         translation.put("http.all_commands", True, "admin.enableServer")

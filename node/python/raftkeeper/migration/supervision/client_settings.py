@@ -97,6 +97,10 @@ class SourceSettings:
         """Translate a configuration file, or raise ConfigError."""
         translation = read_translation(file, os.environ)
         values = public_settings(translation.get)
+        # No client of the source depends on the commands that only the translation allows.
+        values["four_letter.whitelist"] = [
+            word for word in values["four_letter.whitelist"] if word not in translation.added_words
+        ]
         schemes = []
         if translation.get("auth.kerberos_keytab") == KEYTAB:
             # The translator had no JAAS file, and only guessed Kerberos. Either mechanism may be the right one.

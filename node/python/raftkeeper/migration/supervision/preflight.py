@@ -385,14 +385,23 @@ async def _read_member(server: Server) -> Status:
 
 
 async def _read_problems(target: Server, addresses: Sequence[str]) -> list[Objection]:
-    """Return the problems that `raftkeeper status` would show, if the members allow its commands."""
+    """Return the problems that `raftkeeper status` would show, and a warning for each unchecked member."""
     reports = await asyncio.to_thread(probe_ensemble, addresses, CONNECT_S, target.tls)
     # Each member reports a problem of the whole ensemble, with slightly different figures. Keep one of them.
     problems = {}
     for report in reports:
         for problem in report.problems:
             problems[problem.runbook, problem.member_id] = problem
-    return [
+    unchecked = [
+        Objection(
+            f"target: the health of {one.address} was not checked: {one.why_unchecked}",
+            "health",
+            is_warning=True,
+        )
+        for one in reports
+        if one.why_unchecked
+    ]
+    return unchecked + [
         Objection(f"target: {one.message}", "health", is_warning=one.runbook not in _REJECTS_WRITES)
         for one in problems.values()
     ]

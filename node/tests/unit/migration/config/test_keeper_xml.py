@@ -207,7 +207,7 @@ def test_four_letter_allow_list_takes_precedence_over_the_white_list(
         "<four_letter_word_white_list>*</four_letter_word_white_list>"
     )
     file.write_text(CLICKHOUSE.replace("<tcp_port>", f"{lists}<tcp_port>"))
-    assert translate(file, capsys)["four_letter.whitelist"] == words
+    assert set(translate(file, capsys)["four_letter.whitelist"]) == {*words, "mntr", "envi"}
 
 
 def test_translation_interprets_settings_as_raftkeeper_v2_does(
@@ -222,7 +222,7 @@ def test_translation_interprets_settings_as_raftkeeper_v2_does(
     file.write_text(RAFTKEEPER.format(more=more))
     result = translate(file, capsys)
     assert (result["client.listen"], result["client.frame_bytes_max"]) == ("0.0.0.0", 16 << 20)
-    assert result["four_letter.whitelist"] == ["ruok"]
+    assert result["four_letter.whitelist"] == ["ruok", "mntr", "envi"]
 
 
 @pytest.mark.parametrize(

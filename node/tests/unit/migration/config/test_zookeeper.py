@@ -235,7 +235,7 @@ def test_translates_monitoring_and_purge_settings(server: ServerFiles) -> None:
     )
     result = server.translate(prometheus)
     assert (result["http.port"], result["snapshot.retain"]) == (8080, 5)
-    assert result["four_letter.whitelist"] == ["stat", "ruok", "srvr"]
+    assert result["four_letter.whitelist"] == ["stat", "ruok", "srvr", "mntr", "envi"]
     assert "unsupported commands: gtmk" in result.comment
     assert result["http.metrics_port"] == 7000
     assert "also restricts /commands" in result.comment
@@ -402,9 +402,19 @@ PROVIDER = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationPr
             "peer.secret_file",
             "/etc/raftkeeper/secret",
         ),
-        ("", "", "four_letter.whitelist", ["srvr"]),
-        ("4lw.commands.whitelist=ruok,ydld", "", "four_letter.whitelist", ["ruok", "srvr"]),
-        ("", "JVMFLAGS=-Dreadonlymode.enabled=true", "four_letter.whitelist", ["srvr", "isro"]),
+        ("", "", "four_letter.whitelist", ["srvr", "mntr", "envi"]),
+        (
+            "4lw.commands.whitelist=ruok,ydld",
+            "",
+            "four_letter.whitelist",
+            ["ruok", "srvr", "mntr", "envi"],
+        ),
+        (
+            "",
+            "JVMFLAGS=-Dreadonlymode.enabled=true",
+            "four_letter.whitelist",
+            ["srvr", "isro", "mntr", "envi"],
+        ),
     ],
 )
 def test_translation_interprets_settings_as_zookeeper_does(

@@ -60,7 +60,7 @@ def test_defaults_give_a_standalone_node_without_warnings(
     assert config.open_addresses == {"client": "[::]:2181", "http": "[::]:8080"}
     assert config.storage.data_dir == container.root / "data/raftkeeper"
     assert (config.session.min_timeout_ms, config.session.max_timeout_ms) == (4000, 40_000)
-    assert {"srvr", "ruok"} <= set(config.four_letter.whitelist) <= {"srvr", "ruok", "mntr"}
+    assert set(config.four_letter.whitelist) == {"srvr", "ruok", "mntr", "envi"}
     assert (container.root / "data/myid").read_text() == "1\n"
     assert container.warnings == []
 

@@ -60,3 +60,9 @@ def test_superusers_and_paths_are_not_revealed() -> None:
     found = public_settings(lambda _: "secret")
     private = [name for name in found if any(word in name for word in ("super", "file", "keytab"))]
     assert [found[name] for name in private] == [True] * 5
+
+
+def test_target_need_not_allow_the_commands_that_only_the_translation_adds(tmp_path: Path) -> None:
+    file = tmp_path / "zoo.cfg"
+    file.write_text("dataDir=/data\nclientPort=2181\n4lw.commands.whitelist=mntr\n")
+    assert set(SourceSettings.of_file(file).values["four_letter.whitelist"]) == {"mntr", "srvr"}
