@@ -8,21 +8,29 @@ read_property() {
 
 # Set client_host, client_port and client_tls from a zoo.cfg. The TLS port is used only if there is no plaintext port.
 find_client_address() {
-    local config=$1 myid dynamic entry secure_port
+    local config=$1 myid dynamic entry plain secure secure_host secure_port
     client_host=$(read_property clientPortAddress "$config")
     client_port=$(read_property clientPort "$config")
     read -r myid 2>/dev/null <"$(read_property dataDir "$config")/myid"
     dynamic=$(read_property dynamicConfigFile "$config")
     entry=$(read_property "server\.$myid" "${dynamic:-$config}")
-    if [[ $entry =~ \;\ *((.+):)?([0-9]+)$ ]]; then
+    # A server line may end with a plaintext address and, since ZooKeeper 3.10, a TLS address.
+    IFS=';' read -r _ plain secure <<<"${entry// /}"
+    if [[ $plain =~ ^((.+):)?([0-9]+)$ ]]; then
         client_host=${BASH_REMATCH[2]:-$client_host}
         client_port=${BASH_REMATCH[3]}
     fi
-    secure_port=${RAFTKEEPER__CLIENT__TLS_PORT:-$(read_property secureClientPort "$config")}
+    secure_host=$(read_property secureClientPortAddress "$config")
+    secure_port=$(read_property secureClientPort "$config")
+    if [[ $secure =~ ^((.+):)?([0-9]+)$ ]]; then
+        secure_host=${BASH_REMATCH[2]:-$secure_host}
+        secure_port=${BASH_REMATCH[3]}
+    fi
+    secure_port=${RAFTKEEPER__CLIENT__TLS_PORT:-$secure_port}
     client_tls=false
     if [[ -n $secure_port && (-z $client_port || ${RAFTKEEPER__CLIENT__PLAINTEXT,,} == false) ]]; then
         client_tls=true client_port=$secure_port
-        client_host=${client_host:-$(read_property secureClientPortAddress "$config")}
+        client_host=${client_host:-$secure_host}
     else
         client_port=${RAFTKEEPER__CLIENT__PORT:-${client_port:-2181}}
     fi

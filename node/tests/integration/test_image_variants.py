@@ -245,6 +245,25 @@ def test_bitnami_startup_fails_if_zookeeper_wrote_after_the_conversion(make: Mak
     assert "ZooKeeper has written to this volume" in node.refusal()
 
 
+@pytest.mark.parametrize(
+    ("clients", "expected"),
+    [
+        ("", "localhost 2181 false"),
+        ("; a:2182", "a 2182 false"),
+        (";0.0.0.0:2182;0.0.0.0:2282", "localhost 2182 false"),
+        (";;[::1]:2282", "::1 2282 true"),
+    ],
+)
+def test_probes_find_the_client_port_in_the_server_line(
+    tmp_path: Path, clients: str, expected: str
+) -> None:
+    (tmp_path / "myid").write_text("1\n")
+    (tmp_path / "zoo.cfg").write_text(f"dataDir={tmp_path}\nserver.1=a:2888:3888{clients}\n")
+    script = '. "$0"; find_client_address "$1"; echo $client_host $client_port $client_tls'
+    command = ["bash", "-c", script, str(SCRIPTS.parent / "library.sh"), str(tmp_path / "zoo.cfg")]
+    assert subprocess.check_output(command, text=True).strip() == expected
+
+
 def test_zkcli_matches_zookeeper_syntax_and_output(make: Make) -> None:
     node = make("official").start()
     script = """

@@ -1,9 +1,10 @@
 """Implements ZooKeeper's reconfig request with the admin API's membership changes.
 
-    server.<id>=<host>:<port>[:<port>][:<role>][;<client>]             ZooKeeper
+    server.<id>=<host>:<port>[:<port>][:<role>][;<client>[;<tls>]]     ZooKeeper
     server.<id>=<host>:<port>[;learner|participant][;<priority>]       ClickHouse Keeper
 
 Only the first peer port is used. The client address is published unless the member already has one.
+The TLS address of ZooKeeper 3.10 is ignored, because a member configures its own TLS port.
 A request lists either the joining and leaving servers, or the complete new membership.
 
 Member IDs are assigned in sequence, so a joining server must use the next free ID (see `/zookeeper/config`). It
@@ -126,7 +127,8 @@ def parse_server(text: str) -> Joining:
         priority = int(semicolons[1])
     is_learner = bool(roles) and roles[0] in LEARNER_ROLES
     client = ""
-    if colons and semicolons and semicolons[0].lower() not in ROLES:
+    has_only_tls = match[5].startswith(";;")
+    if colons and semicolons and not has_only_tls and semicolons[0].lower() not in ROLES:
         host, _, port = semicolons[0].rpartition(":")
         client = f"{match[2] if host in _WILDCARD_HOSTS else host}:{port}"
         if not is_address(client):

@@ -49,7 +49,8 @@ _STATES_WITH_PROGRESS = frozenset({ServingState.STARTING, ServingState.CATCHING_
 """The states whose reason says what the member is doing, such as "catching up: replaying the log (42%)"."""
 
 _SERVER_ID = re.compile(r"\bserverId=(\d+)")
-_MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;(\S*))?")
+_MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;([^;\s]*))?(?:;(\S*))?")
+"""A server line: its ID, its peer ports and role, its client address, and the TLS address of ZooKeeper 3.10."""
 _CLUSTER_ID = re.compile(r"^raftkeeper\.cluster_id=(\w+)$", re.MULTILINE)
 _PROBLEMS = re.compile(r"^raftkeeper\.problems=(.*)$", re.MULTILINE)
 _STATE = re.compile(r"^raftkeeper\.state=(.*)\nraftkeeper\.reason=(.*)$", re.MULTILINE)
@@ -296,12 +297,11 @@ def _read_details(report: MemberReport, details: str) -> None:
         report.cluster_id = match[1]
     report.has_plaintext_port = bool(re.search(r"\bclientPort=[1-9]", details))
     members = _MEMBER.findall(details)
-    report.peers = {
-        int(peer): "" if client.startswith(_WILDCARD_HOSTS) else client
-        for peer, _, client in members
-    }
+    for peer, _, client, tls_client in members:
+        address = client if report.has_plaintext_port else tls_client or client
+        report.peers[int(peer)] = "" if address.startswith(_WILDCARD_HOSTS) else address
     report.observers = frozenset(
-        int(peer) for peer, spec, _ in members if spec.endswith(":observer")
+        int(peer) for peer, spec, *_ in members if spec.endswith(":observer")
     )
     with suppress(ValueError):  # a later release may report a state that is unknown here
         match = _STATE.search(details)

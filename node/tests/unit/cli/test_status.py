@@ -206,3 +206,16 @@ def test_metrics_are_formatted_with_units() -> None:
     assert format_metric("resident_memory_bytes", "52428800") == "50.0 MiB"
     assert format_metric("packets_sent", "1234567") == "1,234,567"
     assert format_metric("avg_latency", "0.5") == "0.5"
+
+
+@pytest.mark.parametrize(
+    ("port", "clients", "expected"),
+    [(2181, "b:2181;b:2281", "b:2181"), (-1, ";b:2281", "b:2281"), (-1, ";0.0.0.0:2281", "")],
+)
+def test_members_are_discovered_from_server_lines_with_a_tls_address(
+    monkeypatch: pytest.MonkeyPatch, port: int, clients: str, expected: str
+) -> None:
+    conf = f"clientPort={port}\nserverId=1\nserver.2=b:2888:3888:participant;{clients}\n"
+    responses = {"mntr": "zk_server_state\tfollower\n", "conf": conf, "envi": ""}
+    monkeypatch.setattr(health, "send_command", lambda _, command, *__: responses[command])
+    assert health.probe_ensemble(["a:1"], 60)[0].peers == {2: expected}

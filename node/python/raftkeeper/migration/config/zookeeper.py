@@ -106,6 +106,8 @@ def _put_client_ports(
     secure_listen = reader.text("secureClientPortAddress")
     if own and own.client_port:
         plain, listen = own.client_port, own.client_host or listen
+    if own and own.tls_port:
+        secure, secure_listen = own.tls_port, own.tls_host or secure_listen
     origin = "clientPortAddress" if listen else WILDCARD_ORIGIN
     if secure and not plain:
         listen, origin = (

@@ -1,7 +1,8 @@
 """Parse ZooKeeper's server.N lines, from zoo.cfg or the dynamicConfigFile.
 
-The syntax is `server.N=host:port:port[:participant|observer][;[host:]port]`. A `|` separates
-multiple addresses of one server.
+The syntax is `server.N=host:port:port[:participant|observer][;CLIENT[;TLS]]`. Both client addresses have the form
+`[host:]port`. ZooKeeper 3.10 added the second, and the first may be empty before it. A `|` separates multiple peer
+addresses of one server.
 """
 
 import re
@@ -15,21 +16,33 @@ from raftkeeper.protocol.addresses import format_address
 from raftkeeper.server.settings.sources import ConfigError
 
 _SERVER = re.compile(r"(\[[^\]]+\]|[^:\[\]]+):(\d+)(?::(\d+))?(?::(\w+))?")
-_CLIENT = re.compile(r"(?:(\[[^\]]+\]|[^:\[\]]+):)?(\d+)")
+_CLIENT = re.compile(r"(?:(\[[^\]]+\]|[^:;\[\]]+):)?(\d+)")
 
 
 class ServerLine(NamedTuple):
-    """A parsed server.N line: the member and its optional client address."""
+    """A parsed server.N line: the member and its optional client addresses. A missing port is 0."""
 
     member: Member
     client_host: str
     client_port: int
+    tls_host: str
+    tls_port: int
 
     @property
     def client_address(self) -> str:
-        """The published address, or ''. Curator replaces a wildcard with the member's host."""
-        host = self.member.host if self.client_host in {"", *ALL_ADDRESSES} else self.client_host
-        return format_address(host, self.client_port) if self.client_port else ""
+        """The published plaintext address, or ''."""
+        return self._publish(self.client_host, self.client_port)
+
+    @property
+    def tls_address(self) -> str:
+        """The published TLS address, or ''."""
+        return self._publish(self.tls_host, self.tls_port)
+
+    def _publish(self, host: str, port: int) -> str:
+        # Curator replaces a wildcard with the member's host.
+        if host in {"", *ALL_ADDRESSES}:
+            host = self.member.host
+        return format_address(host, port) if port else ""
 
 
 def parse_server_lines(config: str) -> list[ServerLine]:
@@ -76,11 +89,12 @@ def _read_dynamic(file: Path, translation: Translation) -> dict[str, str]:
 def _parse_server(
     reader: SettingReader, translation: Translation, name: str, value: str
 ) -> ServerLine:
-    addresses, _, client = value.replace(" ", "").partition(";")
+    addresses, _, clients = value.replace(" ", "").partition(";")
+    plain_text, _, tls_text = clients.partition(";")
     first, *others = addresses.split("|")
     server, number = _SERVER.fullmatch(first), name.removeprefix("server.")
-    own_client = _CLIENT.fullmatch(client)
-    if not server or not number.isdecimal() or (client and not own_client):
+    plain, tls = _parse_client(plain_text), _parse_client(tls_text)
+    if not server or not number.isdecimal() or plain is None or tls is None:
         raise ConfigError(
             [f"{reader.file}: {name} = {value}: expected a value such as zk1:2888:3888;2181"]
         )
@@ -89,7 +103,15 @@ def _parse_server(
     host = server[1].strip("[]")
     is_observer = (server[4] or "").lower() == "observer"
     return ServerLine(
-        Member(int(number), host, int(server[2]), votes=not is_observer),
-        (own_client[1] or "").strip("[]") if own_client else "",
-        int(own_client[2]) if own_client else 0,
+        Member(int(number), host, int(server[2]), votes=not is_observer), *plain, *tls
     )
+
+
+def _parse_client(text: str) -> tuple[str, int] | None:
+    """Return the host and port in `[host:]port`, ('', 0) if the text is empty, or None if it is malformed."""
+    if not text:
+        return "", 0
+    found = _CLIENT.fullmatch(text)
+    if found is None:
+        return None
+    return (found[1] or "").strip("[]"), int(found[2])

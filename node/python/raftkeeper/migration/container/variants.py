@@ -111,7 +111,7 @@ class OfficialVariant:
                 servers += f";{port or 2181}"
             elif port and ";" not in servers:
                 settings["clientPort"] = port
-            elif port and not re.search(rf"[;:]{port}(\s|$)", servers):
+            elif port and not re.search(rf"[;:]{port}([;\s]|$)", servers):
                 raise NodeError(
                     f"ZOO_PORT is {port}, but ZOO_SERVERS has another client port after the semicolons. "
                     "Remove ZOO_PORT, or use the same port in both"

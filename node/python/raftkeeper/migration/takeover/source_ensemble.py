@@ -178,9 +178,10 @@ class ZooKeeperEnsemble:
         listed_modes = list((await self.modes()).values())
         if listed_modes.count("observer") >= len(observers):
             return {}
-        # A published address is a plaintext port.
-        lines = [] if self.clients.tls else parse_server_lines(membership)
-        published = {line.member.number: line.client_address for line in lines}
+        published = {
+            line.member.number: line.tls_address if self.clients.tls else line.client_address
+            for line in parse_server_lines(membership)
+        }
         port = self.clients.endpoints()[0][1]
         return {
             member.number: published.get(member.number) or format_address(member.host, port)

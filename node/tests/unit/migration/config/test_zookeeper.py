@@ -559,3 +559,21 @@ def test_unlimited_connections_are_reported_as_a_change(
 ) -> None:
     comment = server.translate(f"maxCnxns={limit}").comment
     assert ("not unlimited" in comment) == is_reported
+
+
+@pytest.mark.parametrize(
+    ("clients", "listen", "plain_port"),
+    [
+        ("2182;2282", "0.0.0.0", 2182),
+        ("[::1]:2182;[::1]:2282", "::1", 2182),
+        (";10.0.0.1:2282", "10.0.0.1", None),
+    ],
+)
+def test_server_line_may_end_with_a_tls_address(
+    server: ServerFiles, clients: str, listen: str, plain_port: int | None
+) -> None:
+    lines = "".join(f"server.{n}=zoo{n}:2888:3888:participant;{clients}\n" for n in (1, 2, 3))
+    values = server.translate(lines, own_number=2).values
+    assert (values["client.listen"], values["client.tls_port"]) == (listen, 2282)
+    assert values.get("client.port") == plain_port
+    assert values.get("client.plaintext", True) == bool(plain_port)
