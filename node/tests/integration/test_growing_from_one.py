@@ -9,7 +9,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from kazoo.exceptions import BadArgumentsError
+from kazoo.exceptions import BadArgumentsError, ReconfigInProcessError
 from kazoo.security import make_digest_acl_credential
 
 from harness.cluster import Node
@@ -118,7 +118,9 @@ def assert_lost_disk_founds_nothing(ensemble: AdminEnsemble) -> None:
     first, second = ensemble.members
     second.wait_until_ready()
     with kazoo_client(second.address) as client:
+        client.sync("/")
         assert client.exists("/precious")
+        assert peer_address(first) in client.get("/zookeeper/config")[0].decode()
     for _ in range(2):
         first.kill()
         shutil.rmtree(first.data_directory)
@@ -149,6 +151,25 @@ def test_single_node_grows_only_after_it_has_followed_the_hint(
     configure(first, join="true")
     first.start()
     admin(first, "member", "promote", add(ensemble, address))
+    assert_lost_disk_founds_nothing(ensemble)
+
+
+def test_former_standalone_node_needs_an_address_and_then_grows_by_reconfig(
+    ensemble: AdminEnsemble,
+) -> None:
+    standalone(ensemble)
+    first, address = ensemble.nodes[1], ensemble.start_waiting(2)
+    configure(first, join="true")
+    first.settings["peer_address"] = f"0.0.0.0:{first.settings['peer_port']}"
+    first.start()
+    with pytest.raises(AdminError, match="cannot dial"):
+        add(ensemble, address)
+
+    first.settings["peer_address"] = peer_address(first)
+    with kazoo_client(first.restart().address) as client:
+        client.add_auth("digest", "super:test")
+        joining = f"server.2={address}:3888:observer"
+        wait_until(lambda: client.reconfig(joining, None, None), retry_on=(ReconfigInProcessError,))
     assert_lost_disk_founds_nothing(ensemble)
 
 

@@ -76,13 +76,9 @@ async def _take_next_step(access: NodeAccess, transport: PeerTransport, address:
         return
     changes = MembershipChanges(access, access.operations(), transport)
     index, members = access.status().config_index, access.members()
-    own_address, timeout_s = access.view.config.peer_address, CHANGE_TIMEOUT_S
+    timeout_s = CHANGE_TIMEOUT_S
     member = next((one for one in members if one.incarnation == node.incarnation), None)
-    if len(members) == 1 and members[0].address != own_address:
-        # This member was created as a standalone node, which needs no address that others can reach.
-        details = {"address": own_address}
-        result = await changes.update(members[0].id, index, details, timeout_s=timeout_s)
-    elif member is None:
+    if member is None:
         result = await changes.add_learner(
             NewMember(address), index, cluster_id=identity.cluster_id, timeout_s=timeout_s
         )

@@ -13,7 +13,7 @@ from raftkeeper.admin.api_messages import bad_request
 from raftkeeper.admin.disruptions import describe_grant, judge_disruption, standing_of
 from raftkeeper.admin.errors import AdminApiError, Code, from_change_rejected, not_leader
 from raftkeeper.admin.node_access import Views
-from raftkeeper.protocol.addresses import is_address
+from raftkeeper.protocol.addresses import host_of, is_address, is_wildcard
 from raftkeeper.protocol.disruption import (
     explain_grant,
     tally_voters,
@@ -101,6 +101,7 @@ class MembershipChanges:
         zone = advertised[0] if new.zone is None else new.zone
         priority = advertised[1] if new.priority is None else new.priority
         client_address = discovered.client_address if discovered else ""
+        config_index = await self._record_own_address(config_index, timeout_s)
         change = AddLearner(incarnation, new.address, zone, priority, client_address)
         try:
             await self._change(change, config_index, timeout_s)
@@ -111,6 +112,24 @@ class MembershipChanges:
         added = next((m for m in self._views.members() if m.incarnation == incarnation), None)
         self._check_committed(committed=added is not None)
         return self._done("add-learner", added.id if added is not None else 0)
+
+    async def _record_own_address(self, config_index: int, timeout_s: float) -> int:
+        """Record this member's peer address if it has none, and return the resulting config index.
+
+        A node that was created standalone has none. No other member could dial it, and /zookeeper/config would stay
+        empty.
+        """
+        me = self._views.status().member_id
+        if self._address(me):
+            return config_index
+        address = self._views.peer_address()
+        if is_wildcard(host_of(address)):
+            raise bad_request(
+                f"member {me} has the peer address {address}, which other members cannot dial",
+                "set peer.address on that member, and restart it",
+            )
+        result = await self.update(me, config_index, {"address": address}, timeout_s=timeout_s)
+        return int(result["config_index"])
 
     async def promote(
         self, member: MemberId, config_index: int, *, force: bool, timeout_s: float

@@ -35,6 +35,9 @@ class Views(Protocol):
     def founds_alone(self) -> bool:
         """Return whether this node would create a new ensemble by itself after losing its disk."""
 
+    def peer_address(self) -> str:
+        """Return the peer address in this node's configuration."""
+
 
 class NodeAccess:
     """Gives the admin API access to a running node's status, membership, operations and peer discovery."""
@@ -70,6 +73,9 @@ class NodeAccess:
 
     def founds_alone(self) -> bool:
         return self.view.config.founds_alone
+
+    def peer_address(self) -> str:
+        return self.view.config.peer_address
 
     def inspector(self) -> Inspector:
         return Inspector(self.parts().engine)

@@ -130,6 +130,9 @@ class FakeEnsemble:
     def founds_alone(self) -> bool:
         return False
 
+    def peer_address(self) -> str:
+        return f"10.0.0.{self.own}:2888"
+
     def why_not_promote(self, member: int) -> str:
         return "too small" if member in self.small else ""
 
