@@ -295,7 +295,8 @@ def check_dialer(
     if hello.to_member != local.member_id:
         return Rejection(
             RejectionCause.MEMBER,
-            f"the remote node is member {local.member_id}, not {hello.to_member}; check the peer "
+            f"the remote node is member {local.member_id}, not {hello.to_member}; this is expected "
+            f"while it replaces member {hello.to_member}. Otherwise, check the peer "
             f"addresses or, if it has a copy of the data of member {local.member_id} or that member was "
             "removed, restart it with an empty data directory",
         )

@@ -157,6 +157,7 @@ def test_mismatched_hello_is_rejected_with_cause(
 def test_member_id_mismatch_error_suggests_a_fix() -> None:
     rejection = check_dialer(hello(to_member=5), member(2), DISKS[1], 1)
     assert rejection is not None
+    assert "expected while it replaces member 5" in rejection.reason
     assert "check the peer addresses" in rejection.reason
     assert "that member was removed, restart it with an empty data directory" in rejection.reason
     assert len(rejection.reason) < link_limits.REASON_BYTES_MAX
