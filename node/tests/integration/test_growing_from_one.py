@@ -1,4 +1,4 @@
-"""Tests that an ensemble that has grown from one member never splits when that member loses its disk (ADR 48).
+"""Tests that an ensemble that has grown from one member never splits when that member loses its disk (ADR 47).
 
 test_image_variants.py has the same tests for the image variants.
 """

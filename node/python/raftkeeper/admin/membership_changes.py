@@ -417,7 +417,7 @@ class MembershipChanges:
             )
 
     def check_may_grow(self) -> None:
-        """Raise AdminApiError if this node must remain the only member (ADR 48).
+        """Raise AdminApiError if this node must remain the only member (ADR 47).
 
         This includes learners: their clients would otherwise share a connection string with a second ensemble.
         """

@@ -1,4 +1,4 @@
-"""Finds the problems that only a member itself can see. Each appears in `status`, and fires an alert (ADR 50)."""
+"""Finds the problems that only a member itself can see. Each appears in `status`, and fires an alert (ADR 48)."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

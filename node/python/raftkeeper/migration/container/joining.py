@@ -77,7 +77,7 @@ class JoinAttempt:
         self.listed = voters | self._client_addresses.keys()
         """The peer addresses of the other listed members."""
         self._witnesses = voters or self.listed
-        """The members that must be empty for a new ensemble. A sole voter can only ask its observers (ADR 48)."""
+        """The members that must be empty for a new ensemble. A sole voter can only ask its observers (ADR 47)."""
         self.role = JoinRole.OBSERVER if config.ensemble.join else JoinRole.VOTER
 
     @property

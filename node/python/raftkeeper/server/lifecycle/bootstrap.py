@@ -5,7 +5,7 @@ reported that it is waiting to join one. A founder whose disk was wiped therefor
 does not create a second one.
 
 A node that has nobody to ask (`Config.founds_alone`) cannot tell a lost disk from its first start. Invariant: such a
-node is the only member of its ensemble (ADR 48). It adds no member, and `check_sole_member` stops it at startup if its
+node is the only member of its ensemble (ADR 47). It adds no member, and `check_sole_member` stops it at startup if its
 data belongs to a larger ensemble.
 
 The first log entry records each member's incarnation, a random ID of its data directory. A wiped disk gets a new

@@ -1,4 +1,4 @@
-"""A bounded history of the log events that explain an incident, for the admin API (ADR 50).
+"""A bounded history of the log events that explain an incident, for the admin API (ADR 48).
 
 It has every warning and error that is not in `EXEMPT`, and the other events in `MESSAGES`, whatever the log level is.
 Each event name has its own ring buffer, so that a flapping link or a slow disk cannot push out the election that an
