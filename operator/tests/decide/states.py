@@ -11,6 +11,9 @@ from tests.model.leader import judged
 from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.decide import rules
 from raftkeeper_operator.decide.facts import Facts, stateful_set_sizes
+from raftkeeper_operator.decide.forced_recovery.recovery import record_recovery
+from raftkeeper_operator.decide.forced_recovery.recovery_requests import request_token
+from raftkeeper_operator.decide.forced_recovery.survivors import recovery_options
 from raftkeeper_operator.decide.plan import (
     Plan,
     RecordRecovery,
@@ -18,9 +21,6 @@ from raftkeeper_operator.decide.plan import (
     SetDisruptionBudget,
     StartRecovery,
 )
-from raftkeeper_operator.decide.recovery import record_recovery
-from raftkeeper_operator.decide.recovery_requests import request_token
-from raftkeeper_operator.decide.survivors import recovery_options
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import (
     OPERATOR_HOLDER,

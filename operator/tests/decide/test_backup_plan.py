@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
-from raftkeeper_operator.decide.backup_plan import (
+from raftkeeper_operator.decide.backups.backup_plan import (
     CONCURRENT_BACKUPS_MAX,
     CreateBackup,
     DeleteBackup,

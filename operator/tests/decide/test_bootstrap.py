@@ -23,12 +23,12 @@ from tests.decide.states import (
     want,
 )
 
-from raftkeeper_operator.decide.bootstrap import (
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.lifecycle.bootstrap import (
     adopt_volumes,
     bootstrap_ensemble,
     create_stateful_sets,
 )
-from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
     CreateBootstrapConfig,

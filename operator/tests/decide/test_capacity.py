@@ -30,14 +30,14 @@ from tests.decide.states import (
     without_budget,
 )
 
-from raftkeeper_operator.decide.capacity import (
+from raftkeeper_operator.decide.availability.capacity import (
     REPORT_WAIT_MS,
     awaits_rollout,
     give_way,
     pods_needed,
     why_held,
 )
-from raftkeeper_operator.decide.disruptions import reconcile_budget
+from raftkeeper_operator.decide.availability.disruptions import reconcile_budget
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     Action,
@@ -46,8 +46,8 @@ from raftkeeper_operator.decide.plan import (
     RemoveMember,
     ScaleStatefulSet,
 )
+from raftkeeper_operator.decide.rollouts.target_template import failed_start
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.decide.target_template import failed_start
 from raftkeeper_operator.observe.observed_state import (
     Crash,
     ObservedState,

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from raftkeeper_operator.decide.cron import InvalidSchedule, parse_schedule
+from raftkeeper_operator.decide.backups.cron import InvalidSchedule, parse_schedule
 
 
 def at(text: str) -> int:

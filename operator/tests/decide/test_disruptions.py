@@ -24,7 +24,7 @@ from tests.decide.states import (
 )
 from tests.decide.test_sites import first_site
 
-from raftkeeper_operator.decide.disruptions import (
+from raftkeeper_operator.decide.availability.disruptions import (
     DRAIN_TURN_MS,
     disrupt,
     finish_disruption,

@@ -13,12 +13,15 @@ from tests.decide.states import (
     want,
 )
 
+from raftkeeper_operator.decide.availability.version_skew import (
+    hold_until_finalizable,
+    why_incompatible,
+)
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.finalization import describe_rollback, finalize_when_due
 from raftkeeper_operator.decide.plan import FinalizeUpgrade
-from raftkeeper_operator.decide.rollout import roll_out
+from raftkeeper_operator.decide.rollouts.finalization import describe_rollback, finalize_when_due
+from raftkeeper_operator.decide.rollouts.rollout import roll_out
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.decide.version_skew import hold_until_finalizable, why_incompatible
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 

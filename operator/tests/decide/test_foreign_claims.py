@@ -23,11 +23,11 @@ from tests.decide.states import (
     without_budget,
 )
 
+from raftkeeper_operator.decide.availability.quorum import majority_is_lost
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import AdoptVolume, CreateBootstrapConfig, RetainVolumes
-from raftkeeper_operator.decide.quorum import majority_is_lost
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.decide.volumes import wipe_removed
+from raftkeeper_operator.decide.storage.volumes import wipe_removed
 from raftkeeper_operator.observe.observed_state import ObservedState
 
 HEALTHY = without_budget(healthy_cluster())

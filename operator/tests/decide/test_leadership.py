@@ -15,8 +15,8 @@ from tests.decide.states import (
 )
 from tests.decide.states import decide_after_budget as decide
 
+from raftkeeper_operator.decide.availability.leadership import best_new_leader, move_leader
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.leadership import best_new_leader, move_leader
 from raftkeeper_operator.decide.plan import TransferLeadership, UpdateMember
 from raftkeeper_operator.observe.observed_state import ObservedState, TransferRequest
 

@@ -29,6 +29,7 @@ from tests.decide.states import (
     without_budget,
 )
 
+from raftkeeper_operator.decide.availability.quorum import why_lost
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     CreateStatefulSet,
@@ -39,7 +40,6 @@ from raftkeeper_operator.decide.plan import (
     RemoveMember,
     RetireVolume,
 )
-from raftkeeper_operator.decide.quorum import why_lost
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
 

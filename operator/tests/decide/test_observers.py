@@ -24,9 +24,9 @@ from tests.decide.states import (
     without_budget,
 )
 
+from raftkeeper_operator.decide.availability.quorum import majority_is_lost
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DrainMember, RemoveMember, TransferLeadership
-from raftkeeper_operator.decide.quorum import majority_is_lost
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
 

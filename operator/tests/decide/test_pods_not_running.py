@@ -17,13 +17,13 @@ from tests.decide.states import (
     want,
 )
 
+from raftkeeper_operator.decide.availability.pods_not_running import pod_not_running
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     DeleteEmptyVolume,
     DeletePod,
     OrphanStatefulSet,
 )
-from raftkeeper_operator.decide.pods_not_running import pod_not_running
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
 

@@ -20,9 +20,13 @@ from tests.decide.states import (
     want,
 )
 
+from raftkeeper_operator.decide.availability.quorum import (
+    evidence,
+    majority_is_lost,
+    why_unavailable,
+)
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import MembershipAction
-from raftkeeper_operator.decide.quorum import evidence, majority_is_lost, why_unavailable
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, ObservedState

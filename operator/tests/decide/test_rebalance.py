@@ -21,7 +21,7 @@ from tests.decide.states import (
 from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import ShedClients
-from raftkeeper_operator.decide.rebalance import SETTLE_MS, WINDOW_MS, rebalance_clients
+from raftkeeper_operator.decide.rollouts.rebalance import SETTLE_MS, WINDOW_MS, rebalance_clients
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.ensemble import ShedRound
 from raftkeeper_operator.observe.observed_state import Backoff, DriftedObject, ObservedState

@@ -34,6 +34,7 @@ from tests.decide.states import (
 
 from raftkeeper_operator.decide import rules
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.forced_recovery.survivors import recovery_options
 from raftkeeper_operator.decide.plan import (
     AddLearner,
     AdoptVolume,
@@ -48,7 +49,6 @@ from raftkeeper_operator.decide.plan import (
     ScaleStatefulSet,
     StartRecovery,
 )
-from raftkeeper_operator.decide.survivors import recovery_options
 from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,

@@ -31,7 +31,7 @@ from tests.decide.states import decide_after_budget as decide
 from raftkeeper_operator.api.operations import Strategy
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, TransferLeadership
-from raftkeeper_operator.decide.rollout import roll_out, transfer_leadership
+from raftkeeper_operator.decide.rollouts.rollout import roll_out, transfer_leadership
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
     DisruptionBudget,

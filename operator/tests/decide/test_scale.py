@@ -35,6 +35,7 @@ from tests.decide.states import (
 from tests.decide.states import decide_after_budget as decide
 
 from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.membership.scale import remove_voter
 from raftkeeper_operator.decide.plan import (
     AddLearner,
     AdoptVolume,
@@ -47,7 +48,6 @@ from raftkeeper_operator.decide.plan import (
     TransferLeadership,
     UndrainMember,
 )
-from raftkeeper_operator.decide.scale import remove_voter
 from raftkeeper_operator.observe.observed_state import (
     ObservedState,
     PreviousStatus,

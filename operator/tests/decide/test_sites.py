@@ -16,8 +16,8 @@ from tests.decide.states import (
     with_budget,
 )
 
+from raftkeeper_operator.decide.availability.quorum import majority_is_lost
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.quorum import majority_is_lost
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, ObservedState
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster

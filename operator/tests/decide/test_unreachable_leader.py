@@ -14,8 +14,8 @@ from tests.decide.states import (
     make_waiting,
 )
 
+from raftkeeper_operator.decide.availability.quorum import needs_recovery
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.quorum import needs_recovery
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster

@@ -18,11 +18,11 @@ from tests.decide.states import (
 )
 from tests.decide.test_disruptions import keep
 
-from raftkeeper_operator.decide.disruptions import disrupt, reconcile_budget
+from raftkeeper_operator.decide.availability.disruptions import disrupt, reconcile_budget
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.observers import restart_observers
+from raftkeeper_operator.decide.membership.observers import restart_observers
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, RemoveMember, RequestGrant, act
-from raftkeeper_operator.decide.rollout import roll_out
+from raftkeeper_operator.decide.rollouts.rollout import roll_out
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import Certificate, ObservedState, Revisions
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster

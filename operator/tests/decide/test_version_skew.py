@@ -19,6 +19,7 @@ from tests.decide.states import (
 )
 from tests.decide.states import decide_after_budget as decide
 
+from raftkeeper_operator.decide.availability.version_skew import level_in_use
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     EvictPod,
@@ -26,7 +27,6 @@ from raftkeeper_operator.decide.plan import (
     RejectRevision,
     SetPodTemplate,
 )
-from raftkeeper_operator.decide.version_skew import level_in_use
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 

@@ -6,7 +6,7 @@ from tests.model.ensemble import InvariantViolation, Rejected
 from tests.model.kubernetes import OBSERVER_SET, ModelClaim, ModelPod, corruption_reason
 
 from raftkeeper_operator.decide.facts import Slot
-from raftkeeper_operator.decide.recovery_requests import Answer
+from raftkeeper_operator.decide.forced_recovery.recovery_requests import Answer
 from raftkeeper_operator.observe.ensemble import Member
 
 if TYPE_CHECKING:

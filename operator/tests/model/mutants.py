@@ -8,9 +8,9 @@ import importlib
 import random
 import sys
 import tomllib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from pathlib import Path
 
 from tests.model.ensemble import InvariantViolation
@@ -89,13 +89,15 @@ class _Finder:
     def __init__(self, mutation: Mutation) -> None:
         self._mutation = mutation
 
-    def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: object = None
+    ) -> ModuleSpec | None:
         if not name.startswith(f"{PACKAGE}.") or name == SHARED:
             return None
-        directory = Path(str(sys.modules[PACKAGE].__file__)).parent
-        source = directory / f"{name.rpartition('.')[2]}.py"
-        loader = _Loader(name, str(source), self._mutation)
-        return ModuleSpec(name, loader, origin=str(source))
+        spec = PathFinder.find_spec(name, path)
+        if spec is not None:
+            spec.loader = _Loader(name, str(spec.origin), self._mutation)
+        return spec
 
 
 def load_decide(mutation: Mutation) -> Decide:
@@ -115,7 +117,8 @@ def load_decide(mutation: Mutation) -> Decide:
                 del sys.modules[name]
         sys.modules.update(real)
         for name, module in real.items():
-            setattr(sys.modules[PACKAGE], name.rpartition(".")[2], module)
+            parent, _, child = name.rpartition(".")
+            setattr(sys.modules[parent], child, module)
     return decide
 
 

@@ -10,9 +10,9 @@ from tests.model.world import World, first_desired, want
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan
+from raftkeeper_operator.decide.rollouts.target_template import target_revision
+from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.decide.target_template import target_revision
-from raftkeeper_operator.decide.upgrade_queue import is_rolled_out
 from raftkeeper_operator.observe.observed_state import ObservedState, UpgradeQueue
 from raftkeeper_operator.observe.pending_upgrades import read_pending
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster

@@ -10,7 +10,7 @@ from tests.model.run import Run
 from tests.model.world import TICK_MS, World, first_desired, want
 
 from raftkeeper_operator.decide.plan import Action, ShedClients
-from raftkeeper_operator.decide.rebalance import INTERVAL_MS
+from raftkeeper_operator.decide.rollouts.rebalance import INTERVAL_MS
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.ensemble import ShedRound
 from raftkeeper_operator.observe.observed_state import ObservedState, Pod

@@ -14,7 +14,8 @@ from tests.model.run import Move
 from tests.model.sites import SITE_KINDS, SITES, Sites, play_sites
 from tests.model.world import want
 
-from raftkeeper_operator.decide import bootstrap, disruptions
+from raftkeeper_operator.decide.availability import disruptions
+from raftkeeper_operator.decide.lifecycle import bootstrap
 from raftkeeper_operator.decide.rules import decide
 
 MOVES = st.lists(st.tuples(st.sampled_from(SITE_KINDS), st.integers(0, 59)), max_size=80)

@@ -36,11 +36,11 @@ from harness.eviction import PodState, allows_eviction
 from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.api.status import RecoveryStatus
 from raftkeeper_operator.decide import plan as acts
+from raftkeeper_operator.decide.availability.version_skew import level_in_use
 from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.finalization import soaking_since_ms
-from raftkeeper_operator.decide.recovery_requests import answer_to_request
-from raftkeeper_operator.decide.version_skew import level_in_use
+from raftkeeper_operator.decide.forced_recovery.recovery_requests import answer_to_request
+from raftkeeper_operator.decide.rollouts.finalization import soaking_since_ms
 from raftkeeper_operator.manifests.supporting_objects import UNHEALTHY_POD_EVICTION_POLICY
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Member

@@ -11,7 +11,7 @@ from tests.plugin.test_commands import NOW, Resources, context_of
 
 from raftkeeper_operator.api.labels import RECOVER
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.recovery_requests import answer_to_request
+from raftkeeper_operator.decide.forced_recovery.recovery_requests import answer_to_request
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.plugin.commands import TimedOut
 from raftkeeper_operator.plugin.main import build_parser, run

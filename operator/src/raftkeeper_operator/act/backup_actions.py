@@ -8,7 +8,7 @@ from raftkeeper_operator.api.names import label_value
 from raftkeeper_operator.clients.errors import Conflict, Rejected
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, JOBS, Resource
-from raftkeeper_operator.decide.backup_plan import (
+from raftkeeper_operator.decide.backups.backup_plan import (
     BackupAction,
     CreateBackup,
     DeleteBackup,

@@ -10,6 +10,7 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import MEMBER_COMPONENT
 from raftkeeper_operator.clients.resources import CLUSTERS, PODS, VOLUME_CLAIMS
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.forced_recovery.recovery_requests import answer_to_request
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
     CreateBootstrapConfig,
@@ -18,7 +19,6 @@ from raftkeeper_operator.decide.plan import (
     RemoveRecoveryRequest,
     StartRecovery,
 )
-from raftkeeper_operator.decide.recovery_requests import answer_to_request
 from raftkeeper_operator.manifests.bootstrap_config import (
     build_bootstrap_config,
     build_closed_bootstrap_config,

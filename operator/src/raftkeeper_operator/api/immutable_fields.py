@@ -1,7 +1,7 @@
 """Validation rules for fields that become immutable after bootstrap.
 
 Before bootstrap no data is stored, so a mistake can be fixed by applying a corrected spec (see
-`decide/first_apply.py`). These rules read the status, so they must be attached to the root of the
+`decide/storage/first_apply.py`). These rules read the status, so they must be attached to the root of the
 resource instead of to their fields.
 """
 

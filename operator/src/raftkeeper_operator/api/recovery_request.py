@@ -3,7 +3,7 @@
     uid=<metadata.uid>,token=<status.recovery.token>,survivor=<pod>[,acceptOlderCopy=true]
     uid=<metadata.uid>,token=<status.recovery.token>,volumesRestored=true
 
-`decide/recovery_requests.py` explains why a request has these fields.
+`decide/forced_recovery/recovery_requests.py` explains why a request has these fields.
 """
 
 from dataclasses import dataclass

@@ -14,7 +14,7 @@ from raftkeeper_operator.app.health import Key
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound, Rejected
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, SCHEDULES
-from raftkeeper_operator.decide.backup_plan import decide_backups, next_due_ms
+from raftkeeper_operator.decide.backups.backup_plan import decide_backups, next_due_ms
 from raftkeeper_operator.observe.backup_reader import read_backups
 from raftkeeper_operator.observe.backup_record import ENDED, status_of
 from raftkeeper_operator.observe.fields import get_field, name_of

@@ -33,25 +33,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeAlias
 
-from raftkeeper_operator.decide.address_change import (
+from raftkeeper_operator.decide.availability.address_change import (
     protect_running_members,
     update_addresses_of_sole_voter,
 )
-from raftkeeper_operator.decide.apply_objects import (
-    adopt_objects,
-    apply_objects,
-    renew_certificates,
-)
-from raftkeeper_operator.decide.backoff import wait_for_backoff
-from raftkeeper_operator.decide.bootstrap import (
-    adopt_volumes,
-    bootstrap_ensemble,
-    create_stateful_sets,
-)
-from raftkeeper_operator.decide.capacity import give_way
-from raftkeeper_operator.decide.client_addresses import advertise_client_addresses
-from raftkeeper_operator.decide.deletion import delete_cluster, retain_volumes
-from raftkeeper_operator.decide.disruptions import (
+from raftkeeper_operator.decide.availability.capacity import give_way
+from raftkeeper_operator.decide.availability.disruptions import (
     RECHECK_MS,
     allow_eviction,
     finish_disruption,
@@ -59,51 +46,78 @@ from raftkeeper_operator.decide.disruptions import (
     maintain_budget,
     reconcile_budget,
 )
-from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.finalization import finalize_when_due
-from raftkeeper_operator.decide.first_apply import delete_unbound_volumes, restart_bootstrap
-from raftkeeper_operator.decide.foreign_claims import adopt_claims_of_members
-from raftkeeper_operator.decide.hibernation import hibernate, wake
-from raftkeeper_operator.decide.imports import import_data
-from raftkeeper_operator.decide.leadership import (
+from raftkeeper_operator.decide.availability.leadership import (
     handle_transfer_request,
     move_leader,
     update_member_zones,
 )
-from raftkeeper_operator.decide.learners import finish_learners
-from raftkeeper_operator.decide.observers import add_observers, remove_observers, restart_observers
-from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.decide.pods_not_running import explain_pod_not_running, retry_unscheduled
-from raftkeeper_operator.decide.quorum import (
+from raftkeeper_operator.decide.availability.pods_not_running import (
+    explain_pod_not_running,
+    retry_unscheduled,
+)
+from raftkeeper_operator.decide.availability.quorum import (
     explain_cluster_id_mismatch,
     explain_leaderless,
     explain_unhealthy,
 )
-from raftkeeper_operator.decide.rebalance import rebalance_clients
-from raftkeeper_operator.decide.recovery import accept_recovered, force_recovery, record_recovery
-from raftkeeper_operator.decide.recovery_requests import handle_recovery_request
-from raftkeeper_operator.decide.repair import remove_members_with_lost_disks, repair_lost_volumes
-from raftkeeper_operator.decide.restored_volumes import (
+from raftkeeper_operator.decide.backoff import wait_for_backoff
+from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.forced_recovery.recovery import (
+    accept_recovered,
+    force_recovery,
+    record_recovery,
+)
+from raftkeeper_operator.decide.forced_recovery.recovery_requests import handle_recovery_request
+from raftkeeper_operator.decide.forced_recovery.restored_volumes import (
     explain_restore,
     isolate_unrequested_recovery,
     restart_in_isolation,
 )
-from raftkeeper_operator.decide.rollout import roll_out
-from raftkeeper_operator.decide.scale import (
+from raftkeeper_operator.decide.lifecycle.apply_objects import (
+    adopt_objects,
+    apply_objects,
+    renew_certificates,
+)
+from raftkeeper_operator.decide.lifecycle.bootstrap import (
+    adopt_volumes,
+    bootstrap_ensemble,
+    create_stateful_sets,
+)
+from raftkeeper_operator.decide.lifecycle.client_addresses import advertise_client_addresses
+from raftkeeper_operator.decide.lifecycle.deletion import delete_cluster, retain_volumes
+from raftkeeper_operator.decide.lifecycle.hibernation import hibernate, wake
+from raftkeeper_operator.decide.lifecycle.imports import import_data
+from raftkeeper_operator.decide.membership.learners import finish_learners
+from raftkeeper_operator.decide.membership.observers import (
+    add_observers,
+    remove_observers,
+    restart_observers,
+)
+from raftkeeper_operator.decide.membership.repair import (
+    remove_members_with_lost_disks,
+    repair_lost_volumes,
+)
+from raftkeeper_operator.decide.membership.scale import (
     delete_empty_stateful_sets,
     scale,
     shrink_stateful_sets,
     undrain_members,
 )
-from raftkeeper_operator.decide.target_template import (
+from raftkeeper_operator.decide.plan import Plan, wait
+from raftkeeper_operator.decide.rollouts.finalization import finalize_when_due
+from raftkeeper_operator.decide.rollouts.rebalance import rebalance_clients
+from raftkeeper_operator.decide.rollouts.rollout import roll_out
+from raftkeeper_operator.decide.rollouts.target_template import (
     explain_rollback,
     handle_rollout_restart,
     record_good_revision,
     roll_back,
     set_pod_templates,
 )
-from raftkeeper_operator.decide.volume_expansion import expand_volumes, replace_unbound
-from raftkeeper_operator.decide.volumes import retire_volumes, wipe_removed
+from raftkeeper_operator.decide.storage.first_apply import delete_unbound_volumes, restart_bootstrap
+from raftkeeper_operator.decide.storage.foreign_claims import adopt_claims_of_members
+from raftkeeper_operator.decide.storage.volume_expansion import expand_volumes, replace_unbound
+from raftkeeper_operator.decide.storage.volumes import retire_volumes, wipe_removed
 from raftkeeper_operator.observe.observed_state import ObservedState
 
 Rule: TypeAlias = Callable[[Facts], Plan | None]

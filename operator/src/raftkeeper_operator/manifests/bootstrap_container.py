@@ -4,8 +4,8 @@ These containers are present only before bootstrap and do not affect the pod tem
 Their command must do nothing if the disk has data or the pod is not allowed to bootstrap.
 
 An init container may mount a volume that can be attached to only one Kubernetes node. A StatefulSet is therefore
-not scaled up until the init container has been removed from its template (`decide/scale.py`). If the first pod
-mounted such a volume, the pod is restarted once to release the volume (`observe/workloads.py`).
+not scaled up until the init container has been removed from its template (`decide/membership/scale.py`). If the
+first pod mounted such a volume, the pod is restarted once to release the volume (`observe/workloads.py`).
 """
 
 from typing import Final

@@ -20,7 +20,7 @@ The last row covers a claim that a StatefulSet has just created, and one that an
 labeled. `report/pod_labels.py` then seals it.
 
 Invariant: `ObservedState.volumes` holds only the cluster's own claims, so no rule can act on another claim or derive
-a StatefulSet from it. `decide/foreign_claims.py` keeps new pods away from the others.
+a StatefulSet from it. `decide/storage/foreign_claims.py` keeps new pods away from the others.
 """
 
 import asyncio

@@ -2,7 +2,7 @@
 
 `status.operatorRevision` identifies the operator version and settings that a cluster has rolled
 out. A cluster is pending while this field differs from the running operator's revision.
-`decide/upgrade_queue.py` orders the pending clusters.
+`decide/rollouts/upgrade_queue.py` orders the pending clusters.
 """
 
 import asyncio

@@ -10,7 +10,7 @@ from raftkeeper_operator.api.conditions import REMOVE_RESTORE, ConditionType, Re
 from raftkeeper_operator.api.names import CLIENT_TLS_PORT
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.foreign_claims import conflicting_claims, describe_conflict
+from raftkeeper_operator.decide.storage.foreign_claims import conflicting_claims, describe_conflict
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.job_pod import ignored_job_overrides
 from raftkeeper_operator.manifests.node_config import overridden_settings

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
-from raftkeeper_operator.decide.backup_plan import next_due_ms
-from raftkeeper_operator.decide.cron import InvalidSchedule, parse_schedule
+from raftkeeper_operator.decide.backups.backup_plan import next_due_ms
+from raftkeeper_operator.decide.backups.cron import InvalidSchedule, parse_schedule
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
     ObservedBackups,

@@ -8,20 +8,21 @@ there is none, instead of keeping a stale value.
 from collections import Counter
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
-from raftkeeper_operator.decide.address_change import explain_moved_volumes, protect_running_members
-from raftkeeper_operator.decide.disruptions import (
+from raftkeeper_operator.decide.availability.address_change import (
+    explain_moved_volumes,
+    protect_running_members,
+)
+from raftkeeper_operator.decide.availability.disruptions import (
     change_blockers,
     reconcile_budget,
     why_voter_cannot_rejoin,
 )
-from raftkeeper_operator.decide.facts import Facts, names, quorum
-from raftkeeper_operator.decide.plan import Plan
-from raftkeeper_operator.decide.pods_not_running import (
+from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_overdue_pod,
     pod_not_running,
     rejected_pod,
 )
-from raftkeeper_operator.decide.quorum import (
+from raftkeeper_operator.decide.availability.quorum import (
     evidence,
     explain_cluster_id_mismatch,
     explain_truncation,
@@ -30,17 +31,19 @@ from raftkeeper_operator.decide.quorum import (
     peer_errors,
     why_unavailable,
 )
-from raftkeeper_operator.decide.recovery import explain_stalled_recovery
-from raftkeeper_operator.decide.rejoining import stop_ruling
-from raftkeeper_operator.decide.restored_volumes import explain_restore
-from raftkeeper_operator.decide.target_template import (
+from raftkeeper_operator.decide.availability.rejoining import stop_ruling
+from raftkeeper_operator.decide.availability.version_skew import reject_incompatible_version
+from raftkeeper_operator.decide.facts import Facts, names, quorum
+from raftkeeper_operator.decide.forced_recovery.recovery import explain_stalled_recovery
+from raftkeeper_operator.decide.forced_recovery.restored_volumes import explain_restore
+from raftkeeper_operator.decide.plan import Plan
+from raftkeeper_operator.decide.rollouts.target_template import (
     failed_start,
     incompatible_new_pod,
     rejection_reason,
     target_revision,
 )
-from raftkeeper_operator.decide.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
-from raftkeeper_operator.decide.version_skew import reject_incompatible_version
+from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp

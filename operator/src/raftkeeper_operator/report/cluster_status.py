@@ -13,19 +13,19 @@ from typing import Any
 from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, selector
 from raftkeeper_operator.api.recovery_request import REQUEST_NAME
 from raftkeeper_operator.api.status import HEARTBEAT_MS, MEMBERS_MAX, RecoveryPhase, RecoveryStatus
+from raftkeeper_operator.decide.availability.version_skew import level_in_use
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.finalization import describe_rollback, soaking_since_ms
-from raftkeeper_operator.decide.plan import Plan, TransferLeadership
-from raftkeeper_operator.decide.recovery import explain_stalled_recovery
-from raftkeeper_operator.decide.recovery_requests import (
+from raftkeeper_operator.decide.forced_recovery.recovery import explain_stalled_recovery
+from raftkeeper_operator.decide.forced_recovery.recovery_requests import (
     answer_to_request,
     is_unanswered,
     request_token,
 )
-from raftkeeper_operator.decide.survivors import recovery_options
-from raftkeeper_operator.decide.target_template import target_revision
-from raftkeeper_operator.decide.upgrade_queue import is_rolled_out
-from raftkeeper_operator.decide.version_skew import level_in_use
+from raftkeeper_operator.decide.forced_recovery.survivors import recovery_options
+from raftkeeper_operator.decide.plan import Plan, TransferLeadership
+from raftkeeper_operator.decide.rollouts.finalization import describe_rollback, soaking_since_ms
+from raftkeeper_operator.decide.rollouts.target_template import target_revision
+from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out
 from raftkeeper_operator.manifests.discovery import connection_string
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.fields import Object, get_field

@@ -3,8 +3,8 @@
 from typing import Final
 
 from raftkeeper_operator.api.imports import RELEASED_PHASES, ImportPhase, ImportStatus
-from raftkeeper_operator.decide import imports
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.lifecycle import imports
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.observe.observed_state import ObservedState
 

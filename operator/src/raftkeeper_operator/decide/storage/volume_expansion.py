@@ -8,8 +8,8 @@ size. An unbound claim cannot be expanded; it is deleted, and the new StatefulSe
 from collections.abc import Iterator
 
 from raftkeeper_operator.decide.facts import Facts, Slot
-from raftkeeper_operator.decide.first_apply import delete_empty_volume, differs_from_spec
 from raftkeeper_operator.decide.plan import ExpandVolume, OrphanStatefulSet, Plan, act, wait
+from raftkeeper_operator.decide.storage.first_apply import delete_empty_volume, differs_from_spec
 from raftkeeper_operator.observe.observed_state import StatefulSet, Volume
 
 

@@ -25,14 +25,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS, REMOVE_RESTORE
-from raftkeeper_operator.decide.apply_objects import apply_objects
+from raftkeeper_operator.decide.availability.sites import must_join, wait_for_sites
 from raftkeeper_operator.decide.facts import Facts, Slot
-from raftkeeper_operator.decide.first_apply import replace_differing_volumes
-from raftkeeper_operator.decide.foreign_claims import (
-    conflicts_last,
-    refuse_foreign_claims,
-    refuse_new_pods,
-)
+from raftkeeper_operator.decide.forced_recovery.recovery import retained_epoch
+from raftkeeper_operator.decide.forced_recovery.restored_volumes import isolate
+from raftkeeper_operator.decide.lifecycle.apply_objects import apply_objects
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
     CreateBootstrapConfig,
@@ -43,9 +40,12 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.recovery import retained_epoch
-from raftkeeper_operator.decide.restored_volumes import isolate
-from raftkeeper_operator.decide.sites import must_join, wait_for_sites
+from raftkeeper_operator.decide.storage.first_apply import replace_differing_volumes
+from raftkeeper_operator.decide.storage.foreign_claims import (
+    conflicts_last,
+    refuse_foreign_claims,
+    refuse_new_pods,
+)
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 

@@ -23,10 +23,13 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS
-from raftkeeper_operator.decide.address_change import explain_moved_volumes, has_reported
+from raftkeeper_operator.decide.availability.address_change import (
+    explain_moved_volumes,
+    has_reported,
+)
+from raftkeeper_operator.decide.availability.sites import explain_partition
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.decide.sites import explain_partition
 from raftkeeper_operator.observe.ensemble import Member, NodeStatus
 
 

@@ -21,22 +21,25 @@ A rollback is an ordinary rollout to a different target revision.
 
 from collections.abc import Sequence
 
-from raftkeeper_operator.decide.apply_objects import missing_prerequisite
-from raftkeeper_operator.decide.capacity import is_held_by_cordon, lacks_room_on_new_revision
-from raftkeeper_operator.decide.disruptions import disrupt
+from raftkeeper_operator.decide.availability.capacity import (
+    is_held_by_cordon,
+    lacks_room_on_new_revision,
+)
+from raftkeeper_operator.decide.availability.disruptions import disrupt
+from raftkeeper_operator.decide.availability.leadership import best_new_leader
+from raftkeeper_operator.decide.availability.rejoining import stop_ruling, why_cannot_rejoin
+from raftkeeper_operator.decide.availability.sites import is_forming
+from raftkeeper_operator.decide.availability.version_skew import (
+    hold_until_finalizable,
+    reject_incompatible_version,
+)
 from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts
-from raftkeeper_operator.decide.leadership import best_new_leader
+from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
-from raftkeeper_operator.decide.rejoining import stop_ruling, why_cannot_rejoin
-from raftkeeper_operator.decide.sites import is_forming
-from raftkeeper_operator.decide.target_template import (
+from raftkeeper_operator.decide.rollouts.target_template import (
     healthy_ms,
     incompatible_new_pod,
     target_revision,
-)
-from raftkeeper_operator.decide.version_skew import (
-    hold_until_finalizable,
-    reject_incompatible_version,
 )
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod

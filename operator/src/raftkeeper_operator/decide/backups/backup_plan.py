@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import Any, TypeAlias
 
 from raftkeeper_operator.api.scalars import format_duration
-from raftkeeper_operator.decide.cron import InvalidSchedule, parse_schedule
+from raftkeeper_operator.decide.backups.cron import InvalidSchedule, parse_schedule
 from raftkeeper_operator.observe.fields import parse_json_object
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,

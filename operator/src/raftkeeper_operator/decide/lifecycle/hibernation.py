@@ -6,8 +6,8 @@
 from collections.abc import Iterator
 
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.foreign_claims import conflicts_last, refuse_new_pods
 from raftkeeper_operator.decide.plan import Plan, ScaleStatefulSet, act, wait
+from raftkeeper_operator.decide.storage.foreign_claims import conflicts_last, refuse_new_pods
 
 
 def hibernate(facts: Facts) -> Plan | None:

@@ -4,10 +4,13 @@ The operator adds one learner at a time. Observers, which are never promoted, ar
 `observers.py`.
 """
 
-from raftkeeper_operator.decide.capacity import waits_for_room, why_held
-from raftkeeper_operator.decide.disruptions import change_blockers
+from raftkeeper_operator.decide.availability.capacity import waits_for_room, why_held
+from raftkeeper_operator.decide.availability.disruptions import change_blockers
+from raftkeeper_operator.decide.availability.pods_not_running import wait_for_claimant
+from raftkeeper_operator.decide.availability.quorum import explain_unhealthy
+from raftkeeper_operator.decide.availability.sites import why_not_join
+from raftkeeper_operator.decide.availability.version_skew import why_incompatible
 from raftkeeper_operator.decide.facts import Facts, Slot
-from raftkeeper_operator.decide.foreign_claims import refuse_foreign_claims
 from raftkeeper_operator.decide.plan import (
     AddLearner,
     DeletePod,
@@ -18,10 +21,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.pods_not_running import wait_for_claimant
-from raftkeeper_operator.decide.quorum import explain_unhealthy
-from raftkeeper_operator.decide.sites import why_not_join
-from raftkeeper_operator.decide.version_skew import why_incompatible
+from raftkeeper_operator.decide.storage.foreign_claims import refuse_foreign_claims
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 

@@ -8,7 +8,7 @@ the first member, and a move adds a member before it removes one. `capacity.py` 
 from collections import Counter
 from collections.abc import Iterator
 
-from raftkeeper_operator.decide.capacity import (
+from raftkeeper_operator.decide.availability.capacity import (
     awaits_rollout,
     is_in_the_way,
     is_rebuilding,
@@ -16,11 +16,14 @@ from raftkeeper_operator.decide.capacity import (
     waits_for_room,
     why_held,
 )
-from raftkeeper_operator.decide.disruptions import disrupt
+from raftkeeper_operator.decide.availability.disruptions import disrupt
+from raftkeeper_operator.decide.availability.leadership import best_new_leader
+from raftkeeper_operator.decide.availability.pods_not_running import (
+    explain_lack_of_room,
+    wait_for_claimant,
+)
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
-from raftkeeper_operator.decide.foreign_claims import refuse_new_pods
-from raftkeeper_operator.decide.leadership import best_new_leader
-from raftkeeper_operator.decide.learners import add_learner
+from raftkeeper_operator.decide.membership.learners import add_learner
 from raftkeeper_operator.decide.plan import (
     AdoptVolume,
     DeleteStatefulSet,
@@ -35,8 +38,8 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.pods_not_running import explain_lack_of_room, wait_for_claimant
-from raftkeeper_operator.decide.volumes import explain_kept_volume
+from raftkeeper_operator.decide.storage.foreign_claims import refuse_new_pods
+from raftkeeper_operator.decide.storage.volumes import explain_kept_volume
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 

@@ -5,7 +5,7 @@ Leadership is only ever transferred to a healthy voter.
 
 from collections.abc import Callable
 
-from raftkeeper_operator.decide.disruptions import LEADER_SETTLE_MS, change_blockers
+from raftkeeper_operator.decide.availability.disruptions import LEADER_SETTLE_MS, change_blockers
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import Plan, TransferLeadership, UpdateMember, act, wait
 from raftkeeper_operator.observe.ensemble import Ensemble, Member

@@ -24,9 +24,9 @@ voter, so no other rule acts on the old membership.
 
 from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.forced_recovery.recovery import RECHECK_MS, has_unknown_recovery
+from raftkeeper_operator.decide.forced_recovery.survivors import recovery_options
 from raftkeeper_operator.decide.plan import DeletePod, IsolateMembers, Plan, act, wait
-from raftkeeper_operator.decide.recovery import RECHECK_MS, has_unknown_recovery
-from raftkeeper_operator.decide.survivors import recovery_options
 
 REASON = "VolumesRestored"
 

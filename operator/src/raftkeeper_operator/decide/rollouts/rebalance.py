@@ -22,7 +22,7 @@ from dataclasses import dataclass
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, ShedClients, act
-from raftkeeper_operator.decide.target_template import target_revision
+from raftkeeper_operator.decide.rollouts.target_template import target_revision
 from raftkeeper_operator.observe.ensemble import ShedRound
 from raftkeeper_operator.observe.observed_state import Pod
 

@@ -9,9 +9,9 @@ Invariants:
 -   The last good revision supports the level, so a failed rollout can still be rolled back.
 """
 
+from raftkeeper_operator.decide.availability.version_skew import level_in_use
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import FinalizeUpgrade, Plan, act
-from raftkeeper_operator.decide.version_skew import level_in_use
 
 
 def finalize_when_due(facts: Facts) -> Plan | None:

@@ -9,7 +9,7 @@ wait, and is safe because the pod has never run.
 from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import Reason
-from raftkeeper_operator.decide.capacity import (
+from raftkeeper_operator.decide.availability.capacity import (
     claimants,
     is_held_by_cordon,
     lacks_room_on_new_revision,
@@ -17,7 +17,7 @@ from raftkeeper_operator.decide.capacity import (
 )
 from raftkeeper_operator.decide.facts import ANTI_AFFINITY_HINT, Facts, Slot
 from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
-from raftkeeper_operator.decide.volumes import release_command
+from raftkeeper_operator.decide.storage.volumes import release_command
 from raftkeeper_operator.observe.observed_state import Pod
 
 POD_START_GRACE_MS = 30_000

@@ -10,12 +10,19 @@ A rollback drops the user's change until the spec changes again. Invariants:
 """
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.decide.apply_objects import missing_prerequisite
-from raftkeeper_operator.decide.capacity import (
+from raftkeeper_operator.decide.availability.capacity import (
     count_placed_by_rollback,
     lacks_room_on_new_revision,
 )
+from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
+from raftkeeper_operator.decide.availability.quorum import known_voters
+from raftkeeper_operator.decide.availability.version_skew import (
+    incompatible_pod,
+    level_in_use,
+    reject_incompatible_version,
+)
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
+from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import (
     Plan,
     RecordGoodRevision,
@@ -24,14 +31,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.pods_not_running import is_overdue
-from raftkeeper_operator.decide.quorum import known_voters
-from raftkeeper_operator.decide.upgrade_queue import wait_in_upgrade_queue
-from raftkeeper_operator.decide.version_skew import (
-    incompatible_pod,
-    level_in_use,
-    reject_incompatible_version,
-)
+from raftkeeper_operator.decide.rollouts.upgrade_queue import wait_in_upgrade_queue
 from raftkeeper_operator.observe.observed_state import Pod
 
 ROLLOUT_RESTART_IGNORED = "RolloutRestartIgnored"

@@ -27,11 +27,15 @@ from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS
 from raftkeeper_operator.api.labels import RECOVER
 from raftkeeper_operator.api.recovery_request import FORMAT, RecoveryRequest
 from raftkeeper_operator.api.status import RequestResult
+from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.forced_recovery.restored_volumes import isolate
+from raftkeeper_operator.decide.forced_recovery.survivors import (
+    RecoveryOptions,
+    recovery_options,
+    why_no_request,
+)
 from raftkeeper_operator.decide.plan import Plan, RemoveRecoveryRequest, StartRecovery, act, wait
-from raftkeeper_operator.decide.rejoining import why_secrets_unusable
-from raftkeeper_operator.decide.restored_volumes import isolate
-from raftkeeper_operator.decide.survivors import RecoveryOptions, recovery_options, why_no_request
 from raftkeeper_operator.observe.observed_state import BootstrapConfig
 
 TOKEN_LENGTH = 16

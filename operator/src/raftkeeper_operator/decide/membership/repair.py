@@ -5,9 +5,9 @@ is unavailable needs a new volume first. In that case, the old member is removed
 the claim.
 """
 
-from raftkeeper_operator.decide.disruptions import disrupt
+from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.facts import Facts, Slot
-from raftkeeper_operator.decide.learners import add_learner
+from raftkeeper_operator.decide.membership.learners import add_learner
 from raftkeeper_operator.decide.plan import (
     Plan,
     RemoveMember,

@@ -16,21 +16,21 @@ accounted for.
 from dataclasses import dataclass, replace
 
 from raftkeeper_operator.api.status import CopyState, CopyStatus
-from raftkeeper_operator.decide.address_change import (
+from raftkeeper_operator.decide.availability.address_change import (
     describe_moved_loss,
     has_reported,
     moved_nodes,
     why_addresses_are_pending,
 )
-from raftkeeper_operator.decide.facts import Facts, Slot, quorum
-from raftkeeper_operator.decide.quorum import (
+from raftkeeper_operator.decide.availability.quorum import (
     known_voters,
     logged_voters,
     needs_recovery,
     why_unavailable,
     why_volume_lost,
 )
-from raftkeeper_operator.decide.rejoining import why_secrets_unusable
+from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
+from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.observe.ensemble import NodeStatus
 
 IF_RESTORED = "If the volumes were restored from copies, see docs/operating/restoring-volumes.md"

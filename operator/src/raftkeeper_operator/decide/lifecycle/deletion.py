@@ -13,6 +13,7 @@ These rules never wait for the nodes, because a cluster must be deletable when n
 exception is one site of several, which first leaves the ensemble.
 """
 
+from raftkeeper_operator.decide.availability.sites import must_leave
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     DeleteVolume,
@@ -24,7 +25,6 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.sites import must_leave
 
 RECHECK_MS = 1_000
 """Delay before the next reconcile, which gives the StatefulSet controller time to observe a change."""

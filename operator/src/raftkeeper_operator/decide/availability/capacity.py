@@ -25,6 +25,7 @@ Invariants:
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from raftkeeper_operator.decide.availability.quorum import known_voters
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     DeleteEmptyVolume,
@@ -34,7 +35,6 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.quorum import known_voters
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import Pod
 

@@ -1,0 +1,1 @@
+"""Rules that create, fill, stop and delete a cluster, and maintain its supporting objects."""

@@ -1,0 +1,1 @@
+"""Rules that add, promote, replace and remove members."""

@@ -1,0 +1,1 @@
+"""Rules that adopt, expand, retire and delete volume claims."""
