@@ -50,7 +50,10 @@ def rows(data: Data) -> list[list[str]]:
 def summary_row(data: Data) -> list[str]:
     """Return the one row that the README shows."""
     both = zip(rates(data, "insert"), rates(data, "insert_concurrently"), strict=True)
-    return [f"ClickHouse's inserts per second, 1 / {CLIENTS} clients", *map(" / ".join, both)]
+    return [
+        f"Embedded ClickHouse (chDB), parts in memory: inserts per second, 1 / {CLIENTS} clients",
+        *map(" / ".join, both),
+    ]
 
 
 def render(data: Data) -> str:
