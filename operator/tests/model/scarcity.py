@@ -431,23 +431,25 @@ def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
         is_complete = len(now) == world.desired.replicas  # only an observer lacks a node
         # A sole voter leaves no pod on the old revision, so its larger requests are not rolled back (ADR 44).
         may_be_down = len(voters) == 1 and world.desired.revision == LARGE_REVISION
-        may_be_down = may_be_down or _larger_pod_holds_quota(run)
+        may_be_down = may_be_down or _member_holds_quota_of_voter(run)
         if not (now == voters or is_complete) or not (now <= world.ensemble.up or may_be_down):
             raise InvariantViolation(f"a change that cannot complete left the voters {now}")
     if run.step().idle:
         return  # the change is finished, so going back is another change
     run.change(**before)
-    if not run.settle() and not _larger_pod_holds_quota(run):
+    if not run.settle() and not _member_holds_quota_of_voter(run):
         raise InvariantViolation(f"the revert needs help: {run.stall}")
 
 
-def _larger_pod_holds_quota(run: ScarceRun) -> bool:
-    """Return whether a voter is refused, because a pod that restarted with larger requests has taken its share.
+def _member_holds_quota_of_voter(run: ScarceRun) -> bool:
+    """Return whether a voter is refused, because an observer or a pod with larger requests has taken its share.
 
-    That takes a full quota, larger requests and a second restart. The quorum remains, so Stalled is enough (ADR 44).
+    That takes a full quota, a change and a second restart. The quorum remains, so Stalled is enough (ADR 44).
     """
     kube = run.world.kube
     is_refused = any(name not in kube.pods for name in run._waiting_voters())
     has_larger_pod = any(pod.revision == LARGE_REVISION for pod in kube.pods.values())
     is_withdrawn = all(one.revision != LARGE_REVISION for one in kube.stateful_sets.values())
-    return is_refused and has_larger_pod and is_withdrawn and run.world.ensemble.serves()
+    has_observer = any(pod.is_observer for pod in kube.pods.values())
+    is_held = is_withdrawn and (has_larger_pod or has_observer)
+    return is_refused and is_held and run.world.ensemble.serves()
