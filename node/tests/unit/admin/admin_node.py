@@ -31,6 +31,7 @@ class FakeSnapshotter:
     def __init__(self, data: Path) -> None:
         self.running = False
         self.last_index = self.last_zxid = self.last_ms = self.taken = self.failed = 0
+        self.consecutive_failures = 0
         self.content = b"x" * 3_000_000
         self.indexes = [42]
         """The log indexes at which the upcoming snapshots will be taken, in order."""
@@ -92,6 +93,7 @@ class AdminNode:
             write_stalls=WriteStalls(),
             peering=SimpleNamespace(
                 may_serve=True,
+                restart_check=SimpleNamespace(unproven_since_us={}),
                 voter_links=SimpleNamespace(awaited=lambda _now_us: (), missing=frozenset),
             ),
             clock=self.view.clock,
@@ -129,7 +131,11 @@ class AdminNode:
             writer=SimpleNamespace(full="", depth=1),
             snapshotter=self.snapshotter,
             retention=SimpleNamespace(
-                warning="", volumes=[], log_directory_bytes=0, snapshots_directory_bytes=0
+                warning="",
+                failing_since_us=None,
+                volumes=[],
+                log_directory_bytes=0,
+                snapshots_directory_bytes=0,
             ),
         )
         self.view.parts = cast("Any", parts)
