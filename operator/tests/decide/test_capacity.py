@@ -386,6 +386,16 @@ def test_lack_of_room_is_not_rolled_back_early_unless_that_ends_an_outage() -> N
         assert failed_start(Facts(state)) is None
 
 
+def test_outage_is_not_rolled_back_early_if_too_few_voters_would_get_a_node() -> None:
+    state = replace(placed(5), revisions=on_new_revision().revisions)
+    state = change_stateful_set(want(state, revision="v2"), "x", revision="v2")
+    for name in ("x-2", "x-3", "x-4"):
+        state = change_pod(break_pod(state, name), name, **PENDING, revision="v2", created_ms=NOW)
+    state = outage(state)
+    assert failed_start(Facts(replace(state, rollback_placement=on_nodes("n2")))) is None
+    assert failed_start(Facts(replace(state, rollback_placement=on_nodes("n2", "n3"))))
+
+
 def test_lack_of_room_is_never_rolled_back_to_nodes_that_may_be_gone() -> None:
     pending = on_new_revision(**PENDING)
     cordoned = change_volume(pending, "data-x-2", node_names=frozenset({"n9"}))
