@@ -46,6 +46,8 @@ PREFIX = "RaftKeeper"
 
 Series = tuple[str, tuple[tuple[str, str], ...]]
 """A metric's name and labels."""
+HAS_STARTED: Series = ("raftkeeper_write_outage_end_timestamp_seconds", ())
+"""A series that appears once a member could complete a write."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +107,19 @@ class Recording:
                 await self._scrape(ensemble, http, slot)
 
         await asyncio.gather(*map(follow, ensemble.nodes))
+
+    async def begin(self, ensemble: Ensemble, http: aiohttp.ClientSession) -> None:
+        """Take the first scrapes, once every member reports that it has been able to write.
+
+        They stand for all of `LEAD_IN_S`, so they must not catch a member in the last moment of its start.
+        """
+
+        async def have_started() -> bool:
+            self.scrapes.clear()
+            await self.scrape_all(ensemble, http)
+            return all(HAS_STARTED in self.scrapes[slot][0].values for slot in ensemble.members)
+
+        await ensemble.until(have_started, "every member reports that it can write")
 
     async def scrape_all(self, ensemble: Ensemble, http: aiohttp.ClientSession) -> None:
         """Scrape every member now."""

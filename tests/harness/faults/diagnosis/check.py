@@ -88,7 +88,7 @@ class Check:
             ensemble = Ensemble(self._testbed, Recorder(), http, self._settings())
             try:
                 await self._start(ensemble)
-                await self._recording.scrape_all(ensemble, http)
+                await self._recording.begin(ensemble, http)
                 async with _running(self._recording.run(ensemble, http), *self._clients(ensemble)):
                     await self._bring_about(ensemble)
                 await self._recording.scrape_all(ensemble, http)
