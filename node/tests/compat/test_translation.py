@@ -142,5 +142,6 @@ def test_translated_config_allows_and_denies_the_same_requests_as_zookeeper(case
         with peer:
             results.append(probe(peer))
     expected, actual = results
-    assert actual == expected
+    # The translation adds the two commands that `raftkeeper status` needs, and says so.
+    assert actual == expected | {"envi": "OK", "mntr": "OK"}
     assert (actual["anonymous: read private"] == "OK") == (case == "ACLs off")
