@@ -132,6 +132,7 @@ def wait_for_created_znodes(client: Client) -> None:
         (Workload.LIST, {"list"}),
         (Workload.READ_WRITE, {"get", "set"}),
         (Workload.MIXED, {"get", "set", "list", "create", "delete"}),
+        (Workload.CRUD, {"get", "set", "create", "delete"}),
     ],
 )
 def test_workload_sends_the_expected_requests_and_leaves_no_extra_znodes(
@@ -141,6 +142,12 @@ def test_workload_sends_the_expected_requests_and_leaves_no_extra_znodes(
     load = replace(load_of(workload), depth=16, threads=2)
     assert run_operations(servers, dataset, load, 1000).steps.keys() == steps
     assert list_subtree(client, dataset.path) == before
+
+
+def test_crud_workload_has_the_documented_shares(servers: Servers, dataset: Dataset) -> None:
+    result = run_operations(servers, dataset, replace(load_of(Workload.CRUD), depth=16), 5000)
+    shares = {name: step.count / result.latency.count for name, step in result.steps.items()}
+    assert shares == pytest.approx({"create": 0.1, "get": 0.4, "set": 0.4, "delete": 0.1}, abs=0.04)
 
 
 def test_server_applies_each_scheduled_write_exactly_once(

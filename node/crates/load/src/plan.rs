@@ -16,6 +16,7 @@ pub enum Kind {
     List,
     ReadWrite,
     Mixed,
+    Crud,
     ClickHouse,
     /// Sends only pings, and measures them.
     Idle,
@@ -34,6 +35,7 @@ impl FromStr for Kind {
             "list" => Self::List,
             "rw" => Self::ReadWrite,
             "mixed" => Self::Mixed,
+            "crud" => Self::Crud,
             "clickhouse" => Self::ClickHouse,
             "idle" => Self::Idle,
             "preload" => Self::Preload,
@@ -68,7 +70,7 @@ pub struct Plan {
     /// How long a connection may wait for a response, with nothing received, before it is considered lost.
     pub response_timeout: Duration,
     pub seed: u64,
-    /// Whether to keep the znodes that the `Create` and `Mixed` workloads create.
+    /// Whether to keep the znodes that the `Create`, `Mixed` and `Crud` workloads create.
     pub keep: bool,
 }
 
@@ -105,7 +107,7 @@ impl Plan {
         let own = (0..self.connections).map(|number| layout::own_parent(&self.scratch, number));
         match self.kind {
             Kind::Get | Kind::Set | Kind::ReadWrite | Kind::Idle => Vec::new(),
-            Kind::Create => own.collect(),
+            Kind::Create | Kind::Crud => own.collect(),
             Kind::List => layout::list_paths(&self.scratch).collect(),
             Kind::Mixed => own.chain(layout::list_paths(&self.scratch)).collect(),
             Kind::ClickHouse => clickhouse::directories(&self.scratch, self.connections),

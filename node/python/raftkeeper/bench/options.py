@@ -24,6 +24,8 @@ class Workload(StrEnum):
     """70% get and 30% set."""
     MIXED = "mixed"
     """45% get, 45% list, 8% set, 1% create and 1% delete."""
+    CRUD = "crud"
+    """10% create, 40% get, 40% set and 10% delete."""
     CLICKHOUSE = "clickhouse"
     """Inserts into replicated tables. One operation is one insert, and causes several requests."""
     IDLE = "idle"
@@ -32,7 +34,13 @@ class Workload(StrEnum):
     @property
     def uses_dataset(self) -> bool:
         """Whether the workload reads or writes preloaded znodes."""
-        return self in {Workload.GET, Workload.SET, Workload.READ_WRITE, Workload.MIXED}
+        return self in {
+            Workload.GET,
+            Workload.SET,
+            Workload.READ_WRITE,
+            Workload.MIXED,
+            Workload.CRUD,
+        }
 
 
 @dataclass(frozen=True, slots=True)

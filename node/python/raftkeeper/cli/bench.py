@@ -81,8 +81,8 @@ def build_load(
             "--workload",
             "-w",
             metavar="NAME",
-            help="get, set, create, list, rw (70% get, 30% set), mixed (90% reads), clickhouse "
-            "(inserts into replicated tables) or idle (only pings).",
+            help="get, set, create, list, rw (70% get, 30% set), mixed (90% reads), crud (60% writes), "
+            "clickhouse (inserts into replicated tables) or idle (only pings).",
         ),
     ] = Workload.MIXED,
     rate: Annotated[

@@ -43,11 +43,13 @@ impl Basic {
 
     fn choose_step(&mut self) -> Step {
         match (self.kind, self.random.next_u64() % 100) {
-            // Creates and deletes together make up 2% of the mixed workload. They alternate, so that there is
-            // always a znode to delete.
-            (Kind::Mixed, 0..2) if !self.created.is_empty() => Step::Delete,
-            (Kind::Create, _) | (Kind::Mixed, 0..2) => Step::Create,
-            (Kind::Set, _) | (Kind::ReadWrite, 0..30) | (Kind::Mixed, 2..10) => Step::Set,
+            // Creates and deletes share one range. They alternate, so that there is always a znode to delete.
+            (Kind::Mixed, 0..2) | (Kind::Crud, 0..20) if !self.created.is_empty() => Step::Delete,
+            (Kind::Create, _) | (Kind::Mixed, 0..2) | (Kind::Crud, 0..20) => Step::Create,
+            (Kind::Set, _)
+            | (Kind::ReadWrite, 0..30)
+            | (Kind::Mixed, 2..10)
+            | (Kind::Crud, 20..60) => Step::Set,
             (Kind::List, _) | (Kind::Mixed, 10..55) => Step::List,
             _ => Step::Get,
         }
