@@ -213,7 +213,7 @@ _OWN = (
     _own("raft_applied_index", GAUGE, "Index of the last applied log entry"),
     _own("raft_commit_index", GAUGE, "Index of the last committed log entry"),
     _own("raft_has_leader", GAUGE, "1 if this member knows the leader"),
-    _own("raft_log_first_index", GAUGE, "Index of the oldest retained log entry"),
+    _own("raft_log_first_index", GAUGE, "Index of the oldest log entry that can be replicated"),
     _own("raft_log_last_index", GAUGE, "Index of the newest log entry"),
     _own(
         "raft_member_lag_entries", GAUGE, "Committed entries that the member has not replicated yet"
