@@ -83,7 +83,7 @@ def convert(
 ) -> None:
     """Convert another server's data to bootstrap a new ensemble.
 
-    Supports ZooKeeper 3.4 to 3.9 and RaftKeeper 2.x (C++). The format is detected automatically,
+    Supports ZooKeeper 3.4 to 3.10 and RaftKeeper 2.x (C++). The format is detected automatically,
     and the source is not modified. Reading RaftKeeper 2.x's snapshot versions 0, 1 and 3 is
     experimental. For ClickHouse Keeper, make a znode copy with `raftkeeper migrate`.
 

@@ -1,4 +1,4 @@
-//! Reads a transaction log of ZooKeeper 3.4 to 3.9.
+//! Reads a transaction log of ZooKeeper 3.4 to 3.10.
 //!
 //! ```text
 //! file   = "ZKLG", version i32 (2), database i64, entry*, zeros

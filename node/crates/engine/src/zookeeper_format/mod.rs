@@ -6,7 +6,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `snapshot`, `log`, `transaction` | reading the files of ZooKeeper 3.4 to 3.9 |
+//! | `snapshot`, `log`, `transaction` | reading the files of ZooKeeper 3.4 to 3.10 |
 //! | `export` | writing a snapshot for ZooKeeper |
 //! | `checksums`, `snappy` | checksums and decompression |
 

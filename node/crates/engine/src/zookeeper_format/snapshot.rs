@@ -1,4 +1,4 @@
-//! Reads a snapshot of ZooKeeper 3.4 to 3.9.
+//! Reads a snapshot of ZooKeeper 3.4 to 3.10.
 //!
 //! ```text
 //! file    = "ZKSN", version i32 (2), database i64, sessions, ACLs, znode*, "/" str, checksum, trailer

@@ -62,7 +62,7 @@ SNAPPY_BLOCK_BYTES_MAX = 1 << 26
 
 
 class ZookeeperSource:
-    """A conversion source that reads the snapshots and transaction logs of ZooKeeper 3.4 to 3.9."""
+    """A conversion source that reads the snapshots and transaction logs of ZooKeeper 3.4 to 3.10."""
 
     server = "ZooKeeper"
 

@@ -1,4 +1,4 @@
-"""The observer's and follower's side of ZooKeeper's quorum protocol, for releases 3.4 to 3.9. It does no I/O.
+"""The observer's and follower's side of ZooKeeper's quorum protocol, for releases 3.4 to 3.10. It does no I/O.
 
 A packet has no length prefix: `type i32, zxid i64, data buffer, identities vector`. The leader answers our
 position with SNAP, DIFF or TRUNC, then sends NEWLEADER and UPTODATE. An observer receives each committed transaction
