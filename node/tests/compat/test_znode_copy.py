@@ -9,10 +9,11 @@ from typing import Any
 import pytest
 from kazoo.security import READ_ACL_UNSAFE, make_digest_acl
 from tests.compat.conversion.load import SUPER, SUPER_DIGEST, clients_writing, connect
-from tests.compat.conversion.old_zookeeper import OldZooKeeper
+from tests.compat.conversion.old_zookeeper import OldZooKeeper, is_before
 from tests.integration.migration_process import MigrationProcess, read_tree
 
 from harness.cluster import RaftKeeper, Server, ServerProfile
+from harness.cluster.zookeeper import NEWEST, REFERENCE
 
 # Use a long timeout, because the first run downloads the ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
@@ -28,7 +29,7 @@ def tree_of(peer: Server) -> dict[str, Any]:
     return tree
 
 
-@pytest.mark.parametrize("release", ["3.9.7", "3.5.10", "3.4.14"])
+@pytest.mark.parametrize("release", [NEWEST, REFERENCE, "3.5.10", "3.4.14"])
 def test_migration_succeeds_while_clients_write(release: str) -> None:
     """Releases before 3.6 have no recursive watches, so the migration rescans all znodes repeatedly."""
     with OldZooKeeper(release, SETTINGS) as old, RaftKeeper(SETTINGS) as new:
@@ -37,7 +38,7 @@ def test_migration_succeeds_while_clients_write(release: str) -> None:
             client.set_acls("/read-only", READ_ACL_UNSAFE)
             client.stop()
         with MigrationProcess(old.address, new.address, auth=SUPER) as migration:
-            with clients_writing(old, 1, extended=release > "3.5.5"):
+            with clients_writing(old, 1, extended=not is_before(release, "3.5.5")):
                 migration.follow()
                 time.sleep(WRITING_S)
             report = migration.cut_over()

@@ -19,13 +19,41 @@ from .process import ProcessError, cache_directory
 from .server import Membership, Server, ServerProfile
 
 POM = Path(__file__).with_name("pom.xml")
+NEWEST_POM = Path(__file__).with_name("pom-newest.xml")
+# The dependencies of any older release's server.
+OLDER_POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>raftkeeper.compat</groupId><artifactId>old-zookeeper</artifactId><version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.zookeeper</groupId><artifactId>zookeeper</artifactId><version>{version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.dropwizard.metrics</groupId><artifactId>metrics-core</artifactId><version>4.1.12.1</version>
+    </dependency>
+    <dependency>
+      <groupId>org.xerial.snappy</groupId><artifactId>snappy-java</artifactId><version>1.1.10.5</version>
+    </dependency>
+  </dependencies>
+</project>
+"""
+
+
+def _release_in(pom: Path) -> str:
+    return pom.read_text().partition("<zookeeper.version>")[2].partition("<")[0]
+
+
+REFERENCE = _release_in(POM)
+"""The release whose behavior RaftKeeper reproduces."""
+NEWEST = _release_in(NEWEST_POM)
 
 FETCH_DEADLINE_S = 300.0
 KEY_STORE_PASSPHRASE = "for-tests-only"
 
 
 class ZooKeeper(Server):
-    """A ZooKeeper 3.9 server with all four-letter commands and extended types enabled, and no AdminServer."""
+    """A ZooKeeper server with all four-letter commands and extended types enabled, and no AdminServer."""
 
     kind = "zookeeper"
 
@@ -40,6 +68,8 @@ class ZooKeeper(Server):
     ) -> None:
         super().__init__(directory, port=port, membership=membership)
         self.profile = profile or ServerProfile()
+        self.release = REFERENCE
+        """The release that the next start runs."""
         self.environment |= self.profile.environment
         self.metrics_port = free_port() if self.profile.metrics else 0
         self._tls_settings = self._configure_tls(tls) if tls else {}
@@ -62,7 +92,7 @@ class ZooKeeper(Server):
             f"-Dznode.container.checkIntervalMs={profile.collect_interval_ms}",
             *self._authentication(),
             "-cp",
-            class_path(),
+            class_path(self.release),
             "org.apache.zookeeper.server."
             + ("quorum.QuorumPeerMain" if self.membership else "ZooKeeperServerMain"),
             str(configuration),
@@ -152,13 +182,19 @@ def java() -> str:
     return found
 
 
-def class_path() -> str:
-    return f"{jars()}/*"
+def class_path(release: str = REFERENCE) -> str:
+    return f"{jars(release)}/*"
 
 
-def jars() -> Path:
-    """Return the directory that contains ZooKeeper's jars."""
-    return fetch_jars(POM, "zookeeper")
+def jars(release: str = REFERENCE) -> Path:
+    """Return the directory with the jars of a release since 3.4, downloading them if necessary."""
+    if pinned := {REFERENCE: POM, NEWEST: NEWEST_POM}.get(release):
+        return fetch_jars(pinned, "zookeeper")
+    pom = cache_directory() / f"zookeeper-{release}.xml"
+    if not pom.exists():
+        pom.parent.mkdir(parents=True, exist_ok=True)
+        pom.write_text(OLDER_POM.format(version=release))
+    return fetch_jars(pom, f"zookeeper-{release}")
 
 
 def fetch_jars(pom: Path, name: str) -> Path:

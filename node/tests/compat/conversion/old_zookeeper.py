@@ -6,34 +6,15 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness.cluster import ServerProfile, ZooKeeper
-from harness.cluster.process import cache_directory
 from harness.cluster.server import Membership
-from harness.cluster.zookeeper import fetch_jars
+from harness.cluster.zookeeper import NEWEST, REFERENCE
 
-RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", "3.9.7")
+RELEASES = ("3.4.14", "3.5.10", "3.6.4", "3.7.2", "3.8.4", REFERENCE, NEWEST)
 
 TRANSACTIONS_PER_SNAPSHOT = 200
 """ZooKeeper's `snapCount` setting.
 
 The value is low so that ZooKeeper takes snapshots during the write workload of every test.
-"""
-
-POM = """<project xmlns="http://maven.apache.org/POM/4.0.0">
-  <modelVersion>4.0.0</modelVersion>
-  <groupId>raftkeeper.compat</groupId><artifactId>old-zookeeper</artifactId><version>1</version>
-  <packaging>pom</packaging>
-  <dependencies>
-    <dependency>
-      <groupId>org.apache.zookeeper</groupId><artifactId>zookeeper</artifactId><version>{version}</version>
-    </dependency>
-    <dependency>
-      <groupId>io.dropwizard.metrics</groupId><artifactId>metrics-core</artifactId><version>4.1.12.1</version>
-    </dependency>
-    <dependency>
-      <groupId>org.xerial.snappy</groupId><artifactId>snappy-java</artifactId><version>1.1.10.5</version>
-    </dependency>
-  </dependencies>
-</project>
 """
 
 
@@ -50,19 +31,18 @@ class OldZooKeeper(ZooKeeper):
         membership: Membership | None = None,
     ) -> None:
         super().__init__(profile, directory=directory, membership=membership)
-        self.version = version
+        self.release = version
         self.compression = compression
         self._upgrade_flags: list[str] = []
 
     def upgrade(self) -> None:
-        """Run the newest release from the next start on."""
-        self.version = RELEASES[-1]
+        """Run the reference release from the next start on."""
+        self.release = REFERENCE
         # The files of ZooKeeper 3.4 may have no snapshot, which later releases refuse by default.
         self._upgrade_flags = ["-Dzookeeper.snapshot.trust.empty=true"]
 
     def command(self) -> Sequence[str]:
         java, *rest = super().command()
-        rest[rest.index("-cp") + 1] = f"{jars_of(self.version)}/*"
         return [
             java,
             f"-Dzookeeper.snapCount={TRANSACTIONS_PER_SNAPSHOT}",
@@ -73,10 +53,6 @@ class OldZooKeeper(ZooKeeper):
         ]
 
 
-def jars_of(version: str) -> Path:
-    """Return the directory with a release's JARs, downloading them if necessary."""
-    pom = cache_directory() / f"zookeeper-{version}.xml"
-    if not pom.exists():
-        pom.parent.mkdir(parents=True, exist_ok=True)
-        pom.write_text(POM.format(version=version))
-    return fetch_jars(pom, f"zookeeper-{version}")
+def is_before(release: str, other: str) -> bool:
+    """Compare two releases by their numbers. As text, 3.10 would precede 3.6."""
+    return [*map(int, release.split("."))] < [*map(int, other.split("."))]

@@ -15,12 +15,12 @@ from typing import Any
 import pytest
 from kazoo.client import KazooClient, KazooState
 from tests.compat.conversion.load import SUPER_DIGEST, Tree, clients_writing, connect, read_tree
-from tests.compat.conversion.old_zookeeper import RELEASES, OldZooKeeper
+from tests.compat.conversion.old_zookeeper import RELEASES, OldZooKeeper, is_before
 
 from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, ZooKeeper, applied_zxid
 from harness.polling import wait_until
 
-# Use a long timeout, because the first run downloads six ZooKeeper releases.
+# Use a long timeout, because the first run downloads the ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 
 SETTINGS = ServerProfile(
@@ -70,13 +70,13 @@ def test_convert_and_export_preserve_every_znode(
     """Kill ZooKeeper under load and convert its data. The result must match the tree that ZooKeeper recovers."""
     seed = round_number * 1000 + CASES.index((release, compression))
     with OldZooKeeper(release, SETTINGS, compression=compression) as old:
-        with clients_writing(old, seed, extended=release > "3.5.5"):
+        with clients_writing(old, seed, extended=not is_before(release, "3.5.5")):
             time.sleep(random.Random(seed).uniform(1, 4))
             old.kill()
         report = run("convert", old.data_directory, "--to", tmp_path / "new" / "data")
-        if release < "3.6":
+        if is_before(release, "3.6"):
             # These releases can recover a stale pzxid from a fuzzy snapshot (ZOOKEEPER-3125, ZOOKEEPER-3249). The
-            # conversion replays the log as the newest release does, so that release recovers their files.
+            # conversion replays the log as the reference release does, so that release recovers their files.
             old.upgrade()
         old.start()
         expected = read_served_tree(old)
@@ -84,7 +84,10 @@ def test_convert_and_export_preserve_every_znode(
     with RaftKeeper(SETTINGS, directory=tmp_path / "new") as new:
         assert differences(read_served_tree(new), expected) == {}
     run("export", tmp_path / "new" / "data", "--to", tmp_path / "back" / "data")
-    with ZooKeeper(SETTINGS, directory=tmp_path / "back") as back:
+    back = ZooKeeper(SETTINGS, directory=tmp_path / "back")
+    if is_before(back.release, release):
+        back.release = release
+    with back:
         assert differences(read_served_tree(back), expected) == {}
 
 

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.cluster.zookeeper import class_path, java
+from harness.cluster.zookeeper import REFERENCE, class_path, java
 
 COMMANDS = Path(__file__).with_name("shell_session.txt")
 SESSION_DEADLINE_S = 180.0
@@ -56,16 +56,21 @@ def read_commands() -> list[str]:
     return [line for line in lines if line]
 
 
+def zookeeper_shell(release: str = REFERENCE) -> Sequence[str]:
+    """Return the command that starts the shell of a ZooKeeper release."""
+    return (
+        *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-Dfile.encoding=UTF-8"),
+        *("-cp", class_path(release), "org.apache.zookeeper.ZooKeeperMain"),
+    )
+
+
 def run(address: str, commands: Sequence[str], program: Sequence[str] = ()) -> Transcript:
     """Run the commands in one shell session against `address`.
 
     `program` is the shell to run, and defaults to ZooKeeper's own.
     """
     script = "".join(f"{command}\nget {MARK}{number}\n" for number, command in enumerate(commands))
-    program = program or (
-        *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-Dfile.encoding=UTF-8"),
-        *("-cp", class_path(), "org.apache.zookeeper.ZooKeeperMain"),
-    )
+    program = program or zookeeper_shell()
     done = subprocess.run(
         [*program, "-server", address, "-timeout", "30000"],
         input=script,

@@ -8,6 +8,7 @@ import pytest
 from tests.compat.java import shell
 
 from harness.cluster import make
+from harness.cluster.zookeeper import NEWEST, REFERENCE
 
 COMMANDS = shell.read_commands()
 
@@ -15,11 +16,13 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(300)]
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_zkcli_output_matches_zookeeper(nodes: int) -> None:
+@pytest.mark.parametrize("client", [REFERENCE, NEWEST])
+def test_zkcli_output_matches_zookeeper(nodes: int, client: str) -> None:
+    program = shell.zookeeper_shell(client)
     with make("zookeeper", nodes=nodes) as zookeeper:
-        theirs = shell.run(zookeeper.address, COMMANDS)
+        theirs = shell.run(zookeeper.address, COMMANDS, program)
     with make("raftkeeper", nodes=nodes) as ensemble:
-        ours = shell.run(ensemble.address, COMMANDS)
+        ours = shell.run(ensemble.address, COMMANDS, program)
     found = shell.differences(theirs, ours)
     assert not found, "\n".join(found)
 

@@ -147,7 +147,7 @@ def main(directory: Path, setup: Setup) -> None:
     if setup.tls_port:
         create_certificates(directory)
     writers = create_writers(testbed, setup)
-    with servers(testbed, setup.zoo_cfg()), ExitStack() as stack:
+    with servers(testbed, setup.zoo_cfg(), setup.release), ExitStack() as stack:
         with kazoo_client(
             setup.ensemble, connection_retry=FOREVER, **setup.kazoo_options(directory)
         ) as client:

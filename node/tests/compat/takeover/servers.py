@@ -33,14 +33,14 @@ class Server(Process):
 
     kind = "systemd"
 
-    def __init__(self, testbed: Testbed, slot: int, cgroups: Path) -> None:
+    def __init__(self, testbed: Testbed, slot: int, cgroups: Path, release: str) -> None:
         super().__init__(testbed.directory / NAMES[slot])
         self._cgroup = Path(mkdtemp(prefix="raftkeeper-test-", dir=cgroups))
         self.command_prefix = testbed.inside(slot)
         self.environment = {
             "NAME": NAMES[slot],
             "JAVA": f"{java()} {JAVA_OPTIONS}",
-            "JARS": str(jars()),
+            "JARS": str(jars(release)),
             "PROGRAM": str(PROGRAMS / "raftkeeper"),
             "UNIT": str(DOCUMENTS.parent / "examples/raftkeeper.service"),
         }
@@ -65,7 +65,7 @@ class Server(Process):
 
 
 @contextmanager
-def servers(testbed: Testbed, zoo_cfg: str) -> Iterator[None]:
+def servers(testbed: Testbed, zoo_cfg: str, release: str) -> Iterator[None]:
     """Boot the servers, and let this process resolve their names and reach them with `ssh`."""
     directory = testbed.directory
     (directory / "zoo.cfg").write_text(zoo_cfg)
@@ -79,5 +79,5 @@ def servers(testbed: Testbed, zoo_cfg: str) -> Iterator[None]:
     own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2]
     with ExitStack() as stack:
         for slot in testbed.slots:
-            stack.enter_context(Server(testbed, slot, Path(root.strip() + own.strip())))
+            stack.enter_context(Server(testbed, slot, Path(root.strip() + own.strip()), release))
         yield

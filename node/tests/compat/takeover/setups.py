@@ -8,6 +8,7 @@ from typing import Any
 from tests.compat.takeover.servers import NAMES, OBSERVER
 
 from harness.cluster.certificates import CertificateAuthority, openssl
+from harness.cluster.zookeeper import NEWEST, REFERENCE
 from harness.faults.ensemble.testbed import RUNNER_ADDRESS, address_of
 
 SESSION_TIMEOUT_S = 180
@@ -47,6 +48,9 @@ class Setup:
     """The end of the `server.N` lines, which may contain `{host}`."""
     http: str = ""
     """The lines of zoo.cfg that configure the AdminServer and the metrics."""
+    has_port_settings: bool = True
+    """Whether zoo.cfg has `clientPort` and `secureClientPort`. Otherwise, only `suffix` names the ports."""
+    release: str = REFERENCE
 
     @property
     def slots(self) -> list[int]:
@@ -65,10 +69,12 @@ class Setup:
 
     def zoo_cfg(self) -> str:
         text = ZOO_CFG + self.http
-        if self.port:
+        if self.port and self.has_port_settings:
             text += f"clientPort={self.port}\n"
+        if self.tls_port and self.has_port_settings:
+            text += f"secureClientPort={self.tls_port}\n"
         if self.tls_port:
-            text += f"secureClientPort={self.tls_port}\n{TLS_CFG}"
+            text += TLS_CFG
         for slot, host in zip(self.slots, self.hosts, strict=True):
             role = ":observer" if slot == OBSERVER else ""
             text += f"server.{slot}={host}:2888:3888{role}{self.suffix.format(host=host)}\n"
@@ -106,6 +112,15 @@ SETUPS = {
     "published": Setup(suffix=";{host}:2181", http="admin.enableServer=false\n"),
     "tls-and-observer": Setup(tls_port=2281, has_observer=True),
     "tls-only": Setup(port=0, tls_port=2281, http=PROMETHEUS_CFG),
+    # Since 3.10, a `server.N` line can have the TLS port too.
+    "newest": Setup(
+        tls_port=2281,
+        has_observer=True,
+        suffix=";2181;2281",
+        http="admin.enableServer=false\n",
+        has_port_settings=False,
+        release=NEWEST,
+    ),
 }
 
 

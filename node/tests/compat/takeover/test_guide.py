@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(2 * DEADLINE_S)]
 @pytest.mark.parametrize("setup", SETUPS)
 def test_guide_loses_no_write_session_or_lock(tmp_path: Path, setup: str) -> None:
     # The scenario's network cannot download these.
-    zookeeper.jars()
+    zookeeper.jars(SETUPS[setup].release)
     curator_client.jars()
     done = run_or_skip("tests.compat.takeover.scenario", tmp_path, setup, timeout_s=DEADLINE_S)
     print(done.stdout)

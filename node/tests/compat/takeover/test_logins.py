@@ -15,6 +15,7 @@ from tests.integration.migration_process import MigrationProcess
 
 from harness.cluster import RaftKeeper, ServerProfile, ZooKeeper
 from harness.cluster.certificates import CertificateAuthority
+from harness.cluster.zookeeper import REFERENCE
 from harness.polling import wait_until
 from raftkeeper.client.session import Server, connected
 from raftkeeper.migration.supervision.login_probe import probe_logins
@@ -24,7 +25,6 @@ from raftkeeper.protocol import wire
 # Use a long timeout, because the first run downloads the ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 
-LATEST = "3.9.7"
 USERS = {"shop": "secret"}
 REQUIRE_SASL = (
     "-Dzookeeper.sessionRequireClientSASLAuth=true"
@@ -68,10 +68,10 @@ def trials(port: PortLogins) -> dict[str, bool]:
         ("3.4.14", "Kerberos", "", {"": True}),
         ("3.5.10", "Kerberos", REQUIRE_SASL, {"": False, "digest": False}),
         ("3.6.4", "DIGEST-MD5", REQUIRE_SASL, {"": False, "digest": False, "sasl": True}),
-        (LATEST, "Kerberos", "", {"": True}),
-        (LATEST, "Kerberos", REQUIRE_SASL, {"": False, "digest": False}),
-        (LATEST, "DIGEST-MD5", f"{ENFORCE}digest", {"": False, "digest": True, "sasl": False}),
-        (LATEST, None, f"{ENFORCE}ip", {"": True}),
+        (REFERENCE, "Kerberos", "", {"": True}),
+        (REFERENCE, "Kerberos", REQUIRE_SASL, {"": False, "digest": False}),
+        (REFERENCE, "DIGEST-MD5", f"{ENFORCE}digest", {"": False, "digest": True, "sasl": False}),
+        (REFERENCE, None, f"{ENFORCE}ip", {"": True}),
     ],
 )
 async def test_probe_finds_the_mechanism_and_the_required_login(
@@ -140,7 +140,7 @@ def test_takeover_keeps_a_required_login_if_the_advice_is_followed(tmp_path: Pat
     users = tmp_path / "users"
     users.write_text("shop:secret\n")
     superuser = ("--target-auth", "sasl:shop:secret", "--target-auth", ":".join(SUPER))
-    with Deployment(tmp_path, LATEST, java_options=options) as site:
+    with Deployment(tmp_path, REFERENCE, java_options=options) as site:
         refused = site.migrate("--cutover")
         assert refused.process.wait(120) == 1
         assert "auth.sasl_users_file is not set" in refused.stderr()

@@ -25,12 +25,12 @@ from tests.integration.migration_process import MigrationProcess
 
 from harness.cluster.certificates import CertificateAuthority, openssl
 from harness.cluster.process import InteractiveProcess
+from harness.cluster.zookeeper import NEWEST, REFERENCE
 from harness.polling import wait_until
 
 # Use a long timeout, because the first run downloads the ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 
-LATEST = "3.9.7"
 WRITERS = 3
 
 
@@ -129,7 +129,7 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.parametrize("voters", [3, 5])
-@pytest.mark.parametrize("release", ["3.4.14", "3.6.4", "3.8.4", LATEST])
+@pytest.mark.parametrize("release", ["3.4.14", "3.6.4", "3.8.4", REFERENCE, NEWEST])
 def test_clients_keep_their_sessions_locks_watches_and_writes(
     tmp_path: Path, programs: Path, release: str, voters: int
 ) -> None:
@@ -157,10 +157,10 @@ def test_clients_keep_their_sessions_locks_watches_and_writes(
         assert not any(member.running for member in site.source.members)
 
 
-@pytest.mark.parametrize("release", ["3.4.14", LATEST])
+@pytest.mark.parametrize("release", ["3.4.14", REFERENCE, NEWEST])
 def test_trees_are_equal_after_leader_changes_and_a_restart(tmp_path: Path, release: str) -> None:
     with Deployment(tmp_path, release) as site:
-        with clients_writing(site.source, 1, extended=release == LATEST):
+        with clients_writing(site.source, 1, extended=release != "3.4.14"):
             site.migrate().follow().process.kill()
             tool = site.migrate("--resume").follow()
             leader = site.source.nodes[site.source.leader()]
@@ -179,7 +179,7 @@ def test_trees_are_equal_after_leader_changes_and_a_restart(tmp_path: Path, rele
             client.stop()
 
 
-@pytest.mark.parametrize("release", ["3.4.14", LATEST])
+@pytest.mark.parametrize("release", ["3.4.14", REFERENCE])
 def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str) -> None:
     def fail(_: MigrationProcess) -> bool:
         return False
@@ -224,7 +224,7 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
 
 
 def test_source_that_comes_back_is_reported(tmp_path: Path) -> None:
-    with Deployment(tmp_path, LATEST) as site:
+    with Deployment(tmp_path, REFERENCE) as site:
         site.migrate("--cutover").report(0)
         assert site.migrate("--resume").report(0)["done"]
         assert not any(member.running for member in site.source.members)
@@ -236,7 +236,7 @@ def test_source_that_comes_back_is_reported(tmp_path: Path) -> None:
 
 def test_refusals_leave_the_source_serving_and_missing_clients_fail(tmp_path: Path) -> None:
     """ZooKeeper hashes names in ASCII here, and its only client does not know the target."""
-    with Deployment(tmp_path, LATEST, java_options="-Dfile.encoding=ANSI_X3.4-1968") as site:
+    with Deployment(tmp_path, REFERENCE, java_options="-Dfile.encoding=ANSI_X3.4-1968") as site:
         client = KazooClient(site.source.address, timeout=10)
         client.start(timeout=60)
         try:
@@ -274,14 +274,14 @@ def test_refusals_leave_the_source_serving_and_missing_clients_fail(tmp_path: Pa
 
 
 def test_observer_that_is_down_fails_the_preflight(tmp_path: Path) -> None:
-    with Deployment(tmp_path, LATEST, settings=["server.9=127.0.0.1:1:2:observer"]) as site:
+    with Deployment(tmp_path, REFERENCE, settings=["server.9=127.0.0.1:1:2:observer"]) as site:
         refused = site.migrate("--dry-run")
         assert refused.process.wait(120) == 1
         assert "the observer server.9 does not serve" in refused.stderr()
 
 
 def test_preflight_and_reconfiguration(tmp_path: Path) -> None:
-    with Deployment(tmp_path, LATEST, settings=["reconfigEnabled=true"]) as site:
+    with Deployment(tmp_path, REFERENCE, settings=["reconfigEnabled=true"]) as site:
         with MigrationProcess(site.source.address, site.target.address, auth=SUPER) as silent:
             assert silent.process.wait(120) == 1
             assert "whose applications can keep running" in silent.stderr()
@@ -320,7 +320,7 @@ def test_quorum_port_with_tls_and_sasl(tmp_path: Path) -> None:
     ]
     login = f"-Djava.security.auth.login.config={tmp_path}/jaas.conf"
     tls = ("--quorum-ca", authority.file, "--quorum-certificate", certificate)
-    with Deployment(tmp_path, LATEST, 5, settings, login) as site:
+    with Deployment(tmp_path, REFERENCE, 5, settings, login) as site:
         for options, message in [
             (("--dry-run",), "pass --quorum-ca or --quorum-auth"),
             (("--dry-run", *tls, "--quorum-auth", "peer:wrong"), "rejected the credentials"),
