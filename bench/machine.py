@@ -10,7 +10,7 @@ from pathlib import Path
 
 from servers import REPOSITORY
 
-ZOOKEEPER_VERSION = "3.9.7"
+from harness.cluster.zookeeper import REFERENCE
 
 
 def require_release_build(python: str | Path = sys.executable) -> None:
@@ -23,7 +23,7 @@ def require_release_build(python: str | Path = sys.executable) -> None:
         )
 
 
-def describe(data_directory: Path) -> dict[str, str]:
+def describe(data_directory: Path, zookeeper: str = REFERENCE) -> dict[str, str]:
     return {
         "processor": f"{os.cpu_count()} x {_processor()}",
         "memory": f"{os.sysconf('SC_PAGE_SIZE') * os.sysconf('SC_PHYS_PAGES') / (1 << 30):.0f} GiB",
@@ -31,7 +31,7 @@ def describe(data_directory: Path) -> dict[str, str]:
         "disk": _disk(data_directory),
         "other load": f"load average {os.getloadavg()[0]:.1f} at the start",
         "Java": _first_line(["java", "-version"]),
-        "ZooKeeper": f"{ZOOKEEPER_VERSION}, -Xmx2g each, fsync on",
+        "ZooKeeper": f"{zookeeper}, -Xmx2g each, fsync on",
         "node": f"commit {commit(REPOSITORY)}",
     }
 

@@ -16,6 +16,7 @@ import results
 from servers import REPOSITORY
 
 from harness import block_device
+from harness.cluster.zookeeper import REFERENCE
 
 from . import catch_up, idle, measure, summaries, systems
 from .parts import PARTS, PUBLISHED_PARTS
@@ -40,9 +41,10 @@ def main() -> None:
         machine.require_release_build(baseline)
     log = partial(print, flush=True)
 
-    def save(name: str, data: object) -> None:
+    def save(name: str, data: object, zookeeper: str = REFERENCE) -> None:
         if not arguments.quick:
-            log(f"saved {results.save(name, data).relative_to(REPOSITORY)}")
+            path = results.save(name, data, zookeeper=zookeeper)
+            log(f"saved {path.relative_to(REPOSITORY)}")
 
     for setup, group in groupby(parts, key=lambda part: part.setup):
         log("starting and warming up the ensembles")
@@ -50,7 +52,8 @@ def main() -> None:
             measure.warm_up(setup, running)
             for part in group:
                 log(f"== {part.name}")
-                save(part.name, summaries.to_data(measure.measure(part, running, log)))
+                data = summaries.to_data(measure.measure(part, running, log))
+                save(part.name, data, setup.zookeeper)
     scenarios = (catch_up.measure, partial(idle.measure, baseline=baseline))
     for name, run_scenario in zip(SCENARIOS, scenarios, strict=True):
         if name in arguments.only:
@@ -86,7 +89,7 @@ def _arguments() -> argparse.Namespace:
         choices=[*(part.name for part in PARTS), *SCENARIOS],
         default=[part.name for part in PUBLISHED_PARTS],
         metavar="PART",
-        help="run these of the parts %(choices)s (default: the first four)",
+        help="run these of the parts %(choices)s (default: the first five)",
     )
     parser.add_argument("--quick", action="store_true", help="run a smoke test, and save nothing")
     parser.add_argument(

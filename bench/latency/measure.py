@@ -10,7 +10,7 @@ from load import Measurement
 from harness.block_device import Speed
 from raftkeeper.bench.options import Load, Workload
 
-from .parts import CONNECTIONS, Case, Part, Setup
+from .parts import Case, Part, Setup
 from .summaries import ZOOKEEPER, Results, Summary, describe, summarize
 from .systems import System
 
@@ -106,4 +106,4 @@ def _verify_delay(system: System, disk: Speed, expected_ms: float) -> None:
 
 
 def _load(case: Case, seconds: float) -> Load:
-    return Load(case.workload, CONNECTIONS, case.rate, warm_up_s=0, measured_s=seconds)
+    return Load(case.workload, case.connections, case.rate, warm_up_s=0, measured_s=seconds)

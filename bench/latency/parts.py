@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from harness.block_device import FileSystem, Speed
+from harness.cluster.zookeeper import NEWEST, REFERENCE
 from raftkeeper.bench.options import Workload
 
 CONNECTIONS = 30
@@ -29,11 +30,13 @@ class Case:
     """The offered operations per second, or None for a closed loop."""
     member: Literal["leader", "follower"] | None = None
     """The member to which all clients connect, or None to spread them over all members."""
+    connections: int = CONNECTIONS
 
     @property
     def title(self) -> str:
         load = "closed loop" if self.rate is None else f"{self.rate:,}/s"
-        return ", ".join(filter(None, (self.workload, load, self.member)))
+        clients = None if self.connections == CONNECTIONS else f"{self.connections:,} clients"
+        return ", ".join(filter(None, (self.workload, load, self.member, clients)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +66,8 @@ class Setup:
     """If set, each server has its own emulated block device with this file system."""
     disk: Speed = UNLIMITED
     """The speed of those devices."""
+    zookeeper: str = REFERENCE
+    """The ZooKeeper release to compare with."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,11 +102,28 @@ _LONG_LINKS = Timing(samples=3, warm_up_s=1.5, measured_s=10.0, drain_s=3.0)
 ZONES = Part("zones", replace(_VOLUMES, rtt_ms=1), _LIGHT_TO_FULL)
 """The operator's default deployment: one member in each zone of a region, on network volumes."""
 
+SWEEP_WORKLOADS = (Workload.CREATE, Workload.CRUD)
+"""The workloads on which the C++ RaftKeeper based its comparison with ZooKeeper."""
+SWEEP_CLIENTS = (10, 100, 300, 1_000)
+SWEEP = Part(
+    "sweep",
+    replace(
+        ZONES.setup,
+        warm_up=tuple(Case(workload, connections=100) for workload in SWEEP_WORKLOADS),
+        zookeeper=NEWEST,
+    ),
+    tuple(Case(one, connections=clients) for one in SWEEP_WORKLOADS for clients in SWEEP_CLIENTS),
+    # Each sample opens its sessions and deletes its znodes, so fewer and longer samples save time.
+    timing=Timing(samples=4, warm_up_s=0.5, measured_s=7.5),
+)
+"""Closed loops of more and more clients in three zones. A few clients measure only the latency, not the capacity."""
+
 PUBLISHED_PARTS = (
     ZONES,
     Part("local", _LOCAL, (*_LIGHT_TO_FULL, Case(_MIXED))),
     Part("volume", replace(_VOLUMES, disk=SLOW_VOLUME), (Case(_SET),)),
     Part("regions", Setup(_WRITES, rtt_ms=80), _AT_EACH_ROLE, timing=_LONG_LINKS),
+    SWEEP,
 )
 """The parts that the performance page shows. They run unless others are selected."""
 

@@ -143,6 +143,8 @@ def _create(name: str, setup: Setup, directory: Path, baseline: Path | None) -> 
     for member in ensemble.members:
         if name == BASELINE:
             member.python = str(baseline)
+        if name == ZOOKEEPER:
+            member.release = setup.zookeeper
         if is_distant and name == ZOOKEEPER:
             option = f"-Dzookeeper.globalOutstandingLimit={DISTANT_OUTSTANDING_LIMIT}"
             member.environment["JAVA_TOOL_OPTIONS"] = option

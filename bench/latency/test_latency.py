@@ -49,6 +49,11 @@ def test_every_figure_covers_at_least_30_seconds() -> None:
     assert min(part.timing.samples * part.timing.measured_s for part in PARTS) >= 30
 
 
+def test_cases_of_a_part_are_saved_under_different_titles() -> None:
+    for part in PARTS:
+        assert len({case.title for case in part.cases}) == len(part.cases), part.name
+
+
 def test_no_sample_is_shorter_than_4_seconds() -> None:
     assert min(part.timing.measured_s for part in PARTS) >= 4
 
