@@ -164,3 +164,18 @@ def test_only_the_typed_word_requests_a_cutover_and_a_refused_one_can_be_repeate
             os.close(terminal)
         with client_of(target.address) as new:
             assert new.exists("/later")
+
+
+@pytest.mark.parametrize("is_published", [False, True])
+async def test_target_is_warned_about_if_it_would_redirect_tls_clients(
+    tmp_path: Path, is_published: bool
+) -> None:
+    target = Ensemble(tmp_path, server=RaftKeeper)
+    lines = []
+    for number, member in target.nodes.items():
+        member.settings["client_address"] = member.address if is_published else ""
+        lines.append(f"server.{number}=zk:2888:3888;{member.address};2281")
+    with target:
+        preflight = Preflight(Server(target.address), print)
+        preflight.require(await preflight.inspect([], "\n".join(lines)))
+    assert ("Curator" in str(preflight.warnings)) == is_published

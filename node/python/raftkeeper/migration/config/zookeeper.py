@@ -16,6 +16,7 @@ from raftkeeper.migration.config.zookeeper_effective import (
 )
 from raftkeeper.migration.config.zookeeper_members import (
     ServerLine,
+    has_tls_ports,
     read_members,
     read_own_number,
 )
@@ -78,7 +79,12 @@ def put_settings(
     own = own or next(iter(servers), None)
     listen = wildcard_address([line.member for line in servers])
     _put_client_ports(translation, reader, own, listen)
-    if own and own.client_port and len(servers) > 1:
+    if has_tls_ports(servers):
+        translation.changes.append(
+            "server.N: no client addresses are published, so that Curator does not send TLS clients"
+            " to the plaintext port"
+        )
+    elif own and own.client_port and len(servers) > 1:
         translation.put("client.address", own.client_address, "server.N")
     _put_client_limits(translation, reader)
     _put_commands(translation, reader)

@@ -6,6 +6,7 @@ addresses of one server.
 """
 
 import re
+from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -49,6 +50,15 @@ def parse_server_lines(config: str) -> list[ServerLine]:
     """Return the members in the content of /zookeeper/config, or raise ConfigError."""
     lines = {key: one for key, one in parse_properties(config).items() if key.startswith("server.")}
     return read_members(SettingReader("/zookeeper/config", lines), Translation(""), Path())
+
+
+def has_tls_ports(lines: Sequence[ServerLine]) -> bool:
+    """Return whether a line has a TLS port, in which case the new ensemble must publish no client addresses.
+
+    Curator cannot parse such a list with a ZooKeeper client before 3.10, and keeps its connection string. A member
+    publishes only one address. Curator would adopt it, and those of its clients that use TLS could not reconnect.
+    """
+    return any(line.tls_port for line in lines)
 
 
 def read_members(

@@ -25,7 +25,11 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.health import probe_ensemble
 from raftkeeper.client.session import CONNECT_S, Server, UnusableServer, connected
 from raftkeeper.migration.config.members import Member
-from raftkeeper.migration.config.zookeeper_members import ServerLine, parse_server_lines
+from raftkeeper.migration.config.zookeeper_members import (
+    ServerLine,
+    has_tls_ports,
+    parse_server_lines,
+)
 from raftkeeper.migration.conversion.report import unsupported_scheme_warnings
 from raftkeeper.migration.supervision.client_settings import (
     Objection,
@@ -413,6 +417,12 @@ def _compare_published(
     """Warn if the client addresses in /zookeeper/config will change, because Curator follows them."""
     old = _published_addresses(source)
     new = _published_addresses(target)
+    if has_tls_ports(source):
+        text = (
+            f"the source publishes TLS ports, but the target publishes only {new}. Curator will send both"
+            " TLS and plaintext clients there. Remove client.address, or build Curator with ensembleTracker(false)"
+        )
+        return [Objection(text, is_warning=True)] if new else []
     if old == new:
         return []
     text = (

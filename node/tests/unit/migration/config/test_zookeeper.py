@@ -106,6 +106,16 @@ def test_client_address_is_published_only_if_the_server_line_has_one(
     assert result.values.get("client.address", "") == published
 
 
+@pytest.mark.parametrize("own_number", [1, 2])
+def test_no_member_publishes_an_address_if_a_server_line_has_a_tls_port(
+    server: ServerFiles, own_number: int
+) -> None:
+    text = "server.1=zoo1:2888:3888;2181;2281\nserver.2=zoo2:2888:3888;2181\n"
+    result = server.translate(text, own_number)
+    assert "client.address" not in result.values
+    assert "no client addresses are published" in result.comment
+
+
 def test_missing_dynamic_config_file_is_reported(server: ServerFiles) -> None:
     result = server.translate("clientPort=2181\ndynamicConfigFile=/nowhere/zoo.dynamic\n", 1)
     assert "cannot read the member list in /nowhere/zoo.dynamic" in result.comment
