@@ -41,6 +41,10 @@ def check_tls(translation: Translation, reader: SettingReader, prefix: str) -> N
         f"{prefix}.ocsp": NO_REVOCATION,
         f"{prefix}.ciphersuites": "cipher suites are not configurable",
         f"{prefix}.context.supplier.class": "TLS plug-ins are not supported",
+        # ZooKeeper 3.10 prefers this store, so translating the common one would trust other CAs.
+        f"{prefix}.server.trustStore.location": (
+            f"a port has one truststore, so its CAs must be in {prefix}.trustStore.location"
+        ),
     }
     if "TLSv1.2" not in reader.peek(f"{prefix}.enabledProtocols"):
         reasons[f"{prefix}.enabledProtocols"] = "TLS versions are not configurable"
@@ -51,4 +55,8 @@ def check_tls(translation: Translation, reader: SettingReader, prefix: str) -> N
             )
         if reader.peek("ssl.authProvider") != "x509":
             reasons["ssl.authProvider"] = "client certificates always use the x509 scheme"
+    else:
+        reasons[f"{prefix}.client.keyStore.location"] = (
+            f"a member has one certificate, so that in {prefix}.keyStore.location must also allow client authentication"
+        )
     reject_if_set(translation, reader, reasons)
