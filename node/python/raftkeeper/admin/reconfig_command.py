@@ -127,8 +127,9 @@ def parse_server(text: str) -> Joining:
         priority = int(semicolons[1])
     is_learner = bool(roles) and roles[0] in LEARNER_ROLES
     client = ""
-    has_only_tls = match[5].startswith(";;")
-    if colons and semicolons and not has_only_tls and semicolons[0].lower() not in ROLES:
+    # A member publishes one address, to which Curator would send both its TLS and its plaintext clients.
+    has_tls_port = match[5].startswith(";;") or len(semicolons) > 1
+    if colons and semicolons and not has_tls_port and semicolons[0].lower() not in ROLES:
         host, _, port = semicolons[0].rpartition(":")
         client = f"{match[2] if host in _WILDCARD_HOSTS else host}:{port}"
         if not is_address(client):

@@ -52,10 +52,7 @@ def command(ensemble: FakeEnsemble) -> ReconfigCommand:
         ("server.4=h:44444", Joining(4, "h:44444", is_learner=False)),
         ("server.4=h:44444;learner", Joining(4, "h:44444", is_learner=True)),
         ("server.4=h:44444;participant;5", Joining(4, "h:44444", is_learner=False, priority=5)),
-        (
-            "server.4=h:1:2;2181;0.0.0.0:2281",
-            Joining(4, "h:1", is_learner=False, client_address="h:2181"),
-        ),
+        ("server.4=h:1:2;2181;0.0.0.0:2281", Joining(4, "h:1", is_learner=False)),
         ("server.4=h:1:2;;2281", Joining(4, "h:1", is_learner=False)),
         ("server.4=[::1]:2888:3888:observer", Joining(4, "[::1]:2888", is_learner=True)),
     ],
