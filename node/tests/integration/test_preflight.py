@@ -167,7 +167,7 @@ def test_only_the_typed_word_requests_a_cutover_and_a_refused_one_can_be_repeate
 
 
 @pytest.mark.parametrize("is_published", [False, True])
-async def test_target_is_warned_about_if_it_would_redirect_tls_clients(
+async def test_target_is_refused_if_it_would_redirect_tls_clients(
     tmp_path: Path, is_published: bool
 ) -> None:
     target = Ensemble(tmp_path, server=RaftKeeper)
@@ -177,5 +177,6 @@ async def test_target_is_warned_about_if_it_would_redirect_tls_clients(
         lines.append(f"server.{number}=zk:2888:3888;{member.address};2281")
     with target:
         preflight = Preflight(Server(target.address), print)
-        preflight.require(await preflight.inspect([], "\n".join(lines)))
-    assert ("Curator" in str(preflight.warnings)) == is_published
+        objections = await preflight.inspect([], "\n".join(lines))
+    found = [(one.name, one.is_warning) for one in objections if "Curator" in one.text]
+    assert found == ([("client.address", False)] if is_published else [])

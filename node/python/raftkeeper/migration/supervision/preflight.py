@@ -414,15 +414,16 @@ async def _read_problems(target: Server, addresses: Sequence[str]) -> list[Objec
 def _compare_published(
     source: Sequence[ServerLine], target: Sequence[ServerLine]
 ) -> list[Objection]:
-    """Warn if the client addresses in /zookeeper/config will change, because Curator follows them."""
+    """Object if the client addresses in /zookeeper/config will change, because Curator follows them."""
     old = _published_addresses(source)
     new = _published_addresses(target)
     if has_tls_ports(source):
         text = (
             f"the source publishes TLS ports, but the target publishes only {new}. Curator will send both"
-            " TLS and plaintext clients there. Remove client.address, or build Curator with ensembleTracker(false)"
+            " TLS and plaintext clients there. Remove client.address, or with the operator, set"
+            " services.advertise.mode to None"
         )
-        return [Objection(text, is_warning=True)] if new else []
+        return [Objection(text, "client.address")] if new else []
     if old == new:
         return []
     text = (
