@@ -164,6 +164,15 @@ async def test_unlisted_ports_and_observers_are_routes(tmp_path: Path, zookeeper
     assert await secure.client_routes("", settings) == [ClientRoute("a:2281", is_tls=True), A]
 
 
+@pytest.mark.parametrize("own_tls", ["", "secureClientPort=2281"])
+async def test_published_tls_ports_are_routes(tmp_path: Path, own_tls: str) -> None:
+    (tmp_path / "zoo.cfg").write_text(f"clientPort=2181\n{own_tls}")
+    settings = SourceSettings.of_file(tmp_path / "zoo.cfg")
+    source = ZooKeeperEnsemble(Server("b:2182"), [Member(2, "b", 2888)], ShellControl("", ""))
+    routes = await source.client_routes("server.2=b:2888:3888;2182;2282", settings)
+    assert list(map(str, routes)) == ["b:2182", "b:2282 (TLS)"]
+
+
 async def test_preflight_requires_the_means_to_probe_a_tls_port(
     tmp_path: Path, zookeeper: str
 ) -> None:

@@ -25,7 +25,7 @@ from raftkeeper.migration.takeover.link import LeaderLink
 from raftkeeper.migration.takeover.quorum_protocol import QuorumObserver
 from raftkeeper.migration.takeover.routes import ClientRoute
 from raftkeeper.migration.takeover.shadow import Shadow
-from raftkeeper.protocol.addresses import format_address
+from raftkeeper.protocol.addresses import format_address, host_of
 from raftkeeper.server.settings.sources import ConfigError
 
 VOTERS_MIN: Final = 3
@@ -199,12 +199,18 @@ class ZooKeeperEnsemble:
         routes = [
             ClientRoute(format_address(*endpoint), is_tls) for endpoint in servers.endpoints()
         ]
+        lines = parse_server_lines(membership)
+        plain = [line.client_address for line in lines if line.client_port]
+        secure = [line.tls_address for line in lines if line.tls_port]
         if other_port := settings.other_port(is_tls=is_tls):
+            # The settings are those of one server. Another that publishes its own port may differ.
+            known_hosts = {host_of(address) for address in (plain if is_tls else secure)}
             for host, _ in servers.endpoints():
-                routes.append(ClientRoute(format_address(host, other_port), not is_tls))
+                if host not in known_hosts:
+                    routes.append(ClientRoute(format_address(host, other_port), not is_tls))
         # Curator replaces its connection string with the published addresses.
-        published = (line.client_address for line in parse_server_lines(membership))
-        routes += [ClientRoute(address) for address in published if address]
+        routes += [ClientRoute(address) for address in plain]
+        routes += [ClientRoute(address, is_tls=True) for address in secure]
         return list(dict.fromkeys(routes))
 
     async def observe(
