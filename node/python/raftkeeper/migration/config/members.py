@@ -11,7 +11,8 @@ SECRET_FILE = "/etc/raftkeeper/secret"  # noqa: S105  a file path, not a secret
 TOKEN_FILE = "/etc/raftkeeper/token"  # noqa: S105  a file path, not a secret
 ID_MAX = 255
 
-ALL_ADDRESSES = frozenset({"::", "0.0.0.0"})
+ALL_ADDRESSES = frozenset({"::", "0:0:0:0:0:0:0:0", "0.0.0.0"})
+"""The wildcard addresses. Java writes the long form of `::`."""
 """The wildcard listen addresses for IPv6 and IPv4."""
 
 

@@ -94,6 +94,7 @@ def test_members_are_read_from_dynamic_config_file(server: ServerFiles) -> None:
         ("", ""),
         (";2181", "zoo1:2181"),
         (";0.0.0.0:2181", "zoo1:2181"),
+        (";[0:0:0:0:0:0:0:0]:2181", "zoo1:2181"),
         (";front:2181", "front:2181"),
     ],
 )
