@@ -126,6 +126,8 @@ def _put_client_ports(
         reason = f"the plaintext and TLS client ports now both listen on {listen}"
         if (secure_listen or default) in ALL_ADDRESSES:
             translation.add_task(f"check that TLS clients can still connect: {reason}")
+        elif own and own.tls_host:
+            translation.reject(f"the TLS host {own.tls_host} of server.{own.member.number}", reason)
         else:
             translation.reject(f"secureClientPortAddress = {secure_listen}", reason)
     reject_if_set(
