@@ -3,7 +3,7 @@
 from pathlib import Path, PurePosixPath
 
 from raftkeeper.migration.config.keeper_xml import SECURITY_NAME
-from raftkeeper.migration.config.members import ALL_ADDRESSES, Member, put_members
+from raftkeeper.migration.config.members import Member, put_members
 from raftkeeper.migration.config.translation import (
     DATA_DIR,
     FALSE,
@@ -11,6 +11,7 @@ from raftkeeper.migration.config.translation import (
     Translation,
     UnusedTable,
 )
+from raftkeeper.protocol.addresses import is_wildcard
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.section import MIB
 
@@ -103,7 +104,7 @@ def _put_integer(translation: Translation, reader: SettingReader, name: str, set
 
 def _put_clients(translation: Translation, reader: SettingReader) -> None:
     hosts = [reader.text(name) for name in reader.names() if name.startswith("listen_host")]
-    everywhere = [host for host in hosts if host in ALL_ADDRESSES]
+    everywhere = [host for host in hosts if is_wildcard(host)]
     host = (sorted(everywhere, key=len) or hosts or ["127.0.0.1"])[0]
     translation.put("client.listen", host, "listen_host" if hosts else "listen_host is not set")
     others = [other for other in hosts if other != host]

@@ -5,14 +5,12 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from raftkeeper.migration.config.translation import Translation
-from raftkeeper.protocol.addresses import format_address, is_loopback
+from raftkeeper.protocol.addresses import format_address, is_loopback, is_wildcard
 
 SECRET_FILE = "/etc/raftkeeper/secret"  # noqa: S105  a file path, not a secret
 TOKEN_FILE = "/etc/raftkeeper/token"  # noqa: S105  a file path, not a secret
 ID_MAX = 255
 
-ALL_ADDRESSES = frozenset({"::", "0:0:0:0:0:0:0:0", "0.0.0.0"})
-"""The wildcard addresses. Java writes the long form of `::`."""
 """The wildcard listen addresses for IPv6 and IPv4."""
 
 
@@ -86,7 +84,7 @@ def wildcard_address(members: Sequence[Member]) -> str:
 
 def _replace_wildcard_host(translation: Translation, member: Member) -> Member:
     """Replace a wildcard host, which other members cannot connect to, with this machine's host name."""
-    if member.host not in ALL_ADDRESSES:
+    if not is_wildcard(member.host):
         return member
     name = socket.gethostname()
     translation.add_task(

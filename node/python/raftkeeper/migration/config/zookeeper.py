@@ -8,7 +8,7 @@ equivalent.
 import re
 from pathlib import Path
 
-from raftkeeper.migration.config.members import ALL_ADDRESSES, put_members, wildcard_address
+from raftkeeper.migration.config.members import put_members, wildcard_address
 from raftkeeper.migration.config.translation import DATA_DIR, SettingReader, Translation
 from raftkeeper.migration.config.zookeeper_effective import (
     read_java_properties,
@@ -28,7 +28,7 @@ from raftkeeper.migration.config.zookeeper_security import (
     take_providers,
 )
 from raftkeeper.migration.config.zookeeper_unused import UNKNOWN, UNUSED
-from raftkeeper.protocol.addresses import format_address
+from raftkeeper.protocol.addresses import format_address, is_wildcard
 
 TICK_MS = 3000
 """ZooKeeper's default tickTime."""
@@ -124,7 +124,7 @@ def _put_client_ports(
     translation.put("client.listen", listen, origin)
     if secure and (secure_listen or default) != listen:
         reason = f"the plaintext and TLS client ports now both listen on {listen}"
-        if (secure_listen or default) in ALL_ADDRESSES:
+        if is_wildcard(secure_listen or default):
             translation.add_task(f"check that TLS clients can still connect: {reason}")
         elif own and own.tls_host:
             translation.reject(f"the TLS host {own.tls_host} of server.{own.member.number}", reason)

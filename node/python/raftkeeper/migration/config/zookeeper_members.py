@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raftkeeper.migration.config.java_properties import parse_properties
-from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
+from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
-from raftkeeper.protocol.addresses import format_address
+from raftkeeper.protocol.addresses import format_address, is_wildcard
 from raftkeeper.server.settings.sources import ConfigError
 
 _SERVER = re.compile(r"(\[[^\]]+\]|[^:\[\]]+):(\d+)(?::(\d+))?(?::(\w+))?")
@@ -41,7 +41,7 @@ class ServerLine(NamedTuple):
 
     def _publish(self, host: str, port: int) -> str:
         # Curator replaces a wildcard with the member's host.
-        if host in {"", *ALL_ADDRESSES}:
+        if not host or is_wildcard(host):
             host = self.member.host
         return format_address(host, port) if port else ""
 

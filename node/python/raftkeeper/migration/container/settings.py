@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
+from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.translation import Translation
 from raftkeeper.migration.config.zookeeper import put_settings
 from raftkeeper.migration.config.zookeeper_effective import select_effective_settings
@@ -26,7 +26,7 @@ from raftkeeper.migration.container.variants import (
     write_file,
 )
 from raftkeeper.migration.container.volume import ADMIN_TOKEN, SUBDIRECTORY
-from raftkeeper.protocol.addresses import is_loopback
+from raftkeeper.protocol.addresses import is_loopback, is_wildcard
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config, variable_name
 
@@ -104,7 +104,7 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
 
 def _put_listeners(translation: Translation, settings: dict[str, str]) -> None:
     for setting in ("client.listen", "http.listen", "peer.listen"):
-        if translation.get(setting) in ALL_ADDRESSES:
+        if is_wildcard(str(translation.get(setting))):
             translation.put(setting, "::", "the JVM listens on IPv4 and IPv6")
     translation.allow_words(["ruok"], "health checks")
     translation.put("four_letter.ruok_while_starting", True, "as in ZooKeeper")
@@ -148,7 +148,7 @@ def _put_sole_member(
     Its peer port stays closed (ADR 47) unless `ensemble.recovery` is set, which names the survivor by this address.
     """
     secret = find_peer_secret(variant.variables, variant.quorum_password, private)
-    if not secret or own.host in ALL_ADDRESSES or settings.get("sslQuorum", "").lower() == "true":
+    if not secret or is_wildcard(own.host) or settings.get("sslQuorum", "").lower() == "true":
         return False
     origin = f"server.{own.number}"
     translation.put("peer.listen", "127.0.0.1" if is_loopback(own.host) else "::", origin)
@@ -175,10 +175,10 @@ def _put_ensemble(
         raise ConfigError([f"{myid} {actual}; expected one of these member IDs: {listed}"])
     others = [member for member in members if member != own]
     for other in others:
-        if other.host in ALL_ADDRESSES:
+        if is_wildcard(other.host):
             problem = f"server.{other.number} has the address {other.host}, but {myid} contains {own.number}"
             raise ConfigError([f"{problem}; only a member's own entry can be a wildcard address"])
-    if own.host in ALL_ADDRESSES:
+    if is_wildcard(own.host):
         address = variables.get(variable_name("peer", "address"))
         address = address or own._replace(host=find_own_host(own, others)).address
         _replace_own_address(translation, address)
@@ -196,7 +196,7 @@ def _put_ensemble(
 def _replace_own_address(translation: Translation, address: str) -> None:
     translation.put("peer.address", address, "this member's name")
     host, _, port = str(translation.get("client.address") or "").rpartition(":")
-    if host.strip("[]") in ALL_ADDRESSES:
+    if is_wildcard(host.strip("[]")):
         translation.put(
             "client.address", f"{address.rpartition(':')[0]}:{port}", "this member's name"
         )

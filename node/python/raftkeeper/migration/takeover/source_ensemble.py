@@ -15,7 +15,7 @@ from raftkeeper.client.dial import open_socket
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CONNECT_S, RETRY_S, CannotReach, Server, describe_failure
 from raftkeeper.migration.config.java_properties import parse_properties
-from raftkeeper.migration.config.members import ALL_ADDRESSES, Member
+from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
 from raftkeeper.migration.config.zookeeper_members import parse_server_lines, read_members
 from raftkeeper.migration.supervision.client_settings import SourceSettings
@@ -25,7 +25,7 @@ from raftkeeper.migration.takeover.link import LeaderLink
 from raftkeeper.migration.takeover.quorum_protocol import QuorumObserver
 from raftkeeper.migration.takeover.routes import ClientRoute
 from raftkeeper.migration.takeover.shadow import Shadow
-from raftkeeper.protocol.addresses import format_address, host_of
+from raftkeeper.protocol.addresses import format_address, host_of, is_wildcard
 from raftkeeper.server.settings.sources import ConfigError
 
 VOTERS_MIN: Final = 3
@@ -52,7 +52,7 @@ def read_source_config(file: Path) -> list[Member]:
     except ConfigError as error:
         raise ClientError(str(error)) from error
     for member in members:
-        if member.host in ALL_ADDRESSES:
+        if is_wildcard(member.host):
             raise ClientError(
                 f"{file}: server.{member.number} has the wildcard address {member.host}. Put its"
                 " host name in a copy of the file"
