@@ -16,9 +16,13 @@ def main() -> None:
     for path, content in contents.items():
         path.write_text(content, "utf-8")
         print(f"wrote {path.relative_to(REPOSITORY)}")
-    for name in ("zones", "local"):
+    for name, draw in (
+        ("sweep", charts.draw_sweep),
+        ("zones", charts.draw),
+        ("local", charts.draw),
+    ):
         path = text.PAGE.with_name(f"performance-{name}.svg")
-        charts.save(charts.draw(runs[name]["data"]), path)
+        charts.save(draw(runs[name]["data"]), path)
         print(f"wrote {path.relative_to(REPOSITORY)}")
 
 

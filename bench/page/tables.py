@@ -10,7 +10,7 @@ from failover.availability import budget
 from failover.availability.events import EVENTS
 from failover.availability.measure import Data, find_effects
 from failover.report import format_spread
-from latency.parts import Case
+from latency.parts import CONNECTIONS, SWEEP_CLIENTS, Case
 from latency.summaries import RAFTKEEPER, ZOOKEEPER
 
 from raftkeeper.bench.options import Workload
@@ -23,8 +23,9 @@ Steps = list[dict[str, Any]]
 
 SYSTEMS = (RAFTKEEPER, ZOOKEEPER)
 LOADS = {Case(Workload.SET, rate).title: rate for rate in (200, 1_000, 5_000)}
-SATURATED = Case(Workload.SET).title
+CLOSED_LOOP = Case(Workload.SET).title
 MIXED = Case(Workload.MIXED).title
+SWEEP_LABELS = {Workload.CREATE: "Creates", Workload.CRUD: "The mix"}
 MIB = 1 << 20
 
 
@@ -40,16 +41,41 @@ def deployment(part: Part, *more_rows: Sequence[str]) -> str:
         [f"Latency at {rate:,} writes/s, p50 / p99", *_latencies(part, title)]
         for title, rate in LOADS.items()
     ]
-    rows.append(throughput_row("Writes per second, saturated", part))
+    rows.append(throughput_row(f"Writes per second, {CONNECTIONS} waiting clients", part))
     rows += [list(row) for row in more_rows]
-    for label, title in (("at 1,000 writes/s", _at(1_000)), ("saturated", SATURATED)):
+    for label, title in (
+        ("at 1,000 writes/s", _at(1_000)),
+        (f"{CONNECTIONS} waiting clients", CLOSED_LOOP),
+    ):
         cpu = (f"{format_number(part[title][system]['cpu_us'])} µs" for system in SYSTEMS)
         rows.append([f"CPU per write, {label}", *cpu])
     return _table(["", *SYSTEMS], rows)
 
 
-def throughput_row(label: str, part: Part, title: str = SATURATED) -> list[str]:
+def throughput_row(label: str, part: Part, title: str = CLOSED_LOOP) -> list[str]:
     return [label, *(format_number(part[title][system]["per_second"]) for system in SYSTEMS)]
+
+
+def sweep(part: Part) -> str:
+    """Return the throughput and latency of each workload, with a column for each number of clients."""
+    rows = []
+    for workload, name in SWEEP_LABELS.items():
+        for label, figure in (
+            ("per second", "per_second"),
+            ("p50, ms", "p50_ms"),
+            ("p99, ms", "p99_ms"),
+        ):
+            ours, theirs = (sweep_series(part, workload, system, figure) for system in SYSTEMS)
+            pairs = zip(ours, theirs, strict=True)
+            cells = (f"{format_number(one)} ({format_number(other)})" for one, other in pairs)
+            rows.append([f"{name}: {label}", *cells])
+    return _table(["Clients", *(f"{clients:,}" for clients in SWEEP_CLIENTS)], rows)
+
+
+def sweep_series(part: Part, workload: Workload, system: str, figure: str) -> list[float]:
+    """Return one field of a system's `Summary` for each of `SWEEP_CLIENTS`."""
+    cases = (Case(workload, connections=clients) for clients in SWEEP_CLIENTS)
+    return [part[case.title][system][figure] for case in cases]
 
 
 def regions(part: Part) -> str:
@@ -176,6 +202,7 @@ def readme(
     zookeeper: Steps,
     *,
     inserts: clickhouse_report.Data,
+    peaks: Part,
 ) -> str:
     znodes = _largest(zookeeper)
     # A JVM's resident memory includes garbage, and depends on its heap limit.
@@ -185,9 +212,10 @@ def readme(
     )
     cpu = (f"{format_number(zones[_at(1_000)][system]['cpu_us'])} µs" for system in SYSTEMS)
     rows = [
+        ["Peak creates per second, up to 1,000 clients", *_peaks(peaks, Workload.CREATE)],
+        ["Peak requests per second, 60% writes", *_peaks(peaks, Workload.CRUD)],
         ["Latency at 200 writes per second, p50 / p99", *_latencies(zones, _at(200))],
         ["Latency at 1,000 writes per second, p50 / p99", *_latencies(zones, _at(1_000))],
-        throughput_row("Writes per second, saturated by 30 clients", zones),
         ["CPU per write, at 1,000 per second", *cpu],
         clickhouse_report.summary_row(inserts),
         ["One zone and a local disk: 1,000 writes per second", *_latencies(local, _at(1_000))],
@@ -195,13 +223,17 @@ def readme(
         ["Failover of a frozen leader, median / worst", *_gaps(gaps, "freezes")],
         [f"Memory for {_millions(znodes)} znodes", *memory],
     ]
-    return _table(
-        ["Three members, in three zones unless noted", RAFTKEEPER, "ZooKeeper 3.9.7"], rows
-    )
+    return _table(["Three members, in three zones unless noted", *SYSTEMS], rows)
 
 
 def _at(rate: int) -> str:
     return Case(Workload.SET, rate).title
+
+
+def _peaks(part: Part, workload: Workload) -> list[str]:
+    """Return each system's highest throughput, at whichever number of clients suits it best."""
+    series = (sweep_series(part, workload, system, "per_second") for system in SYSTEMS)
+    return [format_number(max(values)) for values in series]
 
 
 def _latencies(part: Part, title: str) -> list[str]:

@@ -46,6 +46,12 @@ def test_clickhouse_run_of_another_commit_is_published_under_that_commit(tmp_pat
     assert "0123abcd" in page.partition("## ClickHouse")[2].partition("\n## ")[0]
 
 
+def test_readme_shows_the_peak_of_a_system_that_slows_down_with_more_clients() -> None:
+    runs = text.load_runs()
+    runs["sweep"]["data"]["create, closed loop, 100 clients"]["ZooKeeper"]["per_second"] = 987_000
+    assert "| 987,000 |" in text.render(runs)[text.README]
+
+
 def test_figures_of_a_failed_step_are_not_published() -> None:
     step = {"name": "roll", "znodes": 1000, "figures": {"wall_s": 12.0}, "failures": []}
     assert "| Rolling restart | 12 s |" in tables.tree_ensemble([step])

@@ -21,9 +21,14 @@ README = REPOSITORY / "README.md"
 README_TABLE = re.compile(r"(?<=^## Compared with ZooKeeper\n\n)(\|.*\n)+", re.MULTILINE)
 
 TREES = ("trees-member", "trees-ensemble", "trees-zookeeper")
-INDEPENDENT = ("availability", "clickhouse", *TREES)
+INDEPENDENT = ("sweep", "availability", "clickhouse", *TREES)
 """The benchmarks that may be of any commit, because their sections name it."""
-NAMES = (*(part.name for part in PUBLISHED_PARTS), "failover", "clients", *INDEPENDENT)
+NAMES = (
+    *(part.name for part in PUBLISHED_PARTS if part.name not in INDEPENDENT),
+    "failover",
+    "clients",
+    *INDEPENDENT,
+)
 """The benchmarks that the page shows."""
 
 Runs = dict[str, dict[str, Any]]
@@ -61,6 +66,9 @@ def render(runs: Runs) -> dict[Path, str]:
         commit=runs["zones"]["commit"],
         date=runs["zones"]["date"].partition("T")[0],
         processor=runs["zones"]["machine"]["processor"],
+        python=_python(runs["zones"]),
+        sweep=tables.sweep(data["sweep"]),
+        sweep_run=_origin(runs["sweep"]),
         zones=tables.deployment(data["zones"]),
         local=tables.deployment(
             local,
@@ -82,7 +90,13 @@ def render(runs: Runs) -> dict[Path, str]:
     )
     member, zookeeper = data["trees-member"]["steps"], data["trees-zookeeper"]["steps"]
     table = tables.readme(
-        data["zones"], local, data["failover"], member, zookeeper, inserts=data["clickhouse"]
+        data["zones"],
+        local,
+        data["failover"],
+        member,
+        zookeeper,
+        inserts=data["clickhouse"],
+        peaks=data["sweep"],
     )
     return {PAGE: page, README: README_TABLE.sub(f"{table}\n", README.read_text("utf-8"))}
 
@@ -128,4 +142,8 @@ def describe_availability(run: dict[str, Any]) -> dict[str, str]:
 
 def _origin(run: dict[str, Any]) -> str:
     date = run["date"].partition("T")[0]
-    return f"commit {run['commit']}, on {date} ({run['machine']['processor']})"
+    return f"commit {run['commit']}, on {date} ({run['machine']['processor']}, {_python(run)})"
+
+
+def _python(run: dict[str, Any]) -> str:
+    return str(run["machine"]["system"].rpartition(", ")[2])
