@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Ensemble
+from harness.polling import wait_until
 from raftkeeper.admin.metric_catalog import DECLARATIONS
 
 ROOT = Path(__file__).parents[3]
@@ -17,7 +18,10 @@ ROOT = Path(__file__).parents[3]
 def exposition() -> str:
     """Return the metrics of a leader, which exports all of them."""
     with Ensemble() as ensemble:
-        return ensemble.nodes[ensemble.leader()].http_get("/metrics")
+        leader = ensemble.nodes[ensemble.leader()]
+        # A member exports its write outages only from the first tick in which it can write.
+        wait_until(lambda: "raftkeeper_write_outage_end" in leader.http_get("/metrics"))
+        return leader.http_get("/metrics")
 
 
 @pytest.mark.skipif(not shutil.which("promtool"), reason="promtool is not on PATH")
