@@ -11,8 +11,6 @@ SECRET_FILE = "/etc/raftkeeper/secret"  # noqa: S105  a file path, not a secret
 TOKEN_FILE = "/etc/raftkeeper/token"  # noqa: S105  a file path, not a secret
 ID_MAX = 255
 
-"""The wildcard listen addresses for IPv6 and IPv4."""
-
 
 class Member(NamedTuple):
     """A member of the source ensemble."""
