@@ -533,6 +533,15 @@ def test_untranslatable_security_setting_is_an_error(
     assert output.out == ""
 
 
+def test_untranslatable_tls_host_is_reported_with_its_server_line(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "zoo.cfg"
+    file.write_text("server.1=zoo1:2888:3888;2181;zoo1:2281\n")
+    assert main(["config", "translate", str(file)]) == 2
+    assert "the TLS host zoo1 of server.1" in capsys.readouterr().err
+
+
 @pytest.mark.parametrize("location", ["$ZOOCFGDIR", "=${ZOOCFGDIR}", "file://$ZOOCFGDIR"])
 def test_jaas_file_without_server_section_leaves_sasl_off(
     server: ServerFiles, location: str
