@@ -3,7 +3,6 @@
 import re
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
@@ -27,7 +26,7 @@ from e2e.framework.ensemble import (
 )
 from e2e.framework.provider import Provider
 from e2e.framework.shell import CommandFailed
-from e2e.load import Load
+from e2e.load import CLIENTS, Load
 from harness.polling import wait_until
 
 ROLLOUT_TIMEOUT_S = 600
@@ -63,30 +62,26 @@ def test_hbase_runs_through_a_takeover(
         paths = ("/hbase/master", f"/hbase/rs/{region_server}")
         return [cli(provider, ensemble, source.host, "stat", path) for path in paths]
 
-    before, rows = registrations(), 0
-    ensemble.change(bootstrap={"import": {"cutover": True}})
-    with ThreadPoolExecutor(1) as pool:
-        completed = pool.submit(ensemble.wait_for_import, "Completed")
-        while not completed.done():
-            server.put("before", rows, rows + 100)
-            rows += 100
-        pool.submit(api.close)
+    before = registrations()
+    # One client writes throughout. One that exited during the pause could not close its session, and would be missing.
+    with server.writing("before", IMPORT_TIMEOUT_S):
+        ensemble.change(bootstrap={"import": {"cutover": True}})
+        message = ensemble.wait_for_import("Completed")["message"]
     expiry = time.monotonic() + int(hbase.PROPERTIES["zookeeper.session.timeout"]) / 1000 + 5
     assert source.specs()[0]["replicas"] == 0
 
     server.create("after")
     server.put("after", 0, 100)
-    server.get("before", 0, rows)
     ensemble.wait("a session that did not reconnect to expire", lambda: time.monotonic() > expiry)
     assert registrations() == before
     assert (server.restarts("master"), server.restarts("region")) == (0, 0)
     load.wait_for_progress()
     report = load.finish(ensemble.addresses())
     assert report.counts["expired"] == 0, report
-    message = completed.result()["message"]
     assert re.search(r"writes paused for [\d.]+ s", message)
-    assert re.search(r"; [1-9]\d* of \d+ sessions resumed", message)
-    print(f"{message}; {rows} rows written meanwhile; clients: {report}")
+    (resumed,) = re.findall(r"; (\d+) of \d+ sessions resumed", message)
+    assert int(resumed) >= CLIENTS + 3, message  # the master, the region server and the writer
+    print(f"{message}; clients: {report}")
 
 
 def test_source_is_restored_after_the_importer_dies_during_the_cutover(

@@ -1,8 +1,11 @@
 // An HBase client for the end-to-end tests that creates a table, writes rows and reads them back.
 // Exceptions propagate; the test decides what to retry.
 
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.hbase.HBaseConfiguration;
 import org.apache.hadoop.hbase.TableName;
 import org.apache.hadoop.hbase.client.Admin;
@@ -19,10 +22,11 @@ import org.apache.hadoop.hbase.zookeeper.ZKWatcher;
 public final class Table {
   private static final byte[] FAMILY = Bytes.toBytes("f");
   private static final byte[] COLUMN = Bytes.toBytes("value");
+  private static final int WRITE_PAUSE_MS = 50;
 
   private Table() {}
 
-  /** create NAME | put NAME FROM TO | get NAME FROM TO | acl ZNODE. */
+  /** create NAME | put NAME FROM TO | get NAME FROM TO | write NAME MARKER | acl ZNODE. */
   public static void main(String[] words) throws Exception {
     if (words[0].equals("acl")) {
       try (ZKWatcher watcher = new ZKWatcher(HBaseConfiguration.create(), "acl", null)) {
@@ -31,11 +35,15 @@ public final class Table {
       return;
     }
     TableName name = TableName.valueOf(words[1]);
-    try (Connection connection = ConnectionFactory.createConnection(HBaseConfiguration.create())) {
+    Configuration configuration = HBaseConfiguration.create();
+    // A client that knows its regions would close its session after a minute, at any point of a test.
+    configuration.setInt("zookeeper.keep-alive.time", Integer.MAX_VALUE);
+    try (Connection connection = ConnectionFactory.createConnection(configuration)) {
       switch (words[0]) {
         case "create" -> create(connection, name);
         case "put" -> put(connection, name, Integer.parseInt(words[2]), Integer.parseInt(words[3]));
         case "get" -> get(connection, name, Integer.parseInt(words[2]), Integer.parseInt(words[3]));
+        case "write" -> write(connection, name, Path.of(words[2]));
         default -> throw new IllegalArgumentException(words[0]);
       }
     }
@@ -61,6 +69,19 @@ public final class Table {
     try (org.apache.hadoop.hbase.client.Table table = connection.getTable(name)) {
       table.put(puts);
     }
+  }
+
+  /** Writes a row, creates the marker, and writes more rows until it is deleted. Then verifies them all. */
+  private static void write(Connection connection, TableName name, Path marker) throws Exception {
+    put(connection, name, 0, 1);
+    Files.createFile(marker);
+    int rows = 1;
+    while (Files.exists(marker)) {
+      put(connection, name, rows, rows + 1);
+      rows++;
+      Thread.sleep(WRITE_PAUSE_MS);
+    }
+    get(connection, name, 0, rows);
   }
 
   private static void get(Connection connection, TableName name, int from, int to) throws Exception {

@@ -4,8 +4,9 @@ They discover each other through RaftKeeper. Building the image requires `mvn` a
 """
 
 import functools
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from e2e.apps import kerberos
@@ -25,6 +26,8 @@ READY_TIMEOUT_S = 420
 CLIENT_TIMEOUT_S = 120
 # Extra time for the overhead of `kubectl exec`.
 EXEC_TIMEOUT_S = 30
+# A continuous writer creates this file after its first row, and stops when it is deleted.
+WRITER_MARKER = "/data/writing"
 
 # The test tables are tiny, so small heaps suffice. The memory limits are higher, because each JVM needs about as
 # much off-heap memory as heap.
@@ -116,8 +119,7 @@ class HBase:
 
     def acl(self, path: str) -> str:
         """Return a znode's ACL, as formatted by ZooKeeper's client."""
-        java = ["java", f"-Xmx{CLIENT_HEAP}", *QUICK, *OPENED, "-cp", _class_path()]
-        return self._exec("client", *java, "Table", "acl", path)
+        return self._exec("client", *_client_command("acl", path))
 
     def create(self, table: str) -> None:
         """Create a table, retrying until the master is available."""
@@ -130,6 +132,30 @@ class HBase:
     def get(self, table: str, first: int, end: int) -> None:
         """Verify the values of the rows in the range [first, end)."""
         self._client("get", table, str(first), str(end))
+
+    @contextmanager
+    def writing(self, table: str, timeout_s: float) -> Iterator[None]:
+        """Write rows from one client during the block, which may take `timeout_s`, and then verify them.
+
+        The client keeps one session throughout. Raise CommandFailed if it fails.
+        """
+        command = _client_command("write", table, WRITER_MARKER)
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(
+                self._exec, "client", *command, timeout_s=CLIENT_TIMEOUT_S + timeout_s
+            )
+            try:
+                wait_until(
+                    lambda: writer.done() or self._exec("client", "ls", WRITER_MARKER),
+                    "HBase's client to write a row",
+                    timeout_s=CLIENT_TIMEOUT_S,
+                    interval_s=1,
+                    retry_on=(CommandFailed,),
+                )
+                yield
+            finally:
+                self._exec("client", "rm", "--force", WRITER_MARKER)
+            writer.result()
 
     def kill_master(self) -> None:
         """Kill the master with SIGKILL and wait for its container to restart."""
@@ -163,27 +189,22 @@ class HBase:
         # A timeout on `kubectl exec` does not stop the process inside the pod, so also run the client under
         # `timeout`. Otherwise, a hung client would hold memory that the next client needs.
         command = ["timeout", "--signal=KILL", str(CLIENT_TIMEOUT_S)]
-        command += [
-            "java",
-            f"-Xmx{CLIENT_HEAP}",
-            *QUICK,
-            *OPENED,
-            "-cp",
-            _class_path(),
-            "Table",
-            *args,
-        ]
+        command += _client_command(*args)
         try:
             output = self._exec("client", *command)
         except CommandFailed as error:
             raise AssertionError(str(error)[-1500:]) from error
         return output.strip().endswith("done")
 
-    def _exec(self, container: str, *args: str) -> str:
-        timeout_s = CLIENT_TIMEOUT_S + EXEC_TIMEOUT_S
+    def _exec(self, container: str, *args: str, timeout_s: float = CLIENT_TIMEOUT_S) -> str:
+        timeout_s += EXEC_TIMEOUT_S
         return execute(
             self._provider, self._namespace, POD, *args, container=container, timeout_s=timeout_s
         )
+
+
+def _client_command(*args: str) -> list[str]:
+    return ["java", f"-Xmx{CLIENT_HEAP}", *QUICK, *OPENED, "-cp", _class_path(), "Table", *args]
 
 
 def _class_path() -> str:
