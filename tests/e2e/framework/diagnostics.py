@@ -33,7 +33,8 @@ def collect(api: Api, namespaces: list[str], target: Path) -> None:
         except (ApiError, OSError):
             continue
         for pod in pods:
-            _write_logs(api, namespace, name_of(pod), directory)
+            for container in pod["spec"]["containers"]:
+                _write_logs(api, namespace, name_of(pod), container["name"], directory)
 
 
 def outline(api: Api, namespaces: list[str]) -> Iterator[str]:
@@ -89,13 +90,13 @@ def _write_kind(api: Api, kind: str, namespace: str | None, path: Path) -> None:
         path.write_text(str(error))
 
 
-def _write_logs(api: Api, namespace: str, pod: str, directory: Path) -> None:
-    """Write the logs of a pod's current and previous container."""
+def _write_logs(api: Api, namespace: str, pod: str, container: str, directory: Path) -> None:
+    """Write the logs of a container's current and previous run."""
     for previous in ("true", "false"):
         suffix = ".before.log" if previous == "true" else ".log"
-        query = {"previous": previous, "timestamps": "true"}
+        query = {"container": container, "previous": previous, "timestamps": "true"}
         try:
             output = api.text(f"{path_of('pods', namespace, pod)}/log", query)
         except (ApiError, OSError):
             continue  # the requested container (current or previous) has no log
-        (directory / f"{pod}{suffix}").write_text(output)
+        (directory / f"{pod}.{container}{suffix}").write_text(output)
