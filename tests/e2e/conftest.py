@@ -16,7 +16,7 @@ from e2e.framework.cache import REPOSITORY, home, progress
 from e2e.framework.diagnostics import collect, outline
 from e2e.framework.ensemble import KIND, Ensemble
 from e2e.framework.hardened import HardenedEnsemble
-from e2e.framework.namespaces import fresh_namespace
+from e2e.framework.namespaces import create_namespace, remove_namespace, vacate_namespace
 from e2e.framework.operator_release import NAMESPACE as OPERATOR_NAMESPACE
 from e2e.framework.operator_release import Operator
 from e2e.framework.provider import Provider, choose
@@ -94,8 +94,17 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.fixture(scope="session")
+def used_namespaces(api: Api) -> Iterator[set[str]]:
+    """Yield the names of the tests' namespaces, and check at the end that nothing blocks their deletion."""
+    names: set[str] = set()
+    yield names
+    for name in names:
+        remove_namespace(api, name)
+
+
+@pytest.fixture(scope="session")
 def open_namespaces(api: Api) -> Iterator[dict[str, ExitStack]]:
-    """Yield the namespaces that exist, each with the stack that deletes it."""
+    """Yield the namespaces that are in use, each with the stack that deletes it."""
     stacks: dict[str, ExitStack] = {}
     yield stacks
     for stack in stacks.values():
@@ -107,6 +116,7 @@ def namespace(
     request: pytest.FixtureRequest,
     api: Api,
     provider: Provider,
+    used_namespaces: set[str],
     open_namespaces: dict[str, ExitStack],
 ) -> Iterator[str]:
     """Yield a namespace that enforces the restricted Pod Security Standard.
@@ -118,8 +128,10 @@ def namespace(
     slug = re.sub(r"[^a-z0-9]+", "-", (spec or test.name.removeprefix("test_")).lower())[:50]
     name = f"e2e-{slug.strip('-')}"
     if name not in open_namespaces:
+        create_namespace(api, name)
+        used_namespaces.add(name)
         stack = ExitStack()
-        stack.enter_context(fresh_namespace(api, name))
+        stack.callback(vacate_namespace, api, name)
         open_namespaces[name] = stack
     yield name
     if getattr(test, "failed", False):
