@@ -46,8 +46,10 @@ def bare_cluster(
     def uninstall() -> None:
         if KIND in kubectl(provider, "get", "crd"):  # the clusters' finalizers need the operator
             kubectl(provider, "delete", KIND, "--all", "--all-namespaces")
-        kubectl(provider, "delete", "--ignore-not-found", "-f", "install.yaml")
+        # This waits for the pods, and must precede the deletion of the CRDs. The garbage collector discovers a new CRD
+        # only every 30 s, and never deletes a pod whose owner is of an unknown kind.
         kubectl(provider, "delete", "pvc,secret", "--selector=raftkeeper.io/cluster")
+        kubectl(provider, "delete", "--ignore-not-found", "-f", "install.yaml")
         kubectl(provider, "delete", "--ignore-not-found", "configmap", "hbase-zookeeper")
 
     uninstall()
