@@ -61,6 +61,8 @@ class StorageHealth:
         """How often `reported` has begun."""
         self.is_disk_late = False
         """Whether an entry has waited for this member's disk for as long as a stall takes. The disk may be working."""
+        self._samples_with_backlog = 0
+        """For how many consecutive samples the log has had entries that are not on this disk."""
         self._samples_with_leader = 0
         self._samples_without_catch_up = 0
         self._sample_s = max(limits.SLOW_TICK_S, settings.tick_s)
@@ -160,6 +162,8 @@ class StorageHealth:
             if self._write is not None or core.persisted_index != self._persisted:
                 self._previous_write_samples = self._write_samples
             self._write, self._write_samples, self._outrun_samples = write, 0, 0
+        has_backlog = core.persisted_index < core.last_index
+        self._samples_with_backlog = self._samples_with_backlog + 1 if has_backlog else 0
         self._samples_with_leader = self._samples_with_leader + 1 if has_leader else 0
         self._samples_without_catch_up = (
             0 if may_await_member else self._samples_without_catch_up + 1
@@ -218,7 +222,11 @@ class StorageHealth:
     def _report(self, core: LogPositions, committed: Index) -> None:
         """Decide whether storage is to blame, and log when that changes."""
         was_reported, appended = self.reported, self._long_appended(core)
-        self.is_disk_late = self._write is not None and core.persisted_index < appended
+        # An old index may hold a new entry, if a leader has replaced one that this disk had stored in time.
+        had_backlog = self._samples_with_backlog >= self._stall_samples
+        self.is_disk_late = (
+            had_backlog and self._write is not None and core.persisted_index < appended
+        )
         # A committed entry waits only to arrive or to be applied, and a snapshot or one large write can take long.
         is_uncommitted = committed < appended
         # Without a leader, nothing commits even on perfect disks. Blame them only if a leader has had time to commit.

@@ -72,6 +72,27 @@ def test_lost_quorum_is_not_reported_as_a_storage_stall() -> None:
     assert "check the disks of all voters" in health.reported
 
 
+@pytest.mark.parametrize(
+    "replaced",
+    [
+        pytest.param(Log(12, 12, 12, 13), id="by fewer entries"),
+        pytest.param(Log(12, 12, 12, 114), id="by more entries"),
+        pytest.param(Log(12, 13, 114, 114), id="by committed entries"),
+    ],
+)
+def test_disk_is_not_blamed_for_the_age_of_replaced_entries(replaced: Log) -> None:
+    """A partitioned member has stored two entries that never commit. It returns, and overwrites them."""
+    health = StorageHealth(EnsembleSettings())
+    for _ in range(50):
+        health.sample(Log(12, 14, 12, 14), write=None, has_leader=False)
+    for _ in range(3):
+        health.sample(replaced, write=7)
+        assert (health.is_disk_late, health.reported_count) == (False, 0)
+    for _ in range(18):  # the write hangs after all
+        health.sample(replaced, write=7)
+    assert (health.is_disk_late, health.reported_count) == (True, 1)
+
+
 def test_wait_for_a_catch_up_blames_no_disk_until_the_quorum_has_had_time_to_commit() -> None:
     health = StorageHealth(EnsembleSettings())
     for may_await_member in [True] * 40 + [False] * 19:
