@@ -350,7 +350,7 @@ compat: need-java engine ## Test against real clients and applications (40 minut
 # Uses kind if Docker and kind work, and otherwise a local cluster, which requires root.
 .PHONY: e2e
 e2e: engine ## Run the main end-to-end tests on Kubernetes
-#: MARK=all runs all (two hours), K=EXPRESSION runs some,
+#: MARK=all runs all (2.5 hours), K=EXPRESSION runs some,
 #: and KEEP=1 keeps the cluster
 	$(BIN)/python -P -m e2e check
 	cd tests/e2e && $(if $(K)$(MARK),,RAFTKEEPER_E2E_NEGATIVE_CACHE=0) \
