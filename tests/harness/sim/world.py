@@ -46,6 +46,7 @@ Simulated segments are tiny, so a follower may need hundreds of slow fsyncs to a
 append.
 """
 CALM_STEP_US = 100_000
+FINE_STEP_US = 1_000
 RESET_PER_MILLE = 800
 """The probability, in thousandths, that a peer gets a connection reset when a process exits.
 
@@ -244,7 +245,10 @@ class World:
             # stopped process on every iteration, so that the cluster can still recover.
             for machine in self.machines:
                 machine.start()
-            self.loop.run_until(self.loop.now_us + CALM_STEP_US)
+            # The load writes at a period that divides the step, so every poll may fall inside a write, when the
+            # followers are rightly behind. Before the deadline, therefore, also look between the writes.
+            is_last_step = deadline_us - self.loop.now_us <= CALM_STEP_US
+            self.loop.run_until(self.loop.now_us + (FINE_STEP_US if is_last_step else CALM_STEP_US))
 
     def _pending(self) -> str:
         """Describe what the simulation is still waiting for, or return '' if it is complete."""
