@@ -194,8 +194,8 @@ class Administrator:
         # The admin API gives no vote to a member that reports a divergence, and keeps the voters that can repair it.
         if any(is_known_diverged(at[member]) for member in joining):
             return
-        # No snapshot carries the injected divergence. If the only voter has it, a learner therefore reports one again
-        # after each repair, whereas a real learner would adopt the voter's state.
+        # If the only voter has diverged, a learner is about to report a divergence. Wait until it has adopted the
+        # voter's state.
         voting = [at[member] for member in membership.voters]
         if joining and all(machine is not None and machine.is_diverged for machine in voting):
             return

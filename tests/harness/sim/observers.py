@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING, Any
 
 from harness.sim.core_node import CLUSTER_ID
+from harness.sim.faults.state_divergence import adopt_sole_voters_state
 from raftkeeper._engine import Engine, Inspector
 from raftkeeper.raft import Entry, InvalidMessage, MemberId, Message, RaftCore, Ready
 from raftkeeper.raft.errors import raise_violation
@@ -145,4 +146,5 @@ class ObservedEngine:
         # from other members. Such a snapshot replaces the local state, so the node is no longer diverged.
         if hasattr(self._machine.node, "driver"):
             self._machine.is_diverged = False
+            adopt_sole_voters_state(self._machine.world)
             self._machine.world.checks.replaced(self._machine)

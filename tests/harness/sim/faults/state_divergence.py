@@ -29,6 +29,20 @@ class DivergenceFaults:
             machine.is_diverged = True
 
 
+def adopt_sole_voters_state(world: "World") -> None:
+    """End the divergence of a sole voter, because a learner has installed a snapshot.
+
+    A sole voter cannot be outvoted, so its learners are repaired to its state. No snapshot carries the injected
+    divergence, so the two are made to agree by removing it from the voter. Otherwise no repair could succeed.
+    """
+    leader = world.leader()
+    if leader is None or leader.node is None:
+        return
+    membership = leader.node.core.membership
+    if membership.voters | membership.outgoing == {leader.member}:
+        leader.is_diverged = False
+
+
 def is_known_diverged(machine: "Machine | None") -> bool:
     """Return whether a machine's node has found that its state differs from the majority's."""
     driver = getattr(machine.node, "driver", None) if machine else None
