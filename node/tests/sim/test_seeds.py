@@ -30,6 +30,20 @@ def test_simulation_preserves_all_invariants(level: str, seed: int) -> None:
     assert outcome.failure is None, outcome.summary
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(99824935, id="polls coincide with writes"),
+        pytest.param(99827005, id="a diverged voter becomes the only one"),
+        pytest.param(99827287, id="the only voter diverges"),
+    ],
+)
+def test_recovery_is_recognized_in_rare_schedules(seed: int) -> None:
+    outcome = run_seed(seed, level="node")
+    assert outcome.failure is None, outcome.summary
+
+
 @pytest.mark.parametrize("level", LEVELS)
 def test_finished_simulation_is_garbage_collected(level: str) -> None:
     """Each simulation holds megabytes, and `make sim` runs thousands in one process, so a leak would add up."""
