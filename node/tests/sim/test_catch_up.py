@@ -1,10 +1,12 @@
 """Tests of full nodes, of which one is catching up when others fail."""
 
 import pytest
-from tests.sim.scripted import ScriptedWorld, driver_of
+from tests.sim.scripted import SECOND_US, ScriptedWorld, driver_of
 
 from harness.faulty_files import Survival
+from harness.sim.faults.gray import GrayFaults
 from harness.sim.load import LoadClient
+from harness.sim.machine import Machine
 from raftkeeper.server.basics import limits
 
 
@@ -29,6 +31,10 @@ class CatchUp(ScriptedWorld):
         self.client.start()
         self.wait(0.01)
 
+    def hang_disks(self, *machines: Machine) -> None:
+        for machine in machines:
+            GrayFaults(self).hang_disk(machine, 60 * SECOND_US)
+
     @property
     def has_caught_up(self) -> bool:
         return driver_of(self.behind).core.applied_index >= self.missed_index
@@ -42,6 +48,35 @@ def test_catch_up_is_throttled_until_a_second_member_fails(victim: str) -> None:
     (world.current_leader if victim == "leader" else world.others[0]).crash(Survival.KILLED, "test")
     world.wait(3)
     assert world.has_caught_up
+
+
+@pytest.mark.parametrize("voters", [3, 4, 5])
+def test_leader_hands_over_if_the_catch_up_needs_its_hung_disk(voters: int) -> None:
+    world = CatchUp(voters)
+    leader = world.current_leader
+    if voters == 5:
+        world.others[0].crash(Survival.KILLED, "test")
+    world.hang_disks(leader)
+    world.write()
+    written_index = driver_of(leader).core.last_index
+    world.wait(3)
+    assert world.current_leader is not leader
+    assert driver_of(world.behind).core.applied_index >= written_index
+
+
+@pytest.mark.parametrize("fault", ["member down", "all disks hang"])
+def test_leader_with_a_hung_disk_stays_if_no_successor_could_be_elected(fault: str) -> None:
+    world = CatchUp()
+    leader = world.current_leader
+    if fault == "member down":
+        world.behind.crash(Survival.KILLED, "test")
+        world.hang_disks(leader)
+    else:
+        world.hang_disks(*world.running())
+    world.write()
+    world.wait(limits.LOG_STALL_S + 1)
+    assert world.leader() is leader
+    assert not driver_of(leader).storage_health.why_not_lead
 
 
 def test_no_member_blames_a_disk_while_writes_wait_for_a_slow_catch_up() -> None:

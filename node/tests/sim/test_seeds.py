@@ -37,9 +37,10 @@ def test_simulation_preserves_all_invariants(level: str, seed: int) -> None:
         pytest.param(99824935, id="polls coincide with writes"),
         pytest.param(99827005, id="a diverged voter becomes the only one"),
         pytest.param(99827287, id="the only voter diverges"),
+        pytest.param(99828719, id="a catch-up needs the hung disk of the leader"),
     ],
 )
-def test_recovery_is_recognized_in_rare_schedules(seed: int) -> None:
+def test_ensemble_recovers_in_rare_schedules(seed: int) -> None:
     outcome = run_seed(seed, level="node")
     assert outcome.failure is None, outcome.summary
 

@@ -155,6 +155,7 @@ class Ticker:
             driver.writer.in_flight,
             has_leader=has_leader,
             may_await_member=awaits_member or driver.core.leader is None,
+            could_others_commit=driver.awaited_members.could_others_commit(),
         )
         driver.leases.apply_storage_health(now_us)
         if has_leader and self._can_complete_writes():

@@ -10,7 +10,9 @@ Invariants:
 2.  No member is awaited while the voters that keep up form a quorum.
 3.  No member is awaited unless catching up can restore a quorum.
 
-The result affects only rates and reports, and never what is committed.
+Old entries and snapshots come from the leader's disk. If that hangs, only another leader can end the wait.
+
+The result affects only rates, reports and who leads, and never what is committed.
 """
 
 from raftkeeper.progress import ProgressReport
@@ -64,10 +66,35 @@ class AwaitedMembers:
         }
         self.reported = {follower.member: self._describe(follower) for follower in awaited}
 
+    def could_others_commit(self) -> bool:
+        """Return whether the other voters could commit what this leader has not stored, if one of them led.
+
+        They must be a quorum on their own, because a member whose disk hangs cannot vote. Otherwise a transfer would
+        leave no leader, and clients would lose their reads and connections too.
+        """
+        keeping_up, behind = self._classify_voters()
+        # Only an entry that the leader has not stored shows that a disk did not stall together with the leader's.
+        ahead = [one.member for one in keeping_up if one.match_index > self._core.persisted_index]
+        waiting = [one.member for one in behind if _waits_for_leader(one)]
+        return has_quorum(self._core.membership, ahead + waiting)
+
     def _find(self) -> list[FollowerStatus]:
         core = self._core
+        keeping_up, behind = self._classify_voters()
+        current = [one.member for one in keeping_up]
         # A quorum need not include the leader, and cannot while its disk hangs.
-        keeping_up = [] if self._health.hung_write else [core.config.member_id]
+        if not self._health.hung_write:
+            current.append(core.config.member_id)
+        if has_quorum(core.membership, current):
+            return []  # invariant 2
+        if not has_quorum(core.membership, [*current, *(one.member for one in behind)]):
+            return []  # invariant 3
+        return behind
+
+    def _classify_voters(self) -> tuple[list[FollowerStatus], list[FollowerStatus]]:
+        """Return the other voters that keep up, and those that are behind. A voter that has failed is in neither."""
+        core = self._core
+        keeping_up = []
         behind = []
         for follower in core.followers():
             # A member that has just stopped counts as active for an election timeout.
@@ -80,12 +107,8 @@ class AwaitedMembers:
                 behind.append(follower)
             elif follower.caught_up or follower.match_index == core.last_index:
                 # Having every committed entry is not enough. If its disk hangs, the commit index stops with it.
-                keeping_up.append(follower.member)
-        if has_quorum(core.membership, keeping_up):
-            return []  # invariant 2
-        if not has_quorum(core.membership, [*keeping_up, *(one.member for one in behind)]):
-            return []  # invariant 3
-        return behind
+                keeping_up.append(follower)
+        return keeping_up, behind
 
     def _is_behind(self, follower: FollowerStatus) -> bool:
         """Return whether a follower waits for old entries, and not merely for its own disk."""
@@ -114,3 +137,11 @@ class AwaitedMembers:
             # Only the member knows how much of a snapshot it has.
             return sentence + follower.ineligible.removeprefix(IS_CATCHING_UP)
         return sentence
+
+
+def _waits_for_leader(follower: FollowerStatus) -> bool:
+    """Return whether a follower that is behind needs data from the leader's disk before it can advance."""
+    if follower.state is FollowerState.SNAPSHOT:
+        return True
+    # While entries are unacknowledged, either the leader can still read them or the follower's disk hangs too.
+    return follower.next_index == follower.match_index + 1

@@ -3,7 +3,7 @@
     condition      meaning                                          effect
     hung_write     a write takes 1 s                                stop verdicts fail
     disk_fault     a committed entry is not on this disk for 1 s    readiness and stop verdicts fail
-    why_not_lead   a write hangs while other members commit         leadership is transferred
+    why_not_lead   a write hangs while the others commit, or could  leadership is transferred
     stalled        an entry stays unapplied                         readiness fails
     halted         stalled, and no entry at all is applied          the leader expires no session
     awaits_quorum  halted, because the leader commits nothing       the state is `log_stalled`
@@ -85,7 +85,7 @@ class StorageHealth:
         self._write_samples = 0
         self._previous_write_samples = 0
         self._outrun_samples = 0
-        """For how many samples the current disk write has kept this member's durable log behind the commit index."""
+        """For how many samples the current disk write has lasted while the others committed without it, or could."""
 
     @property
     def halted(self) -> str:
@@ -145,17 +145,20 @@ class StorageHealth:
         *,
         has_leader: bool = True,
         may_await_member: bool = False,
+        could_others_commit: bool = False,
     ) -> None:
         """Update the health conditions from one sample of the log indexes.
 
         `write` is the sequence number of the oldest disk write in progress, or None if the disk is idle.
         `may_await_member` is whether commits may be waiting for a member to catch up. Only a leader can rule that out.
+        `could_others_commit` is whether this member leads, and the other voters could commit under another leader.
         """
         committed = max(core.commit_index, self._leader_commit)
         self._samples_since_healthy_leader += 1
         if write is not None and write == self._write:
             self._write_samples += 1
-            self._outrun_samples += committed > core.persisted_index
+            # Nothing commits if the quorum needs a member that must first catch up from this very disk.
+            self._outrun_samples += committed > core.persisted_index or could_others_commit
         else:
             # A write that began and ended between two samples counts too. Otherwise one stall of a lightly loaded
             # disk would excuse the next.

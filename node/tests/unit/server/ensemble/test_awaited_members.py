@@ -8,6 +8,7 @@ from tests.unit.raft.ensemble import core_of, ensemble
 from tests.unit.server.ensemble.fakes import RecordingLinks
 
 from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
+from raftkeeper.raft import FollowerState
 from raftkeeper.server.ensemble.awaited_members import AwaitedMembers
 from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
 from raftkeeper.server.write_path.storage_health import StorageHealth
@@ -43,6 +44,9 @@ class Leader:
     def send_old_entries(self, count: int) -> None:
         for _ in range(count):
             self.run("read_disk 1", "deliver", "persist 2", "deliver")
+
+    def store_new_entry_on(self, *members: int) -> None:
+        self.run("propose 1 b", "deliver", *(f"persist {member}" for member in members), "deliver")
 
     def stop(self, *members: int) -> None:
         self.run(*(f"cut {member}" for member in members))
@@ -98,6 +102,64 @@ def test_leader_with_a_hung_disk_is_no_part_of_the_quorum() -> None:
     for _ in range(10):
         leader.health.sample(core_of(leader.scenario, 1), write=1)
     assert leader.awaited == [2]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "absent", "storing", "stopped", "expected"),
+    [
+        ("nodes 3", (2,), (3,), (), True),
+        ("nodes 3", (2,), (), (), False),
+        ("nodes 3", (2,), (3,), (2,), False),
+        ("nodes 3", (2,), (3,), (3,), False),
+        ("nodes 3", (), (3,), (), False),
+        ("nodes 3 learners=4", (2,), (4,), (3,), False),
+        ("nodes 3 learners=4", (4,), (3,), (2,), False),
+        ("nodes 5", (2,), (3, 4), (5,), True),
+        ("nodes 5", (2, 3), (4,), (5,), True),
+        ("nodes 5", (2,), (3,), (5,), False),
+    ],
+    ids=str,
+)
+def test_others_could_commit_only_if_they_are_a_working_quorum(
+    nodes: str,
+    absent: tuple[int, ...],
+    storing: tuple[int, ...],
+    stopped: tuple[int, ...],
+    expected: bool,
+) -> None:
+    leader = Leader(nodes, absent)
+    leader.store_new_entry_on(*storing)
+    leader.stop(*stopped)
+    assert leader.members.could_others_commit() is expected
+
+
+def test_others_could_commit_if_one_of_them_waits_for_a_snapshot() -> None:
+    leader = Leader()
+    leader.run("read_disk 1", "snapshot 1")
+    leader.store_new_entry_on(3)
+    assert core_of(leader.scenario, 1).followers()[0].state is FollowerState.SNAPSHOT
+    assert leader.members.could_others_commit()
+
+
+@pytest.mark.parametrize(
+    "fault",
+    ["read_disk 1", f"ineligible 1 2 {STALLED_DISK}"],
+    ids=["acknowledges nothing", "reports a stall"],
+)
+def test_others_could_not_commit_if_the_disk_of_the_member_behind_hangs(fault: str) -> None:
+    leader = Leader()
+    leader.store_new_entry_on(3)
+    leader.run(fault, "deliver")
+    assert not leader.members.could_others_commit()
+
+
+def test_others_could_commit_only_with_both_halves_of_a_joint_membership() -> None:
+    leader = Leader("nodes 3 learners=4")
+    leader.run("change 1 replace 3 4")
+    leader.store_new_entry_on(3)
+    assert not leader.members.could_others_commit()
+    leader.store_new_entry_on(4)
+    assert leader.members.could_others_commit()
 
 
 def test_member_with_a_stalled_disk_is_not_awaited() -> None:
