@@ -31,9 +31,9 @@ class CatchUp(ScriptedWorld):
         self.client.start()
         self.wait(0.01)
 
-    def hang_disks(self, *machines: Machine) -> None:
+    def hang_disks(self, *machines: Machine, seconds: int = 60) -> None:
         for machine in machines:
-            GrayFaults(self).hang_disk(machine, 60 * SECOND_US)
+            GrayFaults(self).hang_disk(machine, seconds * SECOND_US)
 
     @property
     def has_caught_up(self) -> bool:
@@ -77,6 +77,18 @@ def test_leader_with_a_hung_disk_stays_if_no_successor_could_be_elected(fault: s
     world.wait(limits.LOG_STALL_S + 1)
     assert world.leader() is leader
     assert not driver_of(leader).storage_health.why_not_lead
+
+
+@pytest.mark.parametrize("first_back", ["leader", "behind"])
+def test_handover_despite_a_second_hung_disk_ends_when_either_returns(first_back: str) -> None:
+    world = CatchUp()
+    leader = world.current_leader
+    world.hang_disks(leader, seconds=8 if first_back == "leader" else 60)
+    world.hang_disks(world.behind, seconds=8 if first_back == "behind" else 60)
+    world.write()
+    written_index = driver_of(leader).core.last_index
+    world.wait(11)
+    assert driver_of(world.others[0]).core.applied_index >= written_index
 
 
 def test_no_member_blames_a_disk_while_writes_wait_for_a_slow_catch_up() -> None:

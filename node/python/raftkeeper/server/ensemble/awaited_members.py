@@ -71,6 +71,8 @@ class AwaitedMembers:
 
         They must be a quorum on their own, because a member whose disk hangs cannot vote. Otherwise a transfer would
         leave no leader, and clients would lose their reads and connections too.
+
+        A disk that has had no entry to store since it hung counts as working. ADR 41 explains why that is accepted.
         """
         keeping_up, behind = self._classify_voters()
         # Only an entry that the leader has not stored shows that a disk did not stall together with the leader's.
