@@ -103,6 +103,25 @@ def test_stalled_leader_is_unhealthy_even_if_nothing_commits() -> None:
     assert [one.id for one in members if not standing_of(one).fault] == [healthy.member]
 
 
+@pytest.mark.parametrize("fault", ["killed", "disk hangs"])
+def test_stalled_leader_stays_until_the_others_can_elect_a_successor(fault: str) -> None:
+    stall = Stall("leader", seconds=60)
+    world, second = stall.world, stall.world.followers()[0]
+    stall.driver.storage_health._hung_samples = 16
+    world.wait(2)
+    if fault == "killed":
+        second.crash(Survival.KILLED, "test")
+        world.loop.after(13 * SECOND_US, second.start)
+    else:
+        GrayFaults(world).hang_disk(second, 13 * SECOND_US)
+    world.wait(12)
+    assert world.leader() is stall.machine
+    assert stall.is_connected
+    world.wait(4)
+    assert world.current_leader is not stall.machine
+    assert stall.longest_wait_us(1) <= 3 * TICK_US
+
+
 def test_everything_that_was_applied_fits_in_the_log_of_a_full_disk() -> None:
     """Otherwise no snapshot could finish, and only a snapshot frees space."""
     stall = Stall("follower", seconds=12, value_bytes=1_900)

@@ -95,7 +95,13 @@ class Ticker:
                 or self._why_buffer_full()
                 or self._why_replaying()
             )
-            placement.tick(ineligible=ineligible, slow_disk=driver.disk_latency.is_slow)
+            # A vote must be stored, and another voter may have failed since this disk hung.
+            can_vote = not driver.storage_health.hung_write
+            placement.tick(
+                ineligible=ineligible,
+                slow_disk=driver.disk_latency.is_slow,
+                can_elect=can_vote or driver.awaited_members.could_others_commit(),
+            )
             driver.advance()
         catching_up = "" if driver.peering.may_serve else self._why_not_serving()
         driver.peering.send_eligibility(driver.why_ineligible(catching_up))

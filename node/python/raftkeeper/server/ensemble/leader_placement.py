@@ -46,12 +46,13 @@ class LeaderPlacement:
         """Whether the leader or the term has changed since the last `tick`, so that `leader_age_ms` is out of date."""
         return self._leader != (self._core.term, self._core.leader_id)
 
-    def tick(self, *, ineligible: str, slow_disk: bool = False) -> None:
+    def tick(self, *, ineligible: str, slow_disk: bool = False, can_elect: bool = True) -> None:
         """Start a leadership transfer if one is due.
 
         Args:
             ineligible: Why this member must give up leadership immediately, such as a full disk; otherwise ''.
             slow_disk: Whether its disk is much slower than the other voters'. These transfers are rate-limited.
+            can_elect: Whether a successor could get a quorum of votes. Only a shutdown ignores this.
         """
         stops = "it is shutting down" if self.leaving else ""
         urgent = ineligible or stops or (DRAINED if self.drained else "")
@@ -68,6 +69,9 @@ class LeaderPlacement:
             return
         if self.leaving:
             self._move(NO_MEMBER, self.ineligible)
+        elif not can_elect:
+            # A leader that cannot commit still grants leases, so clients keep their connections and their reads.
+            return
         elif urgent:
             # Writes are blocked while a leadership transfer is in progress, even if it eventually fails. Start one
             # only if another member is ready to take over.
