@@ -2847,6 +2847,28 @@ spec:
                   since:
                     type: string
                     description: Time at which this plan was first chosen.
+              rejectedPods:
+                type: array
+                maxItems: 32
+                x-kubernetes-list-map-keys:
+                - pod
+                x-kubernetes-list-type: map
+                items:
+                  type: object
+                  description: A pod that Kubernetes refuses to create, for example because of a quota.
+                  required:
+                  - pod
+                  - revision
+                  - since
+                  properties:
+                    pod:
+                      type: string
+                    revision:
+                      type: string
+                      description: Pod template revision that is refused.
+                    since:
+                      type: string
+                      description: Time from which spec.upgrade.progressDeadline counts for this pod.
               retiredVolumes:
                 type: array
                 maxItems: 256

@@ -51,6 +51,7 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
     Crash,
     ObservedState,
+    Rejection,
     Revisions,
     RollbackPlacement,
 )
@@ -360,11 +361,8 @@ def overdue(state: ObservedState) -> ObservedState:
     return replace(state, now_ms=NOW + 600_000)
 
 
-@pytest.mark.parametrize("pod", [{"cannot_start": True, "problem": "ErrImagePull"}, PENDING])
-def test_revision_that_cannot_start_is_rolled_back_early_only_in_an_outage(
-    pod: dict[str, Any],
-) -> None:
-    state = on_new_revision(**pod)
+def test_revision_that_cannot_start_is_rolled_back_early_only_in_an_outage() -> None:
+    state = on_new_revision(cannot_start=True, problem="ErrImagePull")
     assert decide(replace(state, now_ms=NOW + 599_000)).name != "RejectRevision"
     assert decide(overdue(state)).name == "RejectRevision"
     assert decide(outage(state)).name == "RejectRevision"
@@ -377,23 +375,91 @@ def test_revision_is_not_blamed_for_an_outage_while_it_may_still_start() -> None
         assert failed_start(Facts(outage(state))) is None
 
 
-def test_lack_of_room_is_not_rolled_back_early_unless_that_ends_an_outage() -> None:
+def test_lack_of_room_gets_the_whole_deadline_even_in_an_outage() -> None:
     pending = on_new_revision(**PENDING)
-    just_began = outage(pending, NOW - 59_000)
-    enough_are_running = leaderless(pending)
-    old_nodes_are_taken = replace(outage(pending), rollback_placement=on_nodes("n0", "n1"))
-    for state in (just_began, enough_are_running, old_nodes_are_taken):
-        assert failed_start(Facts(state)) is None
+    for state in (pending, outage(pending)):
+        assert decide(replace(state, now_ms=NOW + 599_000)).action is None
+        assert decide(overdue(state)).name == "RejectRevision"
 
 
-def test_outage_is_not_rolled_back_early_if_too_few_voters_would_get_a_node() -> None:
-    state = replace(placed(5), revisions=on_new_revision().revisions)
-    state = change_stateful_set(want(state, revision="v2"), "x", revision="v2")
-    for name in ("x-2", "x-3", "x-4"):
-        state = change_pod(break_pod(state, name), name, **PENDING, revision="v2", created_ms=NOW)
-    state = outage(state)
-    assert failed_start(Facts(replace(state, rollback_placement=on_nodes("n2")))) is None
-    assert failed_start(Facts(replace(state, rollback_placement=on_nodes("n2", "n3"))))
+def test_outage_without_room_names_the_revert_at_once() -> None:
+    for lacking in (on_new_revision(**PENDING), refused()):
+        state = outage(lacking, NOW)
+        plan = decide(state)
+        ready, *_ = evaluate_cluster(state, plan)[1]
+        for message in (plan.message, ready[3]):
+            assert "no room for x-2" in message
+            assert "revert the change, or it is rolled back after" in message
+
+
+def test_outage_without_room_promises_no_rollback_that_will_not_come() -> None:
+    state = outage(on_new_revision(**PENDING))
+    for kept in (want(state, on_failure="Pause"), break_pod(state, "x-0")):
+        assert decide(kept).message.endswith("which the operator does not roll back")
+        assert decide(overdue(kept)).name != "RejectRevision"
+
+
+def test_revert_is_not_advised_for_an_outage_that_it_cannot_end() -> None:
+    unchanged = outage(displace(placed(), "x-2", "n2"))
+    lost = outage(break_pod(on_new_revision(**PENDING), "x-0"))
+    for claim in ("data-x-0", "data-x-1"):
+        lost = change_volume(lost, claim, lost=True)
+    unreachable = leaderless(on_new_revision(**PENDING))
+    unreachable = change_pod(change_pod(unreachable, "x-0", node=None), "x-1", node=None)
+    for state in (unchanged, lost, unreachable):
+        assert "revert" not in decide(state).message
+
+
+def refused(recorded: Rejection | None = None) -> ObservedState:
+    """Return a cluster whose quota refuses x-2 on revision v2. `recorded` is what the status says about it."""
+    state = change_stateful_set(drop_pod(on_new_revision(), "x-2"), "x", creation_error="quota")
+    known = {"x-2": recorded} if recorded else {}
+    return replace(state, previous=replace(state.previous, rejections=known))
+
+
+def test_deadline_of_a_refused_pod_counts_from_the_first_refusal_of_its_revision() -> None:
+    assert decide(refused(Rejection("v2", NOW - 600_000))).name == "RejectRevision"
+    for recorded in (None, Rejection("v2", NOW - 599_000), Rejection("v1", NOW - 600_000)):
+        assert decide(refused(recorded)).action is None
+
+
+def test_refusal_is_remembered_until_the_pod_exists() -> None:
+    state = refused(Rejection("v2", LONG_AGO))
+    without_event = change_stateful_set(state, "x", creation_error="")
+    assert Facts(without_event).rejections == state.previous.rejections
+    assert not Facts(add_pod(state, make_pod("x-2", None))).rejections
+    assert not Facts(change_stateful_set(refused(), "x", creation_error="")).rejections
+
+
+def with_dead_node(state: ObservedState) -> ObservedState:
+    """Leave x-1, which is still young, terminating on a dead node."""
+    state = change_pod(outage(state), "x-0", ready=False)
+    return change_pod(state, "x-1", terminating=True, created_ms=NOW)
+
+
+@pytest.mark.parametrize("revision", ["v1", "v3"])
+@pytest.mark.parametrize("pod", [PENDING, {"cannot_start": True}])
+def test_terminating_pod_holds_back_only_running_pods_in_an_outage(
+    pod: dict[str, Any], revision: str
+) -> None:
+    state = with_dead_node(on_new_revision(**pod))
+    state = change_stateful_set(want(state, revision=revision), "x", revision=revision)
+    assert decide(state).action == DeletePod("x-2", "uid-x-2")
+    assert decide(change_pod(state, "x-2", running=True, unschedulable="")).action is None
+
+
+def test_terminating_pod_needs_no_way_back() -> None:
+    state = with_dead_node(on_new_revision(**PENDING))
+    state = change_pod(state, "x-1", revision="v2", node_name="new")
+    state = change_volume(state, "data-x-1", node_names=frozenset({"new"}))
+    assert decide(overdue(state)).name == "RejectRevision"
+
+
+def test_outage_restarts_no_voter_until_a_missing_pod_has_tried_the_new_requirements() -> None:
+    state = change_pod(outage(drop_pod(on_new_revision(), "x-2")), "x-0", ready=False)
+    assert decide(state).action is None
+    same_requirements = replace(state.revisions, other_requirements=frozenset())
+    assert decide(replace(state, revisions=same_requirements)).name == "DeletePod"
 
 
 def test_lack_of_room_is_never_rolled_back_to_nodes_that_may_be_gone() -> None:
@@ -442,7 +508,7 @@ def test_revision_is_not_blamed_for_a_new_pod_or_for_the_place_that_it_took() ->
     state = with_new_pod(on_new_revision(ready=True), **PENDING, revision="v2")
     assert failed_start(Facts(replace(state, now_ms=later))) is None
     state = with_new_pod(on_new_revision(**PENDING), node=make_waiting("new"), node_name="n2")
-    assert failed_start(Facts(outage(state))) is None
+    assert failed_start(Facts(overdue(outage(state)))) is None
 
 
 def test_leader_that_the_operator_cannot_reach_is_no_outage() -> None:

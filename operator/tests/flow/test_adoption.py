@@ -40,6 +40,29 @@ async def test_status_shows_pod_admission_errors(
         await world.settle("")
 
 
+async def test_deadline_of_a_refused_pod_outlasts_other_plans_and_operator_restarts(
+    world: World,
+) -> None:
+    await world.settle("")
+    await world.controllers.tick()
+    await world.settle("")
+    world.controllers.admission_error = "exceeded quota"
+    world.want(resources={"requests": {"cpu": "64"}})
+    await world.run_until("cannot be created")
+    await world.controllers.tick(500)
+    world.want(paused=True)
+    await world.run_until("spec.paused is set")
+    world.want(paused=False)
+    await world.run_until("cannot be created")
+    await world.controllers.tick(100)
+    resumed_ms = world.controllers.now_ms
+    await world.run_until("rolling back")
+    assert world.controllers.now_ms - resumed_ms < 100_000
+    world.controllers.admission_error = ""
+    await world.settle("")
+    assert "rejectedPods" not in world.cluster()["status"]
+
+
 async def test_cluster_bootstraps_after_the_cluster_domain_is_corrected(world: World) -> None:
     world.domain = "wrong.test"
     await world.run_until("zoo-2: waits")

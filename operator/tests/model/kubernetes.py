@@ -7,7 +7,13 @@ about members. Every pod finds a node, unless a fault prevents it or `ModelKuber
 from dataclasses import dataclass, field
 
 from tests.model.ensemble import Disk, Rejected
-from tests.model.scheduler import LARGE_REVISION, NEW_POOL_REVISION, SHARING_REVISION, NodePool
+from tests.model.scheduler import (
+    LARGE_REVISION,
+    NEW_POOL_REVISION,
+    PRIORITY_REVISION,
+    SHARING_REVISION,
+    NodePool,
+)
 
 OBSERVER_SET = "x-observer"
 OBSERVER_ZONE = "d"
@@ -170,7 +176,8 @@ class ModelKubernetes:
     def tick(self, now_ms: int) -> None:
         """Advance every controller by one step."""
         for pod in [pod for pod in self.pods.values() if pod.terminating]:
-            del self.pods[pod.name]
+            if not self.is_on_dead_node(pod):
+                del self.pods[pod.name]
         mounted = {uid for pod in self.pods.values() for uid in (pod.claim_uid, pod.log_uid)}
         for claim in [c for c in self.claims.values() if c.terminating and c.uid not in mounted]:
             del self.claims[claim.name]
@@ -263,6 +270,8 @@ class ModelKubernetes:
             claims = [claim for claim in self.claims_of(pod) if claim is not None]
             node, pod.scheduler_message = pool.choose_node(pod, claims, pods)
             if node is None:
+                if pod.revision == PRIORITY_REVISION:
+                    pool.preempt_for(pod, claims, pods)
                 continue
             pod.node, pod.zone, pod.scheduled_ms = node.name, node.zone, now_ms
             # Kubernetes keeps a claim from the moment that a pod which uses it is scheduled.
@@ -281,6 +290,10 @@ class ModelKubernetes:
         for claim in self.claims.values():
             if claim.node == name and self.pool.binding == "node":
                 claim.lost_since_ms = now_ms
+
+    def is_on_dead_node(self, pod: ModelPod) -> bool:
+        node = self.pool.nodes.get(pod.node) if self.pool is not None else None
+        return node is not None and node.is_dead
 
     def claims_of(self, pod: ModelPod) -> list[ModelClaim | None]:
         """Return the pod's data claim and, if configured, its log claim. Missing claims are None."""
@@ -304,7 +317,7 @@ class ModelKubernetes:
         """Return the revisions whose scheduling requirements differ from those of `good`, the last healthy revision."""
         oversized = self.oversized_revisions
         if self.pool is not None and good:
-            special = {LARGE_REVISION, NEW_POOL_REVISION, SHARING_REVISION}
+            special = {LARGE_REVISION, NEW_POOL_REVISION, PRIORITY_REVISION, SHARING_REVISION}
             ordinary = {one.revision for one in (*self.stateful_sets.values(), *self.pods.values())}
             return frozenset((special | ordinary if good in special else special) - {good})
         return frozenset(oversized if good and good not in oversized else ())

@@ -89,7 +89,7 @@ class ScarceRun(Run):
             raise InvariantViolation(f"an action keeps failing: {plan.message}")
         if isinstance(plan.action, AddLearner) and self.acted:
             self._check_addition(plan.target, waiting)
-        self._check_patience(plan, waiting)
+        self._check_patience(plan)
         return plan
 
     def advance(self) -> Plan:
@@ -200,7 +200,7 @@ class ScarceRun(Run):
 
     # Late nodes
 
-    def _check_patience(self, plan: Plan, waiting: list[str]) -> None:
+    def _check_patience(self, plan: Plan) -> None:
         """Check that a lack of room leads neither to Stalled nor to a rollback too early."""
         world, kube = self.world, self.world.kube
         is_refused = any(one.creation_error for one in kube.stateful_sets.values())
@@ -220,19 +220,8 @@ class ScarceRun(Run):
         good, pods = world.revisions.good, kube.pods.values()
         if not world.ensemble.serves() and not any(p.running and p.revision == good for p in pods):
             raise InvariantViolation("rolled back to a revision on which no pod runs")
-        if not is_overdue and not self._rollback_ends_outage(waiting):
+        if not is_overdue:
             raise InvariantViolation(f"rolled back before the deadline: {plan.message}")
-
-    def _rollback_ends_outage(self, waiting: list[str]) -> bool:
-        """Return whether there is no quorum, and enough of the waiting voters would fit with the old revision."""
-        world = self.world
-        voters = {member.id for member in world.ensemble.members if member.votes}
-        lacking = quorum(len(voters)) - len(voters & world.ensemble.up)
-        placed = [pod for pod in world.kube.pods.values() if pod.node]
-        pods = [replace(self._new_pod(name), revision=world.revisions.good) for name in waiting]
-        return lacking > 0 and any(
-            self._fits(list(some), placed) for some in itertools.combinations(pods, lacking)
-        )
 
     # Rule 3
 

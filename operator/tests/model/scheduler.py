@@ -5,7 +5,7 @@ tests/e2e/test_scarce_nodes.py meets the same situations on a real cluster.
 
 import random
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
 if TYPE_CHECKING:
@@ -18,6 +18,10 @@ SHARING_REVISION = "sharing"
 NEW_POOL_REVISION = "new-pool"
 """A revision that selects the nodes labeled `NEW_POOL`. Every other revision selects those without a label."""
 NEW_POOL = "new"
+PRIORITY_REVISION = "priority"
+"""A revision whose pods preempt those of other workloads."""
+PREEMPTION_MS = 30_000
+"""How long a preempted pod takes to stop. This is the default grace period of Kubernetes."""
 
 Binding: TypeAlias = Literal["node", "zone", "nothing"]
 """What a volume is tied to once a pod has used it, as with a local disk, a cloud disk and NFS."""
@@ -37,6 +41,12 @@ class ModelNode:
     label: str = ""
     """The cloud's node pool that the node belongs to."""
     added_ms: int = 0
+    is_dead: bool = False
+    """Whether the kubelet is gone. No pod is scheduled here, and a deleted pod stays terminating."""
+    is_filled: bool = False
+    """Whether another workload uses the whole capacity."""
+    preempted_ms: int = 0
+    """When that workload was told to stop, or 0 if it was not."""
 
     def is_selected_by(self, revision: str) -> bool:
         return self.label == (NEW_POOL if revision == NEW_POOL_REVISION else "")
@@ -89,17 +99,31 @@ class NodePool:
         neighbors = [other for other in pods if other.node == node.name and other is not pod]
         if node.cordoned:
             return "node(s) were unschedulable"
+        if node.is_dead:
+            return "node(s) had untolerated taint {node.kubernetes.io/unreachable: }"
         if pod.allowed_zones and node.zone not in pod.allowed_zones:
             return "node(s) didn't match Pod's node affinity/selector"
         if pod.pinned_zone not in {"", node.zone} or not node.is_selected_by(pod.revision):
             return "node(s) didn't match Pod's node affinity/selector"
-        if sum(request_of(one.revision) for one in (pod, *neighbors)) > node.capacity:
+        requests = sum(request_of(one.revision) for one in (pod, *neighbors))
+        if node.is_filled or requests > node.capacity:
             return "Insufficient memory"
         if not all(self.can_mount(claim, node) for claim in claims):
             return "node(s) had volume node affinity conflict"
         if any(_repel(pod, other) for other in neighbors):
             return "node(s) didn't match pod anti-affinity rules"
         return ""
+
+    def preempt_for(
+        self, pod: "ModelPod", claims: list["ModelClaim"], pods: list["ModelPod"]
+    ) -> None:
+        """Stop the other workload on a node where the pod would then fit. The pod is unschedulable meanwhile."""
+        for node in self.nodes.values():
+            emptied = replace(node, is_filled=False)
+            if node.is_filled and not self.why_not_on(emptied, pod, claims, pods):
+                node.preempted_ms = node.preempted_ms or self.scheduled_ms
+                node.is_filled = self.scheduled_ms - node.preempted_ms < PREEMPTION_MS
+                return
 
     def choose_node(
         self, pod: "ModelPod", claims: list["ModelClaim"], pods: list["ModelPod"]

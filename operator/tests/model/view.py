@@ -76,7 +76,8 @@ def _live_zones(world: "World") -> frozenset[str]:
 def _open_nodes(world: "World") -> dict[str, str] | None:
     if (pool := world.kube.pool) is None:
         return None
-    return {node.name: node.zone for node in pool.nodes.values() if not node.cordoned}
+    nodes = pool.nodes.values()
+    return {node.name: node.zone for node in nodes if not (node.cordoned or node.is_dead)}
 
 
 def _rollback_placement(world: "World") -> RollbackPlacement | None:
@@ -145,7 +146,8 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         pod.uid,
         pod.revision,
         pod.created_ms,
-        running=pod.running,
+        # Only the kubelet would report that a container has stopped.
+        running=pod.running or (pod.has_started and world.kube.is_on_dead_node(pod)),
         ready=bool(pod.ready_since_ms),
         ready_since_ms=pod.ready_since_ms,
         unready_since_ms=pod.unready_since_ms,

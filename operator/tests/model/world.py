@@ -401,6 +401,7 @@ class World:
             answered_ms=self.now_ms if answer else old.answered_ms,
             plan_reason=decided.reason,
             plan_since_ms=old.plan_since_ms if same else self.now_ms,
+            rejections=facts.rejections,
             feature_level=level_in_use(facts),
             soaking_since_ms=soaking_since_ms(facts),
         )

@@ -93,6 +93,16 @@ class PlanStatus(ApiModel):
     """Time at which this plan was first chosen."""
 
 
+class RejectedPod(ApiModel):
+    """A pod that Kubernetes refuses to create, for example because of a quota."""
+
+    pod: str
+    revision: str
+    """Pod template revision that is refused."""
+    since: str
+    """Time from which spec.upgrade.progressDeadline counts for this pod."""
+
+
 class RetiredVolume(ApiModel):
     """A volume whose member was removed."""
 
@@ -225,6 +235,7 @@ class ClusterStatus(ApiModel):
     members: Annotated[tuple[MemberStatus, ...], map_list("id", max_length=MEMBERS_MAX)] = ()
     zones: Annotated[tuple[ZoneStatus, ...], map_list("name", max_length=MEMBERS_MAX)] = ()
     plan: PlanStatus | None = None
+    rejected_pods: Annotated[tuple[RejectedPod, ...], map_list("pod", max_length=MEMBERS_MAX)] = ()
     retired_volumes: Annotated[
         tuple[RetiredVolume, ...], map_list("claim", max_length=VOLUMES_MAX)
     ] = ()

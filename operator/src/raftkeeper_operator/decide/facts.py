@@ -20,6 +20,7 @@ from raftkeeper_operator.observe.observed_state import (
     ObservedState,
     Pod,
     RecoveryOrder,
+    Rejection,
     StatefulSet,
     Volume,
 )
@@ -561,12 +562,37 @@ class Facts:
             advice += ": add a node, or set it to Preferred"
         return f"unschedulable{since}: {pod.unschedulable}{advice}"
 
+    @cached_property
+    def missing_slots(self) -> dict[Slot, StatefulSet]:
+        """The ordinals whose pods have yet to be created, and the StatefulSet of each."""
+        slots = {
+            Slot(stateful_set.name, ordinal): stateful_set
+            for stateful_set in self.state.stateful_sets
+            for ordinal in range(stateful_set.replicas)
+        }
+        return {slot: owner for slot, owner in slots.items() if self.pod_at(slot) is None}
+
     def creation_error(self, slot: Slot) -> str:
         """Return why Kubernetes refuses to create the pod for this ordinal, or '' if there is no such error."""
-        stateful_set = self.state.stateful_set(slot.stateful_set)
-        if stateful_set is None or slot.ordinal >= stateful_set.replicas or self.pod_at(slot):
-            return ""
-        return stateful_set.creation_error
+        stateful_set = self.missing_slots.get(slot)
+        return stateful_set.creation_error if stateful_set is not None else ""
+
+    @cached_property
+    def rejections(self) -> dict[str, Rejection]:
+        """Since when Kubernetes has refused to create each pod, by its name.
+
+        A refused pod has no age, so the status keeps this time from one reconcile to the next.
+        """
+        found = {}
+        for slot, stateful_set in self.missing_slots.items():
+            known = self.state.previous.rejections.get(slot.pod)
+            if known is not None and known.revision == stateful_set.revision:
+                # The error may be absent for a while, because it comes from Events, which are rate-limited.
+                found[slot.pod] = known
+            elif stateful_set.creation_error:
+                # Another revision may be the repair, so it gets a deadline of its own.
+                found[slot.pod] = Rejection(stateful_set.revision, self.state.now_ms)
+        return found
 
     def highest(self, stateful_set: StatefulSet) -> Slot:
         """Return the StatefulSet's highest pod ordinal, which a scale-down would remove first."""

@@ -108,6 +108,7 @@ from raftkeeper_operator.decide.rollouts.finalization import finalize_when_due
 from raftkeeper_operator.decide.rollouts.rebalance import rebalance_clients
 from raftkeeper_operator.decide.rollouts.rollout import roll_out
 from raftkeeper_operator.decide.rollouts.target_template import (
+    explain_outage_without_room,
     explain_rollback,
     handle_rollout_restart,
     record_good_revision,
@@ -162,6 +163,7 @@ RULES: tuple[Rule, ...] = (
     adopt_volumes,
     explain_restore,
     force_recovery,
+    explain_outage_without_room,
     explain_leaderless,
     # Update addresses early, because the remaining rules match members to pods by address.
     update_addresses_of_sole_voter,
@@ -183,7 +185,7 @@ RULES: tuple[Rule, ...] = (
     scale,
     apply_objects,
     record_good_revision,
-    # A refused pod's deadline is measured by the age of this plan, so a rollback that waits must not replace it.
+    # This plan names the steps that give a pod room, so a rollback that waits must not replace it.
     explain_pod_not_running,
     roll_back,
     handle_rollout_restart,

@@ -323,6 +323,16 @@ class TransferRequest:
 
 
 @dataclass(frozen=True, slots=True)
+class Rejection:
+    """Kubernetes' refusal to create a pod."""
+
+    revision: str
+    """Revision of the template that is refused."""
+    since_ms: int
+    """Time at which the operator first saw the refusal."""
+
+
+@dataclass(frozen=True, slots=True)
 class PreviousStatus:
     """Fields read back from the RaftKeeperCluster status that the previous reconcile wrote."""
 
@@ -344,6 +354,8 @@ class PreviousStatus:
     """Time of that answer."""
     plan_reason: str = ""
     plan_since_ms: int = 0
+    rejections: Mapping[str, Rejection] = field(default_factory=dict)
+    """The pods that Kubernetes refused to create, by name."""
     feature_level: int = 0
     """The highest feature level that has been active."""
     soaking_since_ms: int = 0

@@ -26,6 +26,7 @@ from raftkeeper_operator.observe.observed_import import ImportRecord, ImportRequ
 from raftkeeper_operator.observe.observed_state import (
     PreviousStatus,
     RecoveryOrder,
+    Rejection,
     TransferRequest,
 )
 
@@ -121,6 +122,10 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         answered_ms=milliseconds(answer.get("at")),
         plan_reason=str(get_field(status, "plan", "reason") or ""),
         plan_since_ms=milliseconds(get_field(status, "plan", "since")),
+        rejections={
+            row["pod"]: Rejection(row["revision"], milliseconds(row["since"]))
+            for row in status.get("rejectedPods") or []
+        },
         feature_level=int(status.get("featureLevel") or 0),
         soaking_since_ms=milliseconds(status.get("soakingSince")),
         completed_import=_read_completed_import(status.get("import") or {}),

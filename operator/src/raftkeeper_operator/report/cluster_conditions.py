@@ -38,6 +38,7 @@ from raftkeeper_operator.decide.forced_recovery.recovery import explain_stalled_
 from raftkeeper_operator.decide.forced_recovery.restored_volumes import explain_restore
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.decide.rollouts.target_template import (
+    advice_to_revert,
     failed_start,
     incompatible_new_pod,
     rejection_reason,
@@ -161,6 +162,7 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     if not facts.known_cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
     lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
+    lines += advice_to_revert(facts)
     if facts.is_waking and not needs_recovery(facts):
         return no(C.READY, R.WAKING, lines)
     if needs_recovery(facts) or facts.leaderless_too_long:

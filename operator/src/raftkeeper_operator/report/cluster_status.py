@@ -92,6 +92,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "readyReplicas": sum(pod.ready for pod in state.pods),
         "updatedReplicas": sum(pod.revision == state.desired.revision for pod in state.pods),
         "plan": describe_plan(result.plan, _failures(observation, result), before, state.now_ms),
+        "rejectedPods": _rejected(facts),
         "retiredVolumes": _retired(observation),
         "endpoints": _endpoints(observation),
         "requests": _requests(facts, result, before),
@@ -238,6 +239,14 @@ def describe_plan(
     same = all(old.get(key) == found.get(key) for key in ("action", "target", "reason"))
     found["since"] = old.get("since") if same and old.get("since") else timestamp(now_ms)
     return found
+
+
+def _rejected(facts: Facts) -> list[Object]:
+    rows = [
+        {"pod": pod, "revision": rejection.revision, "since": timestamp(rejection.since_ms)}
+        for pod, rejection in facts.rejections.items()
+    ]
+    return rows[:MEMBERS_MAX]
 
 
 def _retired(observation: Observation) -> list[Object]:

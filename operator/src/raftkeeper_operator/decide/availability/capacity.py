@@ -22,7 +22,7 @@ Invariants:
 3.  No newcomer is created or added to the ensemble while it would have to give way. See `why_held`.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final
 
 from raftkeeper_operator.decide.availability.quorum import known_voters
@@ -176,21 +176,17 @@ def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
     return usable_nodes(facts, Slot.of(pod.name)) == set()
 
 
-def count_placed_by_rollback(facts: Facts, slots: Sequence[Slot]) -> int:
-    """Return how many of these slots, at most, would get a node at once with the last good revision."""
+def has_node_after_rollback(facts: Facts, slot: Slot) -> bool:
+    """Return whether the last good revision allows the slot's pod on a free node. Resources are not considered."""
     old = facts.state.rollback_placement
     if old is None:
-        return len(slots)  # what is unknown counts as allowed
+        return True  # what is unknown counts as allowed
     taken = {pod.node_name for pod in facts.voter_pods if old.requires_own_node}
-    free = []
-    for slot in slots:
-        pod = facts.pod_at(slot)
-        created_ms = pod.created_ms if pod is not None else facts.state.now_ms
-        # A node that is newer than the pod may be the very one that it waits for, and is no reason to give up.
-        older = {node for node, since_ms in old.nodes.items() if since_ms <= created_ms}
-        free.append(older.intersection(usable_nodes(facts, slot) or ()) - taken)
-    count = sum(map(bool, free))
-    return min(count, len(set().union(*free))) if old.requires_own_node else count
+    pod = facts.pod_at(slot)
+    created_ms = pod.created_ms if pod is not None else facts.state.now_ms
+    # A node that is newer than the pod may be the very one that it waits for, and is no reason to give up.
+    older = {node for node, since_ms in old.nodes.items() if since_ms <= created_ms}
+    return bool(older.intersection(usable_nodes(facts, slot) or ()) - taken)
 
 
 def is_in_the_way(facts: Facts, pod: Pod, claimant: Slot) -> bool:

@@ -162,9 +162,8 @@ def is_overdue(facts: Facts, slot: Slot) -> bool:
     No shorter wait proves anything. A node often takes minutes to arrive or to reboot, and nothing need announce it.
     """
     pod = facts.pod_at(slot)
-    # A refused pod has no age.
-    age_ms = facts.state.now_ms - pod.created_ms if pod is not None else facts.plan_age_ms
-    return age_ms >= facts.desired.progress_deadline_ms
+    since_ms = pod.created_ms if pod is not None else facts.rejections[slot.pod].since_ms
+    return facts.state.now_ms - since_ms >= facts.desired.progress_deadline_ms
 
 
 def explain_overdue_pod(facts: Facts) -> Plan | None:

@@ -78,14 +78,18 @@ def roll_out(facts: Facts) -> Plan | None:
         return rejection
     if why := missing_prerequisite(facts):
         return wait("ObjectMissing", f"rollout is blocked: {why}")
-    if facts.terminating is not None:
-        return wait("PodTerminating", f"{facts.terminating.name} is stopping")
     if ensemble is None:
         return _without_leader(facts, outdated, target)
+    if facts.terminating is not None:
+        return _wait_until_gone(facts.terminating)
     if (skewed := incompatible_new_pod(facts)) is not None:
         pod, why = skewed
         return wait("VersionSkew", f"rollout is blocked by {pod.name}: {why}", target=pod.name)
     return _with_leader(facts, ensemble, outdated, target)
+
+
+def _wait_until_gone(pod: Pod) -> Plan:
+    return wait("PodTerminating", f"{pod.name} is stopping")
 
 
 # Rollout while the ensemble has no leader
@@ -94,20 +98,25 @@ def roll_out(facts: Facts) -> Plan | None:
 def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
     """Advance a rollout while the ensemble has no leader.
 
-    Pods that are not running are replaced one at a time. Running pods are replaced only if no pod
+    Pods that are not running are replaced unless a new pod is starting. Running pods are replaced only if no pod
     is ready and there has been no leader for `LEADERLESS_TIMEOUT_MS`, and never if other sites may have one.
     Isolated pods serve nobody, and no leader is to be expected, so they are replaced at once.
+
+    A pod on a dead node stays terminating until someone intervenes. Only running pods wait for it, because replacing
+    any other takes nothing from the quorum.
     """
     for pod in facts.voter_pods:
         within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
         # A pod without a node is not starting, and may be waiting for an outdated pod to be replaced.
-        is_starting = not pod.running and not pod.unschedulable
+        is_starting = not (pod.running or pod.unschedulable or pod.terminating)
         if pod.revision == target and is_starting and within_deadline:
             return wait("WaitingForPod", f"{pod.name} is starting", target=pod.name)
     replaceable = [pod for pod in outdated if not _must_keep_its_node(facts, pod)]
     for pod in replaceable:
-        if not pod.running:
+        if not pod.running and not pod.terminating:
             return _replace_broken(pod, "it is not running")
+    if facts.terminating is not None:
+        return _wait_until_gone(facts.terminating)
     if facts.is_isolated:
         # A recovery from moved volumes waits for this (`address_change.why_addresses_are_pending`).
         return _replace_broken(outdated[0], "it is isolated, and serves no clients")
@@ -125,8 +134,14 @@ def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
         return True
     if pod.cannot_start:
         return False  # its node is of no use to it, and the new template may be the repair
+    has_new_requirements = target_revision(facts) in facts.state.revisions.other_requirements
     for slot in facts.occupied_slots:
-        if slot.stateful_set == facts.observer_set or not lacks_room_on_new_revision(facts, slot):
+        if slot.stateful_set == facts.observer_set:
+            continue
+        if has_new_requirements and slot in facts.missing_slots:
+            # Whether this voter fits is not known yet. If it does not, the rollback needs a pod on the old revision.
+            return True
+        if not lacks_room_on_new_revision(facts, slot):
             continue
         # If the spec no longer keeps the voters apart, it is the outdated pods that keep this one off their nodes.
         other = facts.pod_at(slot)

@@ -5,23 +5,26 @@ restarts.
 
 A rollback drops the user's change until the spec changes again. Invariants:
 
-1.  A lack of room leads to a rollback only after `progressDeadline`, or if the rollback ends an outage.
+1.  A lack of room leads to a rollback only after `progressDeadline`, even in an outage. The change may be the repair,
+    and only the scheduler knows which revision would get a node (ADR 44).
 2.  No rollback sends a voter to nodes that are gone.
 """
 
+from dataclasses import replace
+
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.decide.availability.capacity import (
-    count_placed_by_rollback,
+    has_node_after_rollback,
     lacks_room_on_new_revision,
 )
 from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
-from raftkeeper_operator.decide.availability.quorum import known_voters
+from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
 from raftkeeper_operator.decide.availability.version_skew import (
     incompatible_pod,
     level_in_use,
     reject_incompatible_version,
 )
-from raftkeeper_operator.decide.facts import Facts, Slot, quorum
+from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import (
     Plan,
@@ -110,30 +113,52 @@ def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
 
 def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
     """Return a voter whose lack of room justifies a rollback of the new scheduling requirements (invariant 1)."""
+    for slot in _voters_without_room(facts):
+        if is_overdue(facts, slot) and _may_run_after_rollback(facts, slot):
+            return slot
+    return None
+
+
+def _voters_without_room(facts: Facts) -> list[Slot]:
+    """Return the voters that are refused or have found no node with the new scheduling requirements."""
+    return [
+        slot
+        for slot in dict.fromkeys(facts.occupied_slots)
+        if slot.stateful_set != facts.observer_set and lacks_room_on_new_revision(facts, slot)
+    ]
+
+
+def _may_run_after_rollback(facts: Facts, slot: Slot) -> bool:
     good = facts.state.revisions.good
     if _is_outage(facts) and not any(p.running and p.revision == good for p in facts.voter_pods):
-        return (
-            None  # the old revision's nodes may be gone, and the new requirements may be the repair
-        )
-    slots = []
-    for slot in dict.fromkeys(facts.occupied_slots):
-        if slot.stateful_set == facts.observer_set or not lacks_room_on_new_revision(facts, slot):
-            continue
-        if not count_placed_by_rollback(facts, [slot]):
-            continue  # its old nodes are cordoned, taken or gone, so the old revision would not run either
-        slots.append(slot)
-    ends_outage = bool(slots) and _rollback_ends_outage(facts, slots)
-    return next((slot for slot in slots if ends_outage or is_overdue(facts, slot)), None)
+        # The old revision's nodes may be gone, and the new requirements may be the repair.
+        return False
+    # If its old nodes are cordoned, taken or gone, the old revision would not run either.
+    return has_node_after_rollback(facts, slot)
 
 
-def _rollback_ends_outage(facts: Facts, slots: list[Slot]) -> bool:
-    """Return whether too few voters are running, and enough of those in `slots` would run after a rollback."""
-    if not _is_outage(facts) or not facts.leaderless_too_long:
-        return False  # an election, or the restart of a container, ends by itself
-    voters = known_voters(facts)
-    # Whether another site's voter runs is unknown. It is taken to, because a rollback here cannot bring it back.
-    running = sum(voter.is_foreign or facts.pod_of(voter) is not None for voter in voters)
-    return running < quorum(len(voters)) <= running + count_placed_by_rollback(facts, slots)
+def advice_to_revert(facts: Facts) -> str:
+    """Return how to end an outage in which a change leaves voters without room, as a message suffix, or ''."""
+    slots = _voters_without_room(facts) if _is_outage(facts) else []
+    if not slots or needs_recovery(facts):
+        return ""
+    pods = ", ".join(slot.pod for slot in slots)
+    advice = (
+        f"; the new scheduling requirements have found no room for {pods}. Unless the other "
+        "voters can form a quorum, writes wait until there is room, or you revert the change"
+    )
+    may_run = any(_may_run_after_rollback(facts, slot) for slot in slots)
+    if may_run and not _why_not_roll_back(facts):
+        deadline_s = facts.desired.progress_deadline_ms // 1000
+        return f"{advice}, or it is rolled back after upgrade.progressDeadline ({deadline_s}s)"
+    return f"{advice}, which the operator does not roll back"
+
+
+def explain_outage_without_room(facts: Facts) -> Plan | None:
+    """Report why there is no leader, and name the revert, if a change leaves voters without room (invariant 1)."""
+    advice = advice_to_revert(facts)
+    plan = explain_leaderless(facts) if advice else None
+    return replace(plan, message=plan.message + advice) if plan else None
 
 
 def stalled_pod(facts: Facts) -> Pod | None:
@@ -256,9 +281,11 @@ def _voter_without_way_back(facts: Facts) -> Pod | None:
     for pod in placed:
         if pod.revision == facts.state.revisions.good:
             continue  # it is not restarted
+        if pod.terminating:
+            continue  # it loses its node anyway, and on a dead one it would block the rollback for good
         is_alone = sum(other.node_name == pod.node_name for other in placed) == 1
         may_stay = pod.node_name in old.nodes and (is_alone or not old.requires_own_node)
-        if not may_stay and not count_placed_by_rollback(facts, [Slot.of(pod.name)]):
+        if not may_stay and not has_node_after_rollback(facts, Slot.of(pod.name)):
             return pod
     return None
 

@@ -1,0 +1,99 @@
+"""Model-based tests of spec changes that meet an outage, with the default `progressDeadline` (ADR 44)."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from tests.model.scarcity import ROOMY, ZONES, ScarceRun, start
+from tests.model.scheduler import LARGE_REVISION, PRIORITY_REVISION, ModelNode
+
+from raftkeeper_operator.decide.facts import quorum
+
+DEADLINE_MS = 600_000
+SOON_MS = 120_000
+"""Enough time to replace a few pods and elect a leader."""
+
+clusters = pytest.mark.parametrize(
+    "spec",
+    [{}, pytest.param({"replicas": 5, "zones": ZONES, "log": True}, marks=pytest.mark.slow)],
+    ids=["trial", "production"],
+)
+
+
+def begin(spec: dict[str, Any], capacity: int = 1) -> ScarceRun:
+    """Return a healthy cluster without a spare node."""
+    nodes = "abcab"[: spec.get("replicas", 3)]
+    return start(nodes, capacity=capacity, progress_deadline_ms=DEADLINE_MS, **spec)
+
+
+def happens_within(run: ScarceRun, limit_ms: int, condition: Callable[[], object]) -> bool:
+    end_ms = run.world.now_ms + limit_ms
+    while not condition() and run.world.now_ms < end_ms:
+        run.work(1)
+    return bool(condition())
+
+
+def take_quorum(run: ScarceRun) -> list[ModelNode]:
+    """Delete as few running pods as end the quorum, and return their nodes."""
+    kube = run.world.kube
+    running = [pod for pod in kube.pods.values() if pod.running]
+    victims = running[quorum(run.world.desired.replicas) - 1 :]
+    for pod in victims:
+        kube.stop(pod)
+    return [run.pool.nodes[pod.node] for pod in victims]
+
+
+@clusters
+@pytest.mark.parametrize("delay_ms", [10_000, 80_000, DEADLINE_MS + SOON_MS])
+def test_higher_priority_ends_an_outage_on_full_nodes(spec: dict[str, Any], delay_ms: int) -> None:
+    run = begin(spec)
+    for node in take_quorum(run):
+        node.is_filled = True
+    run.world.tick()
+    assert not happens_within(run, delay_ms, run.world.ensemble.serves)
+    run.change(revision=PRIORITY_REVISION)
+    assert happens_within(run, SOON_MS, run.world.ensemble.serves)
+    assert run.settle()
+    assert run.world.revisions.good == PRIORITY_REVISION
+
+
+@clusters
+@pytest.mark.parametrize("limit", ["nodes", "quota"])
+@pytest.mark.parametrize("way_out", ["revert", "deadline"])
+def test_change_without_room_is_undone_while_a_pod_stays_terminating(
+    spec: dict[str, Any], limit: str, way_out: str
+) -> None:
+    run = begin(spec, capacity=1 if limit == "nodes" else ROOMY)
+    world = run.world
+    run.set_quota("requests" if limit == "quota" else "", 0)
+    run.change(revision=LARGE_REVISION)
+    assert not happens_within(run, DEADLINE_MS // 2, lambda: world.revisions.rejected)
+    dead = take_quorum(run)
+    for node in dead:
+        node.is_dead = True
+    world.tick()
+    assert "revert the change" in run.step().message
+    assert not happens_within(run, SOON_MS, world.ensemble.serves)
+
+    if way_out == "revert":
+        run.change(revision=world.revisions.good)
+    else:
+        # The outage has changed the plan, which must not have restarted the deadline.
+        assert happens_within(run, DEADLINE_MS // 2, lambda: world.revisions.rejected)
+    assert happens_within(run, SOON_MS, world.ensemble.serves)
+    assert sum(pod.terminating for pod in world.kube.pods.values()) == len(dead)
+    for node in dead:
+        node.is_dead = False
+    run.settle_with_help()
+
+
+@clusters
+def test_bad_image_is_rolled_back_early_while_a_pod_stays_terminating(spec: dict[str, Any]) -> None:
+    run = begin(spec)
+    run.change(revision="bad")
+    assert not happens_within(run, SOON_MS, lambda: run.world.revisions.rejected)
+    for node in take_quorum(run):
+        node.is_dead = True
+    run.world.tick()
+    assert not run.world.ensemble.serves()
+    assert happens_within(run, SOON_MS, run.world.ensemble.serves)
