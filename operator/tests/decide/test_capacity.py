@@ -129,6 +129,15 @@ def test_pod_that_may_be_a_voter_is_kept_while_there_is_no_leader(node: Any) -> 
     assert retreat(leaderless(stolen(node=node))) is None
 
 
+@pytest.mark.parametrize("bound", ["data-x-3", "log-x-3"])
+def test_pod_with_only_one_of_two_claims_unbound_is_no_newcomer(bound: str) -> None:
+    state = with_new_pod(displace(want(placed(), log_bytes=1), "x-2", "n2"), **PENDING)
+    log = make_volume("x-3", 0, name="log-x-3", is_log=True, unbound=True)
+    state = leaderless(add_volume(state, log))
+    assert retreat(state) == SCALE_AWAY
+    assert retreat(change_volume(state, bound, unbound=False)) is None
+
+
 def test_pod_that_the_leader_has_added_is_kept() -> None:
     learner = make_member(4, "x-3", "learner", incarnation="new")
     assert retreat(add_member(stolen(), learner)) is None
