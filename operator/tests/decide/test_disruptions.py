@@ -43,7 +43,7 @@ from raftkeeper_operator.decide.plan import (
     act,
 )
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.observed_state import ObservedState
+from raftkeeper_operator.observe.observed_state import DisruptionBudget, ObservedState
 
 
 def keep(pods: int) -> SetDisruptionBudget:
@@ -220,3 +220,12 @@ def test_budget_is_created_restored_and_deleted() -> None:
 
 def test_quorum_is_more_than_half() -> None:
     assert [quorum(count) for count in (1, 2, 3, 4, 5, 9)] == [1, 2, 2, 3, 3, 5]
+
+
+def test_eviction_policy_is_corrected_with_and_without_a_leader() -> None:
+    budget = DisruptionBudget(2, "rv-budget", has_other_policy=True)
+    state = replace(healthy_cluster(), budget=budget)
+    for one in (state, leaderless(state), want(state, paused=True)):
+        assert decide(one).action == SetDisruptionBudget(2, "rv-budget")
+    without_count = replace(state, budget=replace(budget, min_available=-1))
+    assert decide(leaderless(without_count)).action == SetDisruptionBudget(3, "rv-budget")

@@ -136,6 +136,16 @@ async def test_restored_namespace_is_adopted_without_a_restart_or_a_second_resto
     assert left == {("secrets", "zoo-ca"), ("secrets", "mine"), ("services", "mine")}
 
 
+async def test_existing_budget_gets_the_current_eviction_policy(world: World) -> None:
+    await world.settle("")
+    key = ("poddisruptionbudgets", *KEY)
+    before = dict(world.api.objects.get(key)["spec"])
+    world.api.objects.get(key)["spec"]["unhealthyPodEvictionPolicy"] = "AlwaysAllow"
+    await world.run_until("unhealthyPodEvictionPolicy")
+    assert world.api.objects.get(key)["spec"] == before
+    await world.settle("")
+
+
 async def test_rejected_budget_is_reported_in_the_plan_and_the_conditions(world: World) -> None:
     denied = ApiError(422, "Invalid", "denied by a policy")
     world.api.faults.append(

@@ -273,6 +273,8 @@ class DisruptionBudget:
     min_available: int
     """The number of pods that must stay ready, or -1 if someone has replaced it with another kind of limit."""
     resource_version: str = ""
+    has_other_policy: bool = False
+    """Whether its `unhealthyPodEvictionPolicy` differs from the one that the operator sets."""
 
 
 @dataclass(frozen=True, slots=True)

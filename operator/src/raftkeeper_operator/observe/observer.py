@@ -28,6 +28,7 @@ from raftkeeper_operator.clients.resources import (
 )
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
 from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
+from raftkeeper_operator.manifests.supporting_objects import UNHEALTHY_POD_EVICTION_POLICY
 from raftkeeper_operator.observe.claim_ownership import read_claims
 from raftkeeper_operator.observe.client_addresses import read_assigned_hosts, read_client_addresses
 from raftkeeper_operator.observe.credentials import read_credentials
@@ -456,4 +457,10 @@ def _budget(body: Mapping[str, Any] | None) -> DisruptionBudget | None:
     if body is None:
         return None
     count = get_field(body, "spec", "minAvailable")
-    return DisruptionBudget(count if isinstance(count, int) else -1, version_of(body))
+    # Kubernetes does not store this default.
+    policy = get_field(body, "spec", "unhealthyPodEvictionPolicy") or "IfHealthyBudget"
+    return DisruptionBudget(
+        count if isinstance(count, int) else -1,
+        version_of(body),
+        has_other_policy=policy != UNHEALTHY_POD_EVICTION_POLICY,
+    )

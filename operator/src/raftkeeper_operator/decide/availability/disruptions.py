@@ -200,13 +200,27 @@ def reconcile_budget(facts: Facts) -> Plan | None:
         action = DeleteDisruptionBudget(budget.resource_version) if budget else None
         return act(action, "UpdatingDisruptionBudget", message) if action else None
     if ensemble is None:
-        # A single site's budget is safe by itself, so it stays as it is if the operator cannot reach the members.
+        # A single site's budget is safe by itself, so it keeps its count if the operator cannot reach the members.
         # One site of several can no longer tell whether it has the grant. An unusable Secret closes any budget: it
         # may be the very reason why the members cannot be reached.
         is_unsafe = bool(facts.desired.site or why_secrets_unusable(facts))
         must_close = is_unsafe and is_budget_open(facts)
-        return _set_budget(facts, is_open=False) if must_close else None
-    return _set_budget(facts, is_open=_may_be_open(facts, ensemble))
+        return _set_budget(facts, is_open=False) if must_close else _update_policy(facts)
+    return _set_budget(facts, is_open=_may_be_open(facts, ensemble)) or _update_policy(facts)
+
+
+def _update_policy(facts: Facts) -> Plan | None:
+    """Correct the budget's eviction policy, and keep its count. The policy matters most while there is no leader."""
+    budget = facts.state.budget
+    if budget is None or not budget.has_other_policy:
+        return None
+    if budget.min_available < 0:
+        return _set_budget(facts, is_open=False)  # it has no count to keep
+    return act(
+        SetDisruptionBudget(budget.min_available, budget.resource_version),
+        "UpdatingDisruptionBudget",
+        "updating the unhealthyPodEvictionPolicy of the PodDisruptionBudget",
+    )
 
 
 def _may_be_open(facts: Facts, ensemble: Ensemble) -> bool:
