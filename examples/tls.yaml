@@ -19,6 +19,7 @@ spec:
     superDigest:
       name: zoo-super
       key: digest
+  # Only the listed sources can connect. To scrape the metrics, list Prometheus under `monitoring`.
   networkPolicy:
     enabled: true
     clients:

@@ -24,6 +24,7 @@ from e2e.framework.ensemble import (
     is_ready,
     name_of,
 )
+from e2e.framework.hardened import HARDENED
 from e2e.framework.provider import Provider
 from e2e.framework.shell import CommandFailed
 from e2e.load import CLIENTS, Load
@@ -105,7 +106,7 @@ def test_source_is_restored_after_the_importer_dies_during_the_cutover(
             "sasl": {"digest": {"users": {"name": "users", "key": "users"}}},
             "requireSasl": True,
         },
-        networkPolicy={"enabled": True},
+        networkPolicy=HARDENED["networkPolicy"],
     )
     assert 'cannot get resource "pods"' in ensemble.wait_for_import("Failed")["message"]
     assert source.specs() == original
@@ -211,7 +212,7 @@ def test_import_selects_the_zookeeper_volume_with_the_most_recent_data(
     bootstrap = example_bootstrap("import-from-volumes.yaml")
     bootstrap["import"]["volumes"]["members"].reverse()  # list the stale member first
     bootstrap["import"]["volumes"]["supplementalGroups"] = [2000]  # wrong group ID, corrected below
-    ensemble.apply(bootstrap=bootstrap, networkPolicy={"enabled": True})
+    ensemble.apply(bootstrap=bootstrap, networkPolicy=HARDENED["networkPolicy"])
     run = partial(cli, provider, ensemble)
     # A ZooKeeper that has never had a session has no log, which the rehearsal reports.
     ensemble.wait("a session", lambda: succeeds(lambda: run(source.hosts[0], "ls", "/")))

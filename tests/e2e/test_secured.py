@@ -5,10 +5,10 @@ from pathlib import Path
 from e2e.apps.s3 import ObjectStore, image
 from e2e.framework.api import Api, Object
 from e2e.framework.authority import Authority, make_tls_secret
-from e2e.framework.backups import make_backup, wait_for_backup
+from e2e.framework.backups import VOLUME, make_backup, make_claim, wait_for_backup
 from e2e.framework.ensemble import Ensemble
 from e2e.framework.images import NODE_IMAGE
-from e2e.framework.provider import Provider
+from e2e.framework.provider import Provider, Unsupported
 from e2e.load import TLS_PORT, Load
 from e2e.load.outsider import outcomes
 
@@ -21,12 +21,10 @@ SECURED: Object = {
     "networkPolicy": {
         "enabled": True,
         "clients": [{"podSelector": {"matchLabels": {"app": "load"}}}],
-        # Restrict `monitoring` too, because by default any pod can read the metrics.
-        "monitoring": [{"podSelector": {"matchLabels": {"app": "prometheus"}}}],
     },
 }
 RESTORE_TIMEOUT_S = 300
-PEER_PORT, HTTP_PORT, ADMIN_PORT = 2888, 8080, 8081
+CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT = 2181, 2888, 8080, 8081
 
 
 def test_mutual_tls_cluster_serves_clients_and_restores_from_s3(
@@ -83,3 +81,36 @@ def check_access_control(ensemble: Ensemble, provider: Provider) -> None:
         targets = [f"plain:{ensemble.addresses(port)[0]}" for port in ports]
         found = outcomes(ensemble.api, ensemble.namespace, "intruder", {}, targets)
         assert set(found.values()) == {"unreachable"}, f"from an unauthorized pod: {found}"
+
+
+def test_policy_opens_no_port_in_a_namespace_that_denies_by_default(
+    ensemble: Ensemble, load: Load, provider: Provider, api: Api
+) -> None:
+    if not provider.enforces_policies:
+        raise Unsupported("the cluster does not enforce NetworkPolicies")
+    deny = {"metadata": {"name": "deny"}, "spec": {"podSelector": {}, "policyTypes": ["Ingress"]}}
+    api.create("networkpolicies", ensemble.namespace, deny)
+    ensemble.apply(networkPolicy=SECURED["networkPolicy"])
+    ensemble.wait_settled(3)  # the probes, the peers and the operator are admitted
+
+    def open_ports(pod: str, labels: dict[str, str]) -> set[int]:
+        ports = (CLIENT_PORT, PEER_PORT, HTTP_PORT, ADMIN_PORT)
+        targets = {f"plain:{ensemble.addresses(port)[0]}": port for port in ports}
+        found = outcomes(api, ensemble.namespace, pod, labels, list(targets))
+        return {port for target, port in targets.items() if found[target] != "unreachable"}
+
+    assert open_ports("unnamed", {}) == set()
+    assert open_ports("named", {"app": "load"}) == {CLIENT_PORT}
+    load.start(ensemble.host, NODE_IMAGE)
+    load.wait_for_progress()
+    make_claim(api, ensemble.namespace)
+    make_backup(ensemble, "once", VOLUME)
+    assert wait_for_backup(ensemble, "once")["phase"] == "Succeeded"
+    print(load.finish(ensemble.addresses()))
+
+    # These are the two forms that the API server's message suggests for an empty list.
+    here = {"matchLabels": {"kubernetes.io/metadata.name": ensemble.namespace}}
+    lists = {"clients": [{"namespaceSelector": {}}], "monitoring": [{"namespaceSelector": here}]}
+    ensemble.change(networkPolicy=lists)
+    ensemble.wait_settled(3)
+    assert open_ports("admitted", {}) == {CLIENT_PORT, HTTP_PORT}

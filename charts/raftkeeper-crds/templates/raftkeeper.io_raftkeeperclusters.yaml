@@ -1441,14 +1441,15 @@ spec:
                 properties:
                   enabled:
                     type: boolean
-                    description: Accept connections only from members, the operator, backup Jobs, consoles,
-                      and the listed sources.
+                    description: Accept connections only from members, the operator, backup and import
+                      Jobs, consoles, and the listed sources. An empty list admits nobody.
                     default: false
                   clients:
                     type: array
                     maxItems: 32
-                    description: Sources allowed to connect to the client ports, as NetworkPolicyPeers
-                      (podSelector, namespaceSelector, ipBlock). If empty, all sources are allowed.
+                    description: 'Sources allowed to connect to the client ports, as NetworkPolicyPeers
+                      (podSelector, namespaceSelector, ipBlock). Required with `enabled`. `[{namespaceSelector:
+                      {}}]` admits the pods of all namespaces.'
                     x-kubernetes-list-type: atomic
                     items:
                       type: object
@@ -1458,7 +1459,7 @@ spec:
                     type: array
                     maxItems: 32
                     description: Sources allowed to connect to the metrics port, as NetworkPolicyPeers.
-                      If empty, all sources are allowed.
+                      Required with `enabled` and `monitoring.serviceMonitor`.
                     x-kubernetes-list-type: atomic
                     items:
                       type: object
@@ -1468,7 +1469,8 @@ spec:
                     type: array
                     maxItems: 32
                     description: With `multiSite`, the members and operators of the other sites, as NetworkPolicyPeers.
-                      They may connect to the peer and admin ports. If empty, all sources may.
+                      They may connect to the peer and admin ports. Required with `enabled` if there is
+                      another site.
                     x-kubernetes-list-type: atomic
                     items:
                       type: object
@@ -1951,6 +1953,24 @@ spec:
               message: only the first of multiSite.sites can restore or import, because the others join
                 it
               fieldPath: .bootstrap
+            - rule: '!self.networkPolicy.enabled || size(self.networkPolicy.clients) > 0'
+              message: 'networkPolicy.clients is empty, so no client could connect; admit one namespace
+                with [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: NAME}}}], or all
+                namespaces with [{namespaceSelector: {}}]'
+              fieldPath: .networkPolicy.clients
+            - rule: '!self.networkPolicy.enabled || !self.monitoring.serviceMonitor || size(self.networkPolicy.monitoring)
+                > 0'
+              message: 'networkPolicy.monitoring is empty, so Prometheus could not scrape the targets
+                of monitoring.serviceMonitor; admit one namespace with [{namespaceSelector: {matchLabels:
+                {kubernetes.io/metadata.name: NAME}}}], or all namespaces with [{namespaceSelector: {}}]'
+              fieldPath: .networkPolicy.monitoring
+            - rule: '!self.networkPolicy.enabled || !has(self.multiSite) || size(self.multiSite.sites)
+                == 1 || size(self.networkPolicy.sites) > 0'
+              message: 'networkPolicy.sites is empty, so the other sites could not connect; admit the
+                pods of another Kubernetes cluster with [{ipBlock: {cidr: CIDR}}]. Within this one, admit
+                one namespace with [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: NAME}}}],
+                or all namespaces with [{namespaceSelector: {}}]'
+              fieldPath: .networkPolicy.sites
             default:
               replicas: 3
               image:

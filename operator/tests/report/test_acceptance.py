@@ -165,7 +165,7 @@ SASL = {"sasl": {"digest": {"users": {"name": "users", "key": "users"}}}}
     [
         (EXPOSED, True),
         (EXPOSED | {"auth": SASL}, True),
-        (EXPOSED | {"networkPolicy": {"enabled": True}}, True),
+        (EXPOSED | {"networkPolicy": {"enabled": True, "clients": [{"podSelector": {}}]}}, False),
         (EXPOSED | {"auth": SASL | {"requireSasl": True}}, False),
         ({"services": {"client": RESTRICTED}}, False),
     ],

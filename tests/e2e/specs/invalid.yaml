@@ -339,6 +339,22 @@
   kind: RaftKeeperCluster
   spec: {serviceAccount: {name: cloud, annotations: {role: backups}}}
   message: cannot be combined with name; annotate the existing ServiceAccount instead
+- case: network policy without clients
+  kind: RaftKeeperCluster
+  spec: {networkPolicy: {enabled: true}}
+  message: networkPolicy.clients is empty
+- case: network policy that blocks the scraping
+  kind: RaftKeeperCluster
+  from: {networkPolicy: {enabled: true, clients: [{namespaceSelector: {}}]}}
+  spec: {monitoring: {serviceMonitor: true}}
+  message: networkPolicy.monitoring is empty
+- case: network policy that blocks the other sites
+  kind: RaftKeeperCluster
+  spec:
+    multiSite: {localSite: a, credentialsSecret: c, sites: [{name: a, domain: a.example}, {name: b, domain: b.example}]}
+    tls: {peer: {secretName: t}}
+    networkPolicy: {enabled: true, clients: [{namespaceSelector: {}}], sites: []}
+  message: networkPolicy.sites is empty
 - case: backup with two destinations
   kind: RaftKeeperBackup
   spec: {cluster: zoo, destination: {volume: {claimName: backups}, s3: {bucket: backups, credentialsSecret: s3}}}

@@ -40,6 +40,11 @@ REPLICAS_MAX = 9
 
 Version = Annotated[str, Field(max_length=32, pattern=r"^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$")]
 
+_HOW_TO_ADMIT = (
+    "admit one namespace with [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: "
+    "NAME}}}], or all namespaces with [{namespaceSelector: {}}]"
+)
+
 
 class ClusterSpec(ApiModel):
     """The desired state of the cluster."""
@@ -78,6 +83,26 @@ class ClusterSpec(ApiModel):
             "!(has(self.bootstrap.restore) || has(self.bootstrap.__import__))",
             "only the first of multiSite.sites can restore or import, because the others join it",
             ".bootstrap",
+        ),
+        Rule(
+            "!self.networkPolicy.enabled || size(self.networkPolicy.clients) > 0",
+            f"networkPolicy.clients is empty, so no client could connect; {_HOW_TO_ADMIT}",
+            ".networkPolicy.clients",
+        ),
+        Rule(
+            "!self.networkPolicy.enabled || !self.monitoring.serviceMonitor || "
+            "size(self.networkPolicy.monitoring) > 0",
+            "networkPolicy.monitoring is empty, so Prometheus could not scrape the targets of "
+            f"monitoring.serviceMonitor; {_HOW_TO_ADMIT}",
+            ".networkPolicy.monitoring",
+        ),
+        Rule(
+            "!self.networkPolicy.enabled || !has(self.multiSite) || "
+            "size(self.multiSite.sites) == 1 || size(self.networkPolicy.sites) > 0",
+            "networkPolicy.sites is empty, so the other sites could not connect; admit the pods of "
+            "another Kubernetes cluster with [{ipBlock: {cidr: CIDR}}]. Within this one, "
+            f"{_HOW_TO_ADMIT}",
+            ".networkPolicy.sites",
         ),
     )
 

@@ -193,17 +193,22 @@ class NetworkPolicySpec(ApiModel):
     """A NetworkPolicy for the members."""
 
     enabled: bool = False
-    """Accept connections only from members, the operator, backup Jobs, consoles, and the listed sources.
+    """Accept connections only from members, the operator, backup and import Jobs, consoles, and the listed sources.
+
+    An empty list admits nobody.
     """
     clients: Annotated[tuple[RawObject, ...], atomic_list(max_length=32)] = ()
     """Sources allowed to connect to the client ports, as NetworkPolicyPeers (podSelector, namespaceSelector, ipBlock).
 
-    If empty, all sources are allowed.
+    Required with `enabled`. `[{namespaceSelector: {}}]` admits the pods of all namespaces.
     """
     monitoring: Annotated[tuple[RawObject, ...], atomic_list(max_length=32)] = ()
-    """Sources allowed to connect to the metrics port, as NetworkPolicyPeers. If empty, all sources are allowed."""
+    """Sources allowed to connect to the metrics port, as NetworkPolicyPeers.
+
+    Required with `enabled` and `monitoring.serviceMonitor`.
+    """
     sites: Annotated[tuple[RawObject, ...], atomic_list(max_length=32)] = ()
     """With `multiSite`, the members and operators of the other sites, as NetworkPolicyPeers.
 
-    They may connect to the peer and admin ports. If empty, all sources may.
+    They may connect to the peer and admin ports. Required with `enabled` if there is another site.
     """

@@ -51,7 +51,7 @@ def build_service_account(cluster: ClusterContext) -> Object:
 
 
 def build_network_policy(cluster: ClusterContext) -> Object:
-    """Build a NetworkPolicy that admits peers, the operator, backup Jobs, consoles, clients and Prometheus."""
+    """Build a NetworkPolicy that admits only the cluster's own components, and the sources that the spec names."""
     spec = cluster.spec.network_policy
     operator = {
         "namespaceSelector": {
@@ -75,6 +75,17 @@ def build_network_policy(cluster: ClusterContext) -> Object:
     source = cluster.spec.bootstrap.import_
     has_importer = cluster.importing or (source and source.ensemble and source.ensemble.takeover)
     importers = {"podSelector": {"matchLabels": import_selector(cluster.name)}}
+    admitted: list[tuple[list[int], list[Object]]] = [
+        # Open the admin port to members too, because they forward admin requests to the leader.
+        ([PEER_PORT, ADMIN_PORT], [members]),
+        ([ADMIN_PORT, HTTP_PORT], [operator]),
+        ([ADMIN_PORT], [backups]),
+        (list(cluster.client_ports), list(spec.clients)),
+        ([HTTP_PORT], list(spec.monitoring)),
+        # `raftkeeper status` in a member's pod queries the other members' client ports.
+        (tool_ports, [members, consoles, *([importers] if has_importer else [])]),
+        ([PEER_PORT, ADMIN_PORT], list(spec.sites) if has_sites else []),
+    ]
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
@@ -82,26 +93,14 @@ def build_network_policy(cluster: ClusterContext) -> Object:
         "spec": {
             "podSelector": {"matchLabels": selector(cluster.name)},
             "policyTypes": ["Ingress"],
-            "ingress": [
-                # Open the admin port to members too, because they forward admin requests to the leader.
-                _rule([PEER_PORT, ADMIN_PORT], [members]),
-                _rule([ADMIN_PORT, HTTP_PORT], [operator]),
-                _rule([ADMIN_PORT], [backups]),
-                _rule(list(cluster.client_ports), list(spec.clients)),
-                _rule([HTTP_PORT], list(spec.monitoring)),
-                # `raftkeeper status` in a member's pod queries the other members' client ports.
-                _rule(tool_ports, [members, consoles, *([importers] if has_importer else [])]),
-                *([_rule([PEER_PORT, ADMIN_PORT], list(spec.sites))] if has_sites else []),
-            ],
+            # Kubernetes reads a rule without sources as "from everywhere", so such a rule is left out.
+            "ingress": [_rule(ports, sources) for ports, sources in admitted if sources],
         },
     }
 
 
 def _rule(ports: list[int], sources: list[Object]) -> Object:
-    rule: Object = {"ports": [{"protocol": "TCP", "port": port} for port in ports]}
-    if sources:
-        rule["from"] = sources
-    return rule
+    return {"ports": [{"protocol": "TCP", "port": port} for port in ports], "from": sources}
 
 
 def build_client_service(cluster: ClusterContext) -> Object:

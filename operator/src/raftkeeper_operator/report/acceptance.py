@@ -89,7 +89,7 @@ def _unrestricted_services(cluster: ClusterContext) -> list[str]:
         spec.auth.require_sasl
         or spec.tls.client.client_auth == "Need"
         or spec.keeper.extra.get("auth.required_schemes")
-        or (spec.network_policy.enabled and spec.network_policy.clients)
+        or spec.network_policy.enabled
     ):
         return []
     services = {"services.client": spec.services.client, "services.members": spec.services.members}
