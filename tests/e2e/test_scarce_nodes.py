@@ -14,8 +14,8 @@ from e2e.framework.ensemble import (
     pod_uids,
 )
 from e2e.framework.images import NODE_IMAGE
-from e2e.framework.operator_release import Operator
-from e2e.framework.provider import Unsupported
+from e2e.framework.operator_release import NAMESPACE, RELEASE, Operator
+from e2e.framework.provider import Provider, Unsupported
 from e2e.load import Load
 
 
@@ -245,3 +245,42 @@ def test_change_is_rolled_back_only_while_the_old_revision_has_a_node(
         assert [pod["spec"]["nodeSelector"][key] for pod in ensemble.pods()] == ["new"] * 3
     finally:
         move_nodes_to(None)
+
+
+@pytest.mark.power
+@pytest.mark.usefixtures("nodes")
+@pytest.mark.parametrize(("limit", "way_out"), [("nodes", "revert"), ("quota", "deadline")])
+def test_change_without_room_is_undone_while_a_pod_stays_terminating(
+    ensemble: Ensemble, provider: Provider, operator: Operator, limit: str, way_out: str
+) -> None:
+    api, namespace = ensemble.api, ensemble.namespace
+    if limit == "quota":
+        quota = {"metadata": {"name": "cpu"}, "spec": {"hard": {"requests.cpu": "10"}}}
+        api.create("resourcequotas", namespace, quota)
+    ensemble.apply(upgrade={"progressDeadline": "10m" if way_out == "revert" else "150s"})
+    ensemble.wait_settled(3)
+    ensemble.wait_for_rollback_target()
+    zones = {member.pod: member.zone for member in ensemble.members()}
+    resources = api.get("raftkeeperclusters", namespace, ensemble.name)["spec"]["resources"]
+    ensemble.change(resources={"requests": {"cpu": "1000"}})
+    ensemble.wait_for_message("Reconciling", "revert the change")
+    rejected = ensemble.status().get("rejectedPods")
+    assert bool(rejected) == (limit == "quota")
+
+    holder = api.get("leases", NAMESPACE, RELEASE)["spec"]["holderIdentity"]
+    spared = next(pod["spec"]["nodeName"] for pod in operator.pods() if name_of(pod) == holder)
+    dead = next(pod for pod, node in hosts(ensemble).items() if node != spared)
+    provider.stop_zone(zones[dead])
+    try:
+        api.delete("pods", namespace, dead)  # as Kubernetes does after five minutes
+        ensemble.wait_for_message("Ready", "revert the change, or it is rolled back")
+        print(ensemble.condition("Ready")["message"])
+        assert ensemble.status().get("rejectedPods") == rejected
+        if way_out == "revert":
+            ensemble.change(resources=resources)
+        ensemble.wait("a leader", lambda: ensemble.condition("Ready")["status"] == "True", 300)
+        assert "deletionTimestamp" in api.get("pods", namespace, dead)["metadata"]
+    finally:
+        provider.start_zone(zones[dead])
+    ensemble.change(resources=resources)
+    ensemble.wait_settled(3, timeout_s=300)
