@@ -300,6 +300,13 @@ def test_surplus_voters_leave_without_a_grant_only_to_free_a_node() -> None:
         assert decide(blocked).name not in {"RemoveMember", "DrainMember"}
 
 
+def test_replacement_of_a_surplus_voter_is_removed_once_its_volume_is_lost() -> None:
+    state = add_member(placed(5), make_member(6, "x-4", "learner"))
+    state = change_volume(displace(state, "x-4"), "data-x-4", lost=True, lost_since_ms=NOW)
+    assert decide(state).action is None
+    assert decide(want(state, replicas=3)).reason == "RemovingLearner"
+
+
 # Stalled
 
 

@@ -143,7 +143,8 @@ def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
     ensemble = facts.state.ensemble
     voters = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []
     # A learner may replace a surplus voter, unless it has no node, because it would then block the scale-down.
-    if slot not in facts.wanted_slots and (not voters or waits_for_room(facts, slot)):
+    is_lost = any(volume.lost for volume in facts.volumes_at(slot))
+    if slot not in facts.wanted_slots and (not voters or is_lost or waits_for_room(facts, slot)):
         return "the spec no longer requires it"
     return ""
 
