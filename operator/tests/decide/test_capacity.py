@@ -413,6 +413,9 @@ def test_outage_without_room_promises_no_rollback_that_will_not_come() -> None:
     for kept in (want(state, on_failure="Pause"), break_pod(state, "x-0")):
         assert decide(kept).message.endswith("which the operator does not roll back")
         assert decide(overdue(kept)).name != "RejectRevision"
+    for manual in (want(state, strategy="OnDelete"), want(state, paused=True)):
+        ready, *_ = evaluate_cluster(manual, decide(manual))[1]
+        assert ready[3].endswith("upgrade.strategy set to Auto and paused set to false")
 
 
 def test_revert_is_not_advised_for_an_outage_that_it_cannot_end() -> None:
@@ -464,11 +467,36 @@ def test_terminating_pod_holds_back_only_running_pods_in_an_outage(
     assert decide(change_pod(state, "x-2", running=True, unschedulable="")).action is None
 
 
-def test_terminating_pod_needs_no_way_back() -> None:
+def test_only_a_pod_on_a_dead_node_needs_no_way_back() -> None:
     state = with_dead_node(on_new_revision(**PENDING))
     state = change_pod(state, "x-1", revision="v2", node_name="new")
     state = change_volume(state, "data-x-1", node_names=frozenset({"new"}))
     assert decide(overdue(state)).name == "RejectRevision"
+    stopping = change_pod(overdue(state), "x-1", unready_since_ms=overdue(state).now_ms)
+    assert decide(stopping).name != "RejectRevision"
+
+
+def test_repair_is_kept_if_the_only_running_pod_is_on_a_dead_node() -> None:
+    state = with_dead_node(break_pod(on_new_revision(**PENDING), "x-0"))
+    assert failed_start(Facts(overdue(change_pod(state, "x-1", running=True)))) is None
+
+
+def test_restarting_container_keeps_its_node_while_another_voter_terminates() -> None:
+    state = with_dead_node(change_pod(on_new_revision(), "x-2", revision="v1"))
+    assert decide(state).action is None
+    assert decide(change_pod(state, "x-2", cannot_start=True)).action == DeletePod("x-2", "uid-x-2")
+
+
+def test_outdated_observer_without_a_node_returns_the_quota_of_a_voter() -> None:
+    state = add_member(want(refused(), observers=1), make_member(4, "x-observer-0", "learner"))
+    observers = replace(state.stateful_sets[0], name="x-observer", replicas=1, creation_error="")
+    state = replace(state, stateful_sets=(*state.stateful_sets, observers))
+    state = add_volume(
+        add_pod(state, make_pod("x-observer-0", None)), make_volume("x-observer-0", 4)
+    )
+    state = outage(change_pod(state, "x-observer-0", **PENDING))
+    assert retreat(state) == DeletePod("x-observer-0", "uid-x-observer-0")
+    assert retreat(change_pod(state, "x-observer-0", revision="v2")) is None
 
 
 def test_outage_restarts_no_voter_until_a_missing_pod_has_tried_the_new_requirements() -> None:
@@ -483,7 +511,8 @@ def test_lack_of_room_is_never_rolled_back_to_nodes_that_may_be_gone() -> None:
     cordoned = change_volume(pending, "data-x-2", node_names=frozenset({"n9"}))
     only_other_pools = replace(pending, rollback_placement=on_nodes("n0", "n1"))
     nothing_runs = outage(break_pod(pending, "x-0"))
-    for state in (cordoned, only_other_pools, nothing_runs):
+    only_new_runs = outage(change_pod(pending, "x-0", revision="v2"))
+    for state in (cordoned, only_other_pools, nothing_runs, only_new_runs):
         assert failed_start(Facts(overdue(state))) is None
 
 

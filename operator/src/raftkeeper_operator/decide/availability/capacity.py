@@ -69,7 +69,7 @@ def lacks_room_on_new_revision(facts: Facts, slot: Slot) -> bool:
     return is_new and target in revisions.other_requirements and waits_for_room(facts, slot)
 
 
-def _is_restarting(facts: Facts, slot: Slot) -> bool:
+def is_restarting(facts: Facts, slot: Slot) -> bool:
     """Return whether the slot's pod is being recreated, and is about to need a node."""
     stateful_set, pod = facts.state.stateful_set(slot.stateful_set), facts.pod_at(slot)
     if stateful_set is None or slot.ordinal >= stateful_set.replicas:
@@ -99,7 +99,7 @@ def claimants(facts: Facts) -> list[Slot]:
     if ensemble and len(ensemble.voters) % 2 == 0 and set(slots) < set(facts.wanted_slots):
         # A voter has been removed, and the next member restores the fault tolerance.
         slots.append(next(slot for slot in facts.wanted_slots if slot not in slots))
-    return [slot for slot in slots if waits_for_room(facts, slot) or _is_restarting(facts, slot)]
+    return [slot for slot in slots if waits_for_room(facts, slot) or is_restarting(facts, slot)]
 
 
 def pods_needed(facts: Facts, ensemble: Ensemble) -> int:
@@ -289,7 +289,10 @@ def _retreat(facts: Facts, pod: Pod, claimant: Slot) -> Plan | None:
         return act(DeletePod(pod.name, pod.uid), REASON, message, pod.name)
     is_last = _is_above_members(facts, slot, claimant)
     scaling = _scale_away(facts, slot, claimant) if is_last else None
-    if not pod.node_name:
+    # An observer that has joined cannot be scaled away, and its pod counts toward a quota even without a node.
+    is_kept_observer = pod.stateful_set == facts.observer_set and not is_last
+    holds_quota = is_kept_observer and bool(facts.creation_error(claimant))
+    if not pod.node_name and not holds_quota:
         # It has never run, so nothing is lost, and the voter's own Pending pod still calls the autoscaler.
         is_threat = claimant in facts.wanted_slots or _compete(facts, claimant, slot)
         return scaling if is_threat else None

@@ -102,8 +102,8 @@ def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | No
     is ready and there has been no leader for `LEADERLESS_TIMEOUT_MS`, and never if other sites may have one.
     Isolated pods serve nobody, and no leader is to be expected, so they are replaced at once.
 
-    A pod on a dead node stays terminating until someone intervenes. Only running pods wait for it, because replacing
-    any other takes nothing from the quorum.
+    A pod on a dead node stays terminating until someone intervenes. A pod that is not running does not wait for it,
+    unless it must keep its node, because replacing it takes nothing from the quorum.
     """
     for pod in facts.voter_pods:
         within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
@@ -134,13 +134,13 @@ def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
         return True
     if pod.cannot_start:
         return False  # its node is of no use to it, and the new template may be the repair
-    has_new_requirements = target_revision(facts) in facts.state.revisions.other_requirements
-    for slot in facts.occupied_slots:
-        if slot.stateful_set == facts.observer_set:
-            continue
-        if has_new_requirements and slot in facts.missing_slots:
-            # Whether this voter fits is not known yet. If it does not, the rollback needs a pod on the old revision.
-            return True
+    slots = [slot for slot in facts.occupied_slots if slot.stateful_set != facts.observer_set]
+    is_recreating = facts.terminating or any(slot in facts.missing_slots for slot in slots)
+    if is_recreating and target_revision(facts) in facts.state.revisions.other_requirements:
+        # Another voter has yet to show that the new requirements fit. This pod may only be restarting its container,
+        # and a rollback needs one that runs on the old revision.
+        return True
+    for slot in slots:
         if not lacks_room_on_new_revision(facts, slot):
             continue
         # If the spec no longer keeps the voters apart, it is the outdated pods that keep this one off their nodes.

@@ -15,6 +15,7 @@ from dataclasses import replace
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.decide.availability.capacity import (
     has_node_after_rollback,
+    is_restarting,
     lacks_room_on_new_revision,
 )
 from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
@@ -130,7 +131,10 @@ def _voters_without_room(facts: Facts) -> list[Slot]:
 
 def _may_run_after_rollback(facts: Facts, slot: Slot) -> bool:
     good = facts.state.revisions.good
-    if _is_outage(facts) and not any(p.running and p.revision == good for p in facts.voter_pods):
+    running = [pod for pod in facts.voter_pods if pod.running]
+    if _is_outage(facts) and all(pod.terminating for pod in running):
+        return False  # a pod on a dead node only seems to run, so no voter is left
+    if _is_outage(facts) and not any(pod.revision == good for pod in running):
         # The old revision's nodes may be gone, and the new requirements may be the repair.
         return False
     # If its old nodes are cordoned, taken or gone, the old revision would not run either.
@@ -147,6 +151,9 @@ def advice_to_revert(facts: Facts) -> str:
         f"; the new scheduling requirements have found no room for {pods}. Unless the other "
         "voters can form a quorum, writes wait until there is room, or you revert the change"
     )
+    if facts.desired.paused or facts.desired.strategy != "Auto":
+        # Neither a revert nor a rollback would replace a pod.
+        return f"{advice}, with upgrade.strategy set to Auto and paused set to false"
     may_run = any(_may_run_after_rollback(facts, slot) for slot in slots)
     if may_run and not _why_not_roll_back(facts):
         deadline_s = facts.desired.progress_deadline_ms // 1000
@@ -281,8 +288,8 @@ def _voter_without_way_back(facts: Facts) -> Pod | None:
     for pod in placed:
         if pod.revision == facts.state.revisions.good:
             continue  # it is not restarted
-        if pod.terminating:
-            continue  # it loses its node anyway, and on a dead one it would block the rollback for good
+        if pod.terminating and not is_restarting(facts, Slot.of(pod.name)):
+            continue  # its node is dead, so it would block the rollback for good
         is_alone = sum(other.node_name == pod.node_name for other in placed) == 1
         may_stay = pod.node_name in old.nodes and (is_alone or not old.requires_own_node)
         if not may_stay and not has_node_after_rollback(facts, Slot.of(pod.name)):
