@@ -2,6 +2,7 @@
 
 import shutil
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -65,6 +66,25 @@ async def test_followers_that_catch_up_in_turn_do_not_add_up(rules: RuleSet) -> 
         history += [await scrape(view)] * 6
     assert_fired(rules, history)
     assert_fired(rules, history + history[-6:], "member-lagging")
+
+
+async def test_leader_reports_a_lost_voter_but_not_a_rolling_restart(rules: RuleSet) -> None:
+    view: Any = build_view()
+    history = [await scrape(view)]
+    for voter in (2, 3):
+        view.parts.driver.members = FakeEnsemble(silent={voter}).members
+        history += [await scrape(view)] * 6
+    assert_fired(rules, history)
+    assert_fired(rules, history + history[-6:], "member-down")
+
+
+async def test_no_alert_for_a_silent_learner_or_from_a_follower(rules: RuleSet) -> None:
+    view: Any = build_view()
+    own, second, third = FakeEnsemble(silent={2, 3}).members()
+    # A follower does not know who is active.
+    members = (own, replace(second, role="learner"), replace(third, active=None))
+    view.parts.driver.members = lambda: members
+    assert_fired(rules, [await scrape(view)] * 12)
 
 
 async def test_fourth_restart_fires_an_alert_even_if_the_data_never_loads(rules: RuleSet) -> None:

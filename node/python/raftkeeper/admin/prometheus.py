@@ -153,6 +153,11 @@ def _problems(view: NodeView) -> Metric:
     for problem in find_problems(view):
         follower = None if problem.member_id == own_id(view) else problem.member_id
         values[problem.runbook, follower] = 1
+    # A lost voter may have no scrape target, and only the leader knows who is active. This is not in `find_problems`,
+    # because `status` takes a problem that the leader relays as proof that it is in contact with the member.
+    for member in view.parts.driver.members() if view.parts else ():
+        if member.role != "learner" and member.active is False:
+            values[Runbook.MEMBER_DOWN, member.id] = 1
     samples = []
     for (page, follower), value in values.items():
         labels = {"runbook": page, "severity": "critical" if page in CRITICAL else "warning"}

@@ -47,8 +47,12 @@ LONG_LIST = (
 )
 NO_CONNECTIONS = (Headline(Health.DEGRADED, "connection-limit", "connections"),)
 
-MEMBER_DOWN = {"MemberDown"}
+TARGET_DOWN = {"MemberDown"}
+SILENT_VOTER = {"member-down"}
+"""The leader reports a voter that it does not hear from, whether or not Prometheus reaches that voter."""
+MEMBER_DOWN = TARGET_DOWN | SILENT_VOTER
 LEADERLESS = {"no-leader"}
+PARTITIONED = LEADERLESS | SILENT_VOTER
 LAG = {"member-lagging"}
 """The leader may still hear from an impaired member at the last scrape, and then reports that it is behind."""
 STALL = {"storage-stall"}
@@ -70,25 +74,28 @@ TABLE = {
     "majority down for 30 s": Row(
         NO_QUORUM,
         "ensemble.no_leader",
-        MEMBER_DOWN | LEADERLESS | STOPPED | {"NoLeader"},
+        TARGET_DOWN | LEADERLESS | STOPPED | {"NoLeader"},
     ),
     "follower killed during a catch-up": Row(
         AWAITED, "ensemble.awaiting_member", LAG | MEMBER_DOWN | STOPPED
     ),
     # The network
-    "leader partitioned": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
-    "follower partitioned": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS),
+    "leader partitioned": Row(CUT_OFF, "ensemble.no_leader", PARTITIONED),
+    "follower partitioned": Row(CUT_OFF, "ensemble.no_leader", PARTITIONED),
     "isolated": Row(DOWN, "ensemble.no_leader", MEMBER_DOWN),
-    "tolerance exceeded": Row(DOWN + CUT_OFF, "lease.expired", may_fire=MEMBER_DOWN | LEADERLESS),
-    "one link cut": Row(CUT_OFF, "peer.disconnected", LEADERLESS),
+    "tolerance exceeded": Row(
+        DOWN + CUT_OFF, "lease.expired", SILENT_VOTER, may_fire=TARGET_DOWN | LEADERLESS
+    ),
+    "one link cut": Row(CUT_OFF, "peer.disconnected", PARTITIONED),
     # Every member still serves. Only the next election may suffer.
     "followers' link cut": Row(CUT_OFF, "peer.disconnected", LEADERLESS),
-    "inbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS, may_fire=LAG),
-    "outbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS, may_fire=LAG),
+    "inbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", PARTITIONED, may_fire=LAG),
+    "outbound packets dropped": Row(CUT_OFF, "ensemble.no_leader", PARTITIONED, may_fire=LAG),
     "slow links": Row(HEALTHY, may_fire=LAG),
     "limited bandwidth": Row(HEALTHY, may_fire=LAG),
-    "one-way stall": Row(CUT_OFF, "ensemble.no_leader", LEADERLESS, may_fire=LAG),
-    "large packets lost": Row(CUT_OFF + LAGGING, "peer.disconnected", may_fire=LEADERLESS | LAG),
+    "one-way stall": Row(CUT_OFF, "ensemble.no_leader", PARTITIONED, may_fire=LAG),
+    # The leader still hears from the member for as long as their connection carries only small packets.
+    "large packets lost": Row(CUT_OFF + LAGGING, "peer.disconnected", may_fire=PARTITIONED | LAG),
     # Disks
     "slow leader disk": Row(
         HEALTHY + STALLED, "storage.slow", SLOW_FSYNC, may_fire=STALL | SLOW_DISK_EFFECTS
