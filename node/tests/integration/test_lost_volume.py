@@ -4,8 +4,10 @@ The tests follow the Kubernetes operator's procedure: add the empty node as a le
 the old member with it in one joint configuration change.
 """
 
+import json
 import shutil
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -13,9 +15,11 @@ from kazoo.client import KazooClient
 from kazoo.retry import KazooRetry
 
 from harness.cluster.admin import AdminEnsemble
+from harness.command import run_command
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from raftkeeper.client.admin import AdminError
+from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import ensemble as models
 
@@ -117,6 +121,35 @@ def test_wiped_member_is_replaced_at_the_same_address(
     ensemble.nodes[other].kill()
     client.retry(client.set, "/kept", b"with its vote")
     assert client.get("/kept")[0] == b"with its vote"
+
+
+def test_lost_voter_is_reported_until_the_advice_of_status_is_followed(
+    ensemble: AdminEnsemble,
+) -> None:
+    lost = ensemble.leader()
+    wipe(ensemble, lost)
+    admin = ("--endpoints", ",".join(map(ensemble.endpoint, ensemble.nodes)), "--timeout", 60)
+    run_command("member", "add", f"127.0.0.1:{ensemble.peer_ports[lost]}", *admin)
+    advice = f"member replace {lost} 4"
+
+    def status_says(text: str, members: set[int]) -> bool:
+        report = json.loads(run_command("status", "--server", ensemble.hosts(), "--json").stdout)
+        assert text in report["reason"]
+        assert [member["id"] for member in report["members"]] == sorted(members)
+        return True
+
+    def is_exported() -> bool:
+        series = f'raftkeeper_problem{{member="{lost}",runbook="member-down",severity="warning"}} 1'
+        return series in ensemble.nodes[ensemble.leader()].http_get("/metrics")
+
+    wait = partial(wait_until, retry_on=(AssertionError,))
+    wait(lambda: status_says(advice, {1, 2, 3, 4}))
+    wait(lambda: advice in Diagnostics(ensemble.client().access).overview().reason)
+    wait(is_exported)
+
+    wait(lambda: run_command(*advice.split(), *admin))
+    wait(lambda: status_says("3 of 3 voters in sync", {1, 2, 3, 4} - {lost}))
+    wait(lambda: not is_exported())
 
 
 def test_member_can_be_wiped_and_replaced_twice(

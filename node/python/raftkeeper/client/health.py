@@ -92,6 +92,8 @@ class MemberCondition:
     id: int | None
     name: str
     voter: bool
+    peer_address: str = ""
+    """The member's peer address according to the membership, or '' if that is unknown."""
     responded: bool
     error: str = ""
     """Why the member did not respond. Empty if no request was sent, because its address is unknown."""
@@ -145,6 +147,8 @@ class MemberReport:
 
     The address is empty if a member advertises none.
     """
+    peer_addresses: dict[int, str] = field(default_factory=dict)
+    """Each member's host and peer ports by ID, according to this server."""
     has_plaintext_port: bool = False
     """Whether the server has a plaintext port, in which case it advertises that one."""
     observers: frozenset[int] = frozenset()
@@ -286,6 +290,15 @@ def _probe(
         with suppress(ProbeError):
             details += send_command(address, command, timeout_s, tls) + "\n"
     _read_details(report, details)
+    if member_id and report.id and report.id != member_id:
+        # A host that has lost its disk rejoins with a new ID. Its response says nothing about the old member.
+        return MemberReport(
+            address,
+            member_id,
+            cluster_id=report.cluster_id,
+            role="unreachable",
+            error=f"{address} responds as member {report.id}",
+        )
     return report
 
 
@@ -297,7 +310,8 @@ def _read_details(report: MemberReport, details: str) -> None:
         report.cluster_id = match[1]
     report.has_plaintext_port = bool(re.search(r"\bclientPort=[1-9]", details))
     members = _MEMBER.findall(details)
-    for peer, _, client, tls_client in members:
+    for peer, spec, client, tls_client in members:
+        report.peer_addresses[int(peer)] = re.sub(":(participant|observer)$", "", spec)
         address = client if report.has_plaintext_port else tls_client or client
         report.peers[int(peer)] = "" if address.startswith(_WILDCARD_HOSTS) else address
     report.observers = frozenset(
@@ -335,6 +349,7 @@ def assess_reports(reports: Sequence[MemberReport]) -> Assessment:
     """Return the health of an ensemble from the result of `probe_ensemble`."""
     peers = {member for report in reports for member in report.peers}
     observers = {member for report in reports for member in report.observers}
+    addresses = {peer: one for report in reports for peer, one in report.peer_addresses.items()}
     leader = next((one.metrics for one in reports if "synced_followers" in one.metrics), {})
     voters_in_sync = int(leader.get("synced_followers", 0)) + 1
     voters = int(leader.get("quorum_size", len(reports) - len(observers)))
@@ -349,6 +364,7 @@ def assess_reports(reports: Sequence[MemberReport]) -> Assessment:
                 id=report.id,
                 name=f"member {report.id}" if report.id else report.address,
                 voter=report.id in peers - observers or not peers,
+                peer_address=addresses.get(report.id or 0, ""),
                 responded=report.responded,
                 error="" if report.responded or report.why_unchecked else report.error,
                 refused=report.refused,
@@ -490,7 +506,7 @@ def _list_problems(member: MemberCondition, members: Sequence[MemberCondition]) 
     others = [other for other in members if other.id != member.id]
     not_own = {None, *(other.id for other in others)}
     own = [one for one in member.problems if one.member_id not in not_own]
-    of_state = _find_member_problem(member)
+    of_state = _find_lost_member(member, others) or _find_member_problem(member)
     # A member says best what is wrong with it. If it does not respond, the leader may still be in contact with it.
     if of_state is None or not member.responded:
         relayed = (one for other in others for one in other.problems if one.member_id is not None)
@@ -499,6 +515,24 @@ def _list_problems(member: MemberCondition, members: Sequence[MemberCondition]) 
         return own
     # The state may begin with the words of a reported problem, and then says more.
     return [of_state, *(one for one in own if not of_state.message.startswith(one.message))]
+
+
+def _find_lost_member(member: MemberCondition, others: Sequence[MemberCondition]) -> Problem | None:
+    """Return how to complete a replacement, if another member runs at the address of one that is gone."""
+    if member.responded or member.in_sync or not member.peer_address:
+        return None
+    running = (one for one in others if one.responded or one.in_sync)
+    successor = next((one for one in running if one.peer_address == member.peer_address), None)
+    if successor is None:
+        return None
+    needs_promotion = member.voter and not successor.voter
+    command = f"replace {member.id} {successor.id}" if needs_promotion else f"remove {member.id}"
+    # The advice has a condition, because a member that has kept its data can return at another address (ADR 35).
+    message = (
+        f"{member.name} is unreachable, and {successor.name} has its address; "
+        f"if {member.name} has lost its data, run `raftkeeper member {command}`"
+    )
+    return Problem(runbook=Runbook.MEMBER_DOWN, message=message, member_id=member.id)
 
 
 def _find_member_problem(member: MemberCondition) -> Problem | None:

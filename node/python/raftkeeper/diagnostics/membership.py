@@ -77,7 +77,10 @@ def build_overview(
     """
     summaries, endpoints, errors = _split(results)
     previous = {member.id: member for member in known}
-    endpoints = {**advertised, **{m.id: m.endpoint for m in known if m.endpoint}, **endpoints}
+    presumed = [*advertised.items(), *((m.id, m.endpoint) for m in known if m.endpoint)]
+    # A host that has lost its disk rejoins with a new ID. Requests for the old member must not go to the new one.
+    taken = results.keys() - errors.keys()
+    endpoints = {one: endpoint for one, endpoint in presumed if endpoint not in taken} | endpoints
     leader = _find_leader(summaries)
     newest = leader or max(summaries.values(), key=lambda one: one.applied_index, default=None)
     if newest is not None and newest.members:
@@ -211,10 +214,12 @@ def _condition(
     replication = None
     if leader and summary is leader and not standalone:
         replication = sum(bool(voter.in_sync) for voter in voters), len(voters)
+    addresses = {peer.id: peer.address for peer in leader.members} if leader else {}
     return MemberCondition(
         id=member.id,
         name=f"member {member.id}",
         voter=member.voter,
+        peer_address=addresses.get(member.id, ""),
         responded=member.reachable,
         error="" if summary else str(errors.get(member.endpoint) or unknown_address(member.id)),
         state=summary.state if summary else None,

@@ -95,6 +95,40 @@ def test_status_is_healthy_through_a_tunnel_that_reaches_no_advertised_address(
     assert verdict("to-2:2181") == "Degraded"
 
 
+@pytest.mark.parametrize("given", ["zk-1:2181", "zk-3:2181", "zk-1:2181,zk-2:2181,zk-3:2181"])
+@pytest.mark.parametrize("lost_client_address", [";zk-3:2181", ""])
+@pytest.mark.parametrize(
+    ("role", "advice"), [("observer", "replace 3 4"), ("participant", "remove 3")]
+)
+def test_status_lists_a_lost_voter_and_the_member_at_its_address_once(
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    *,
+    given: str,
+    lost_client_address: str,
+    role: str,
+    advice: str,
+) -> None:
+    ids = {"zk-1:2181": 1, "zk-2:2181": 2, "zk-3:2181": 4}
+    members = (
+        "server.1=zk-1:2888:3888:participant;zk-1:2181\n"
+        "server.2=zk-2:2888:3888:participant;zk-2:2181\n"
+        f"server.3=zk-3:2888:3888:participant{lost_client_address}\n"
+        f"server.4=zk-3:2888:3888:{role};zk-3:2181\n"
+    )
+
+    def send_command(address: str, command: str, *_: object) -> str:
+        if command == "mntr":
+            return "zk_server_state\tfollower\n"
+        return f"serverId={ids[address]}\n{members}"
+
+    monkeypatch.setattr(health, "send_command", send_command)
+    report = json.loads("".join(status(capsys, "--json", "--server", given)))
+    states = [(member["id"], member["state"]) for member in report["members"]]
+    assert states == [(1, "serving"), (2, "serving"), (3, None), (4, "serving")]
+    assert report["reason"].endswith(f"run `raftkeeper member {advice}`")
+
+
 def test_closed_port_counts_as_a_refusal() -> None:
     (report,) = health.probe_ensemble(["127.0.0.1:1"], 60)
     assert report.refused

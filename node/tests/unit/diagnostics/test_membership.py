@@ -108,6 +108,21 @@ def test_unreachable_member_keeps_the_time_it_was_last_seen() -> None:
     ]
 
 
+def test_lost_voter_is_not_mistaken_for_the_learner_at_its_address() -> None:
+    lost = peer(3, address="zk-3:2888", active=False)
+    summaries = ensemble(peer(1), peer(2), lost, peer(4, address=lost.address, role="learner"))
+    results = {"zk-1:8081": summaries[1], "zk-2:8081": summaries[2], "zk-3:8081": summaries[4]}
+    overview = build_overview(results, {3: "zk-3:8081"}, observe(ensemble()).members, 1)
+    assert query_order(overview) == {1: "zk-1:8081", 2: "zk-2:8081", 3: "", 4: "zk-3:8081"}
+    assert overview.reason.endswith("run `raftkeeper member replace 3 4`")
+
+
+def test_observer_at_another_address_is_not_proposed_as_a_replacement() -> None:
+    down = peer(3, address="zk-3:2888", active=False)
+    results = ensemble(peer(1), peer(2), down, peer(4, address="zk-4:2888", role="learner"))
+    assert observe(results | {3: DOWN}).reason == "member 3 is unreachable (connection refused)"
+
+
 def test_endpoint_of_another_ensemble_is_reported_and_ignored() -> None:
     results = ensemble()
     results[3] = replace(results[3], cluster_id="bb", role="leader", term=99)
