@@ -12,6 +12,7 @@ from harness.cluster import Node, four_letter
 from harness.frames import add_watch_frame
 from harness.polling import wait_until
 from harness.raw_client import RawClient
+from raftkeeper.cli.output import terminal_safe
 from raftkeeper.protocol import wire
 
 SET_ACL, DELETE_CONTAINER, UNIMPLEMENTED = 7, 20, -6
@@ -107,6 +108,17 @@ def test_client_cannot_forge_audit_fields_or_lines(node: Node) -> None:
     lines = path.read_text().splitlines()
     assert sum("forged" in line for line in lines) == 2
     assert all(line.count("\tresult=") == 1 for line in lines)
+
+
+def test_audit_log_escapes_control_characters_in_every_field(node: Node) -> None:
+    controls = "".join(map(chr, [*range(0x20), *range(0x7F, 0xA0)]))
+    hostile = f"é{controls}\u061c\u200f\u2028\u202e\u2066\ufeff"
+    with connect(node, f"{hostile}:password") as client:
+        body = set_acl_body(f"/{hostile}", acl(ALL, "digest", f"{hostile}:hash"))
+        assert client.call(SET_ACL, body).error != wire.OK
+    path = node.directory / "audit.log"
+    wait_until(lambda: "znode=/é" in path.read_text(), "the write is audited")
+    assert path.read_text().count(terminal_safe(hostile)) == 3, "the user, the znode and the ACL"
 
 
 def test_admin_api_requires_authentication_even_from_loopback(node: Node) -> None:

@@ -132,14 +132,36 @@ impl Audit {
     }
 }
 
-/// Appends a field to an audit line. Tabs and line breaks are stripped from the value, because the path in a rejected
-/// request can contain any character.
+/// Appends a field to an audit line. Control characters are escaped, because an identity, an ACL or the path in a
+/// rejected request can contain any character.
 fn put_field(line: &mut String, name: &str, value: &str) {
     if !value.is_empty() {
         line.push('\t');
         line.push_str(name);
         line.push('=');
-        line.extend(value.split(['\t', '\n', '\r']));
+        for character in value.chars() {
+            put_escaped(line, character);
+        }
+    }
+}
+
+/// Appends a character, or an escape if it could forge a field or a line, control a terminal, or disguise a name. The
+/// notation is Python's, as in the lines of the admin API.
+fn put_escaped(line: &mut String, character: char) {
+    match character {
+        // The C0 controls, DEL and the C1 controls.
+        '\0'..='\x1f' | '\x7f'..='\u{9f}' => {
+            line.extend((character as u8).escape_ascii().map(char::from));
+        }
+        // The bidirectional controls, the zero-width characters, and the line and paragraph separators.
+        '\u{61c}'
+        | '\u{200b}'..='\u{200f}'
+        | '\u{2028}'..='\u{202e}'
+        | '\u{2060}'..='\u{206f}'
+        | '\u{feff}' => {
+            let _ = write!(line, "\\u{:04x}", u32::from(character));
+        }
+        _ => line.push(character),
     }
 }
 

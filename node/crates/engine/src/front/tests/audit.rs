@@ -59,7 +59,7 @@ fn audit_log_records_writes_but_not_reads() {
             "create znode=/a/s-0000000000 znode_type=persistent_sequential result=success",
         ),
         (set(4, "/a", b"1"), "setData znode=/a result=success"),
-        (set(5, "/no\tne\n", b"1"), "setData znode=/none result=failure"),
+        (set(5, "/no\tne\n", b"1"), r"setData znode=/no\tne\n result=failure"),
         (
             set_acl(6, "/a", &[open, digest]),
             "setAcl znode=/a acl=world:anyone:cdrwadigest:bob:x:rw result=success",
