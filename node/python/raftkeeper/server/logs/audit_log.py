@@ -8,8 +8,10 @@ import asyncio
 import logging
 import os
 import pwd
+import stat
 from collections.abc import Mapping
 from contextlib import AbstractContextManager, closing, nullcontext
+from functools import partial
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
 from threading import Event
@@ -28,6 +30,9 @@ log = get_logger(__name__)
 _TEXTS_MAX = 2
 """The writer never drops a text: one is queued only while it is idle, and one more by `close`."""
 
+_FILE_MODE = 0o600
+"""The lines have paths and identities, regardless of ACLs."""
+
 
 def open_audit_log(path: str) -> "AbstractContextManager[AuditLog | None]":
     """Open the audit log, or return a null context if `path` is empty. Raise NodeError if it is not writable."""
@@ -40,7 +45,7 @@ class AuditLog:
     def __init__(self, path: str) -> None:
         self._path = Path(path)
         try:
-            start_in_daemon_thread("audit", lambda: self._write(b"")).result(limits.AUDIT_OPEN_S)
+            start_in_daemon_thread("audit", self._prepare_files).result(limits.AUDIT_OPEN_S)
         except TimeoutError:
             reason = f"{path} was not opened within {limits.AUDIT_OPEN_S:g} s"
             log.error("audit.failed", reason=reason, effect="lines are buffered")
@@ -98,6 +103,20 @@ class AuditLog:
         start = f"{_now()} {level} audit.Slf4jAuditLogger: user={self._user}"
         return f"{start}\toperation={operation}\tresult={result}\n"
 
+    def _prepare_files(self) -> None:
+        """Create the file, and make it and its rotated copies private if every user has access to them."""
+        self._write(b"")
+        if self._path.is_relative_to("/dev"):
+            return
+        rotated = (Path(f"{self._path}.{n}") for n in range(1, limits.AUDIT_FILES_KEPT + 1))
+        for file in (self._path, *rotated):
+            try:
+                if file.is_file() and file.stat().st_mode & stat.S_IRWXO:
+                    file.chmod(_FILE_MODE)
+            except OSError as error:
+                # The file may belong to another user, which is no reason to stop auditing.
+                log.warning("audit.not_private", reason=str(error), hint="run chmod o= on the file")
+
     def _write_with_retries(self, text: bytes) -> None:
         """Write text on the writer's thread. Retry after errors, unless the node is stopping."""
         is_failing = False
@@ -124,7 +143,7 @@ class AuditLog:
 
     def _write(self, text: bytes) -> int:
         """Append to the file and return the number of bytes written."""
-        with self._path.open("ab", buffering=0) as file:
+        with open(self._path, "ab", buffering=0, opener=partial(os.open, mode=_FILE_MODE)) as file:
             return file.write(text)
 
 

@@ -169,7 +169,9 @@ class Log(Section):
         "",
         description="Audit log file in ZooKeeper's format. It records each write made through "
         "this node, with the client's identity. It also records actions and znode reads "
-        "made through the admin API. Rotated at 10 MB, keeping ten files; use "
+        "made through the admin API. Control characters are escaped. New files have mode 0600, "
+        "and existing ones get it at startup if every user has access to them. "
+        "Rotated at 10 MB, keeping ten files; use "
         "`/dev/stdout` for standard output. Clients never wait for the audit log: up to 8 "
         "MB is buffered while the disk is full or slow, and further lines are dropped and "
         "counted in `raftkeeper_audit_lines_dropped_total`. A crash loses the most recent lines. Empty "

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import re
+import stat
 from contextlib import closing
 from pathlib import Path
 
@@ -43,6 +44,49 @@ def test_number_of_rotated_audit_files_is_bounded(
     for _ in range(5):
         AuditLog(str(tmp_path / "audit.log")).close()
     assert len(list(tmp_path.iterdir())) == 3
+
+
+def test_new_and_rotated_files_are_private(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "AUDIT_FILE_BYTES_MAX", 10)
+    for _ in range(2):
+        AuditLog(str(tmp_path / "audit.log")).close()
+    assert [stat.S_IMODE(file.stat().st_mode) for file in tmp_path.iterdir()] == [0o600, 0o600]
+
+
+@pytest.mark.parametrize("suffix", ["", ".1", f".{limits.AUDIT_FILES_KEPT}"])
+@pytest.mark.parametrize(("before", "after"), [(0o644, 0o600), (0o640, 0o640)])
+def test_existing_file_becomes_private_if_every_user_can_read_it(
+    tmp_path: Path, suffix: str, before: int, after: int
+) -> None:
+    file = tmp_path / f"audit.log{suffix}"
+    file.touch()
+    file.chmod(before)
+    AuditLog(str(tmp_path / "audit.log")).close()
+    assert stat.S_IMODE(file.stat().st_mode) == after
+
+
+def test_redirected_output_keeps_its_mode(tmp_path: Path) -> None:
+    file = tmp_path / "output"
+    with file.open("w") as output:
+        file.chmod(0o644)
+        AuditLog(f"/dev/fd/{output.fileno()}").close()
+    assert stat.S_IMODE(file.stat().st_mode) == 0o644
+
+
+def test_file_of_another_user_is_written_with_a_warning(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(_file: Path, _mode: int) -> None:
+        raise PermissionError
+
+    file = tmp_path / "audit.log"
+    file.touch()
+    file.chmod(0o666)
+    monkeypatch.setattr(Path, "chmod", refuse)
+    with capture_logs() as lines:
+        AuditLog(str(file)).close()
+    assert [line["event"] for line in lines] == ["audit.not_private"]
+    assert "serverStart" in file.read_text()
 
 
 def test_close_on_full_disk_logs_error_and_returns() -> None:
