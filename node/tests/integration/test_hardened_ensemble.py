@@ -241,6 +241,22 @@ def test_command_fails_without_a_credential(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("command", "flag"),
+    [("status", "--ca"), ("member list", "--admin-ca"), ("snapshot create", "--admin-ca")],
+)
+def test_hint_of_a_command_without_tls_names_the_ca(
+    hardened: Hardened, command: str, flag: str
+) -> None:
+    unset = {
+        name: "" for name in hardened.environment if name.endswith(("_CA", "_CERTIFICATE", "_KEY"))
+    }
+    exit_code, output = hardened.run(*command.split(), **unset)
+    assert exit_code == 1
+    assert f"if the port uses TLS, pass {flag}" in output.partition("hint:")[2]
+
+
+@pytest.mark.slow
 def test_console_reads_znodes(hardened: Hardened, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in hardened.environment.items():
         monkeypatch.setenv(name, value)

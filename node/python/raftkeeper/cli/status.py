@@ -28,6 +28,7 @@ UNREACHABLE_HINT = (
     "a node opens its client port only once it can serve requests. To see what a running node is "
     "waiting for: curl http://HOST:8080/health/ready"
 )
+TLS_HINT = "if the port uses TLS, pass --ca"
 
 COLUMNS = {
     "CLIENTS": "num_alive_connections",
@@ -72,6 +73,9 @@ def status(
     reports = probe_ensemble(server.addresses.split(","), timeout_s, server.tls)
     if not any(report.responded for report in reports):
         hint = UNREACHABLE_HINT if any(report.role == "unreachable" for report in reports) else ""
+        if hint and server.tls is None:
+            # A TLS port closes a plaintext connection without saying why.
+            hint = f"{TLS_HINT}. Otherwise, {hint}"
         fail("; ".join(report.error for report in reports), hint=hint)
     health, reason, problems = assess_reports(reports)
     if as_json:

@@ -41,6 +41,9 @@ FETCH_BYTES_MAX = 4 * 1024 * 1024 * 1024
 The limit is high because a single entry can be hundreds of megabytes long.
 """
 
+TLS_HINT = "if the port uses TLS, pass --admin-ca"
+"""Part of the hint for an unreachable endpoint. A TLS port closes a plaintext connection without saying why."""
+
 _PROGRESS = re.compile(r"(?P<done>[0-9]{1,19})/(?P<total>[0-9]{1,19}) (?P<stage>[A-Za-z ]{1,80})")
 
 
@@ -389,5 +392,5 @@ def _unreachable(endpoint: str, error: Exception) -> AdminError:
         f"cannot reach {endpoint}: {reason}",
         code="UNREACHABLE",
         hint="check that the node is running and that admin.token_file is set; the node logs its "
-        "admin port at startup",
+        f"admin port at startup; {TLS_HINT}",
     )

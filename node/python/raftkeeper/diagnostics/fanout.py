@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Generic, TypeVar
 
-from raftkeeper.client.admin import Access, AdminClient, AdminError
+from raftkeeper.client.admin import TLS_HINT, Access, AdminClient, AdminError
 from raftkeeper.diagnostics.reports import Failure
 from raftkeeper.protocol.admin_models.route import NoParameters, Route
 from raftkeeper.protocol.admin_routes import REPORT_PROGRESS
@@ -233,7 +233,7 @@ def no_response(failures: Sequence[Failure]) -> AdminError:
     return AdminError(
         "; ".join(failure.message for failure in failures),
         code=UNREACHABLE,
-        hint="pass the admin address of a running member with --endpoints",
+        hint=f"pass the admin address of a running member with --endpoints; {TLS_HINT}",
     )
 
 
