@@ -1,5 +1,6 @@
 """Formats the output tables of `member list`."""
 
+import shutil
 from collections.abc import Sequence
 
 from raftkeeper.cli.output import format_table, format_value, paragraph
@@ -35,7 +36,7 @@ def format_statuses(statuses: dict[str, Status | AdminError]) -> str:
             notes.append(f"{endpoint}: {warning}")
         if (memory := status.get("memory")) and memory["level"] in {"warning", "alarm"}:
             notes.append(f"{endpoint}: memory {memory['level']}: {memory['reason']}")
-    return "\n".join([format_table(rows), *map(paragraph, notes)])
+    return "\n".join([_fit_table(rows, "COMMIT"), *map(paragraph, notes)])
 
 
 def format_members(endpoint: str, membership: Members) -> str:
@@ -67,7 +68,18 @@ def format_members(endpoint: str, membership: Members) -> str:
             notes.append(f"member {member['id']} is not eligible to lead: {member['ineligible']}")
     if grant := membership["grant"]:
         notes.append(explain_grant(grant.member_id, grant.holder))
-    return "\n".join([paragraph(title), "", format_table(rows), *map(paragraph, notes)])
+    return "\n".join([paragraph(title), "", _fit_table(rows, "ADDRESS"), *map(paragraph, notes)])
+
+
+def _fit_table(rows: Sequence[Sequence[object]], split_before: str) -> str:
+    """Format a table. If it is wider than the terminal, split it into two that share the first column."""
+    table = format_table(rows)
+    if max(map(len, table.splitlines())) <= shutil.get_terminal_size().columns:
+        return table
+    split = rows[0].index(split_before)
+    left = format_table(row[:split] for row in rows)
+    right = format_table([row[0], *row[split:]] for row in rows)
+    return f"{left}\n\n{right}"
 
 
 def _replication_state(member: MemberProgress) -> str:

@@ -17,6 +17,7 @@ from typer.testing import CliRunner
 
 from raftkeeper.admin import snapshot_api
 from raftkeeper.cli.app import app
+from raftkeeper.cli.ensemble_tables import format_members, format_statuses
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.daemon_threads import run_in_daemon_thread
 from raftkeeper.diagnostics.leader import LeaderClient
@@ -68,6 +69,26 @@ async def test_status_lists_reachable_and_unreachable_endpoints(node: AdminNode)
         f"{FEATURE_LEVEL}",
     ]
     assert "cannot reach 127.0.0.1:1: Connection refused" in result.output
+
+
+@pytest.mark.parametrize(("columns", "tables"), [(80, 2), (120, 1)])
+async def test_member_list_fits_the_terminal_with_the_guides_host_names(
+    node: AdminNode, monkeypatch: pytest.MonkeyPatch, columns: int, tables: int
+) -> None:
+    monkeypatch.setenv("COLUMNS", str(columns))
+    node.ensemble.silent, node.ensemble.config_index = {2}, 10**11
+    async with serving(node) as client:
+        listed = json_of(
+            await run(endpoint(client), node, "member", "list", "--json", timeout="60")
+        )
+    for member in listed["members"]:
+        member.update(address=f"keeper-{member['id']}.example.net:2888", zone="eu-west-1b")
+    (status,) = listed["endpoints"].values()
+    address = "keeper-1.example.net:8081"
+    members, statuses = format_members(address, listed), format_statuses({address: status})
+    assert max(map(len, f"{members}\n{statuses}".splitlines())) <= columns
+    assert (members.count("ID "), statuses.count("ENDPOINT ")) == (tables, tables)
+    assert members.count(".example.net:2888  eu-west-1b") == 3
 
 
 async def test_status_shows_the_memory_warning(node: AdminNode) -> None:
