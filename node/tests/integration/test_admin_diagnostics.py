@@ -194,7 +194,7 @@ def test_closing_a_session_deletes_its_ephemerals_and_records_the_cause(
     (ended,) = admin(routes.ENDED_SESSIONS, id=session).sessions
     assert (ended.cause, ended.ephemerals, ended.address) == ("closed_by_admin", 1, "127.0.0.1")
     messages = [event.message for event in admin(routes.EVENTS, kind="admin").events]
-    assert f"close_session id={session} by token from 127.0.0.1: OK" in messages
+    assert f"close session {session}, requested by token from 127.0.0.1: succeeded" in messages
 
 
 def test_throttle_applies_to_a_session_or_an_address_until_it_is_removed(
@@ -226,9 +226,7 @@ def test_log_level_override_expires_and_does_not_hide_admin_api_events(
     logged = len(node.events("admin.request"))
     assert admin(routes.SET_LOG_LEVEL, level="error").remaining_ms is None
     assert len(node.events("admin.request")) == logged
-    assert (
-        "set_log_level level=error" in admin(routes.EVENTS, kind="admin", limit=1).events[0].message
-    )
+    assert "log level to error" in admin(routes.EVENTS, kind="admin", limit=1).events[0].message
     admin(routes.SET_LOG_LEVEL, level="error", duration_ms=50)
     wait_until(
         lambda: admin(routes.SUMMARY).log_level == "info", "the configured level is restored"

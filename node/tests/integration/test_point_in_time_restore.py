@@ -125,13 +125,11 @@ def test_restore_reports_recreated_znodes_and_is_bound_to_its_plan(ensemble: Adm
         client.create("/tenant")
         command = ("restore", "/tenant", "--zxid", zxid, *endpoints(ensemble))
         digest = json.loads(run(*command, "--overwrite", "--dry-run", "--json"))["plan"]["digest"]
-        assert "purpose=preview /tenant" in (
-            events := run("events", "--json", *endpoints(ensemble))
-        )
-        assert "purpose=restore /tenant" not in events
+        assert "preview /tenant" in (events := run("events", "--json", *endpoints(ensemble)))
+        assert "restore /tenant" not in events
 
         assert "1 recreated znode" in run(*command, "--yes", code=3)
-        assert "purpose=restore /tenant" in run("events", "--json", *endpoints(ensemble))
+        assert "restore /tenant" in run("events", "--json", *endpoints(ensemble))
         assert "the plan is now" in run(*command, "--overwrite", "--plan", digest, code=1)
         assert read_subtree(client, "/tenant")["/tenant"][0] == b""
 

@@ -9,6 +9,7 @@ from typing import Any, Generic, TypeVar
 
 from aiohttp import web
 
+from raftkeeper.admin.action_text import describe_action, describe_outcome
 from raftkeeper.admin.api_messages import Handler, bad_request, json_response
 from raftkeeper.admin.authentication import CALLER, Caller
 from raftkeeper.admin.errors import AdminApiError, Code
@@ -131,6 +132,8 @@ def _audit(
         )
     if route.method != "GET":
         event = "admin.request" if outcome != Code.FORBIDDEN.name else "admin.forbidden"
+        fields["action"] = describe_action(operation, call.params)
+        fields["result"] = describe_outcome(outcome)
     elif view.audit is None:
         event = "admin.read"
     else:

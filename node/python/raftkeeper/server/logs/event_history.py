@@ -91,7 +91,7 @@ MESSAGES: dict[str, dict[str, str]] = {
         "snapshot.restore": "loading the snapshot at index {index}",
     },
     "admin": {
-        "admin.request": "{operation} {parameters} by {principal} from {peer}: {outcome}",
+        "admin.request": "{action}, requested by {principal} from {peer}: {result}",
         "config.reloaded": "reloaded the configuration; changed settings: {changed}",
         "config.restart_required": "these changed settings need a restart: {settings}",
         "config.reload_failed": "the configuration could not be reloaded; see the node's log",
