@@ -47,6 +47,19 @@ def quantile(share: float, name: str) -> str:
 ROWS: dict[str, tuple[Panel, ...]] = {
     "Cluster": (
         Panel(
+            "Problems",
+            (
+                (f'raftkeeper_problem{NODE[:-1]},member=""}} == 1', "{{runbook}} {{pod}}"),
+                (
+                    f'raftkeeper_problem{NODE[:-1]},member!=""}} == 1',
+                    "{{runbook}} member {{member}}",
+                ),
+                # Without this series, a healthy cluster would show "No data".
+                (f"sum(raftkeeper_problem{NODE})", "total"),
+            ),
+            text="The problems that the members report. Each has the name of its runbook page.",
+        ),
+        Panel(
             "Serving",
             ((f"raftkeeper_serving{NODE}", "{{pod}}"),),
             "bool",
