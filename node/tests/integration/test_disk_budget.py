@@ -16,7 +16,7 @@ from harness.cluster import Ensemble, Node
 from harness.cluster.admin import AdminEnsemble
 from harness.command import run_command
 from harness.guides import DOCUMENTS
-from harness.polling import wait_until
+from harness.polling import TIMEOUT_S, wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
 
@@ -236,3 +236,21 @@ def test_member_catches_up_with_one_snapshot_on_the_documented_volumes(tmp_path:
             assert client.set("/", b"").error == wire.OK
         assert len(late.events("peer.snapshot_fetched")) == 1
         assert not leader.events("storage.follower_log_released")
+
+
+def test_snapshot_is_not_throttled_for_a_member_that_writes_wait_for(tmp_path: Path) -> None:
+    state_mib = 4
+    # At this rate, the transfer would outlast the wait for it.
+    bytes_per_s = int(state_mib * MIB / (3 * TIMEOUT_S))
+    ensemble = AdminEnsemble(tmp_path, peer_snapshot_bytes_per_s=bytes_per_s, **SMALL)
+    survivor, failed, late = ensemble.members
+    # The small disk cannot keep the log that the late member needs.
+    with small_disk(survivor), ensemble:
+        late.stop()
+        ensemble.make_leader(1)
+        create_state(survivor, state_mib)
+        overwrite(survivor, 64)
+        failed.kill()
+        late.launch()
+        wait_until(lambda: late.events("peer.snapshot_fetched"), "the snapshot has arrived")
+        overwrite(survivor, 1)
