@@ -29,6 +29,17 @@ except KeyboardInterrupt:
     print("cleaned up")
 """
 
+HANGUPS = """
+import signal
+from raftkeeper.signals import exit_on_termination, interrupt_on_termination
+
+interrupt_on_termination()
+signal.raise_signal(signal.SIGHUP)
+exit_on_termination()
+signal.raise_signal(signal.SIGHUP)
+print("survived")
+"""
+
 WITH_DUMPS = """
 import _thread, ctypes, os, signal, sys, time
 from raftkeeper.thread_dump import dump_stacks_on_signals
@@ -139,3 +150,8 @@ def test_terminated_command_removes_its_temporary_files(tmp_path: Path) -> None:
 def test_second_signal_does_not_interrupt_the_cleanup() -> None:
     command = ["env", "--default-signal", sys.executable, "-c", CLEANUP]
     assert subprocess.check_output(command, text=True, timeout=TIMEOUT_S) == "cleaned up\n"
+
+
+def test_sighup_stays_ignored_under_nohup() -> None:
+    command = ["nohup", sys.executable, "-c", HANGUPS]
+    assert subprocess.check_output(command, text=True, timeout=TIMEOUT_S) == "survived\n"

@@ -1,6 +1,7 @@
 """Tests for the options and exit codes of a takeover."""
 
 import asyncio
+import signal
 from pathlib import Path
 
 import pytest
@@ -46,3 +47,19 @@ def test_interruption_reports_whether_the_target_was_released(
     monkeypatch.setattr(Takeover, "run", run)
     assert main(command) == code
     assert text in "".join(capsys.readouterr())
+
+
+def test_ignored_sighup_stays_ignored(command: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    handlers = []
+
+    async def run(_takeover: Takeover, **_: bool) -> str:
+        handlers.append(signal.getsignal(signal.SIGHUP))
+        raise asyncio.CancelledError
+
+    monkeypatch.setattr(Takeover, "run", run)
+    previous = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    try:
+        main(command)
+    finally:
+        signal.signal(signal.SIGHUP, previous)
+    assert handlers == [signal.SIG_IGN]
