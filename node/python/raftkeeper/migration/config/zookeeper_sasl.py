@@ -140,4 +140,10 @@ def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
             f"copy the keytab of zookeeper/HOST@REALM to {KEYTAB}, or set auth.sasl_users_file "
             "instead if clients authenticate with passwords"
         )
+    elif keytab:
+        translation.add_task(
+            f"copy the keytab {keytab[1]} to a file that only the node's user can read, and set "
+            "auth.kerberos_keytab to the copy",
+            host_only=True,
+        )
     translation.add_task("install the gssapi package for Kerberos", host_only=True)

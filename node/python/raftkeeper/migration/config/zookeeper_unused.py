@@ -23,7 +23,10 @@ UNUSED: UnusedTable = (
     ),
     ("group.* weight.*", "weighted quorums are not supported; every voter has one vote"),
     ("oraclePath", "not supported; use three members to tolerate a failure"),
-    ("standaloneEnabled", "not needed; members can be added to a standalone node at any time"),
+    (
+        "standaloneEnabled",
+        "not needed; a standalone node can grow after a restart with ensemble.join",
+    ),
     ("peerType", "not needed; the membership records each member's role"),
     ("leaderServes", "the leader always serves clients"),
     (

@@ -232,6 +232,7 @@ def test_sasl_mechanism_is_derived_from_jaas_file(
         "security.auth_to_local=RULE:[1:$1]\n"
     )
     assert result[expected[0]] == expected[1]
+    assert ("copy the keytab" in result.comment) == (expected[0] == "auth.kerberos_keytab")
     assert (result["auth.super_user"], result["auth.kerberos_remove_host"]) == ("root", True)
     assert result["auth.required_schemes"] == ["sasl"]
     assert result["auth.kerberos_name_rules"] == "RULE:[1:$1]"
