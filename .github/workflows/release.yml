@@ -118,9 +118,14 @@ jobs:
 
   pypi:
     needs: registry
+    strategy:
+      fail-fast: false
+      matrix:
+        package: [raftkeeper, raftkeeper-operator]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
-    environment: release
+    # PyPI allows only one pending publisher for each repository, workflow and environment.
+    environment: pypi-${{ matrix.package }}
     permissions:
       id-token: write # trusted publishing and attestations
     steps:
@@ -128,7 +133,10 @@ jobs:
         with:
           name: dist
           path: dist
-      - run: mkdir packages && cp dist/*.whl dist/*.tar.gz packages
+      - name: Select the package's files
+        env:
+          PACKAGE: ${{ matrix.package }}
+        run: mkdir packages && cp "dist/${PACKAGE//-/_}"-[0-9]*.{whl,tar.gz} packages
       - uses: pypa/gh-action-pypi-publish@dc37677b2e1c63e2034f94d8a5b11f265b73ba33 # v1.14.2
         with:
           packages-dir: packages
