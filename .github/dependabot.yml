@@ -12,3 +12,7 @@ updates:
     directories: [/, /.github/actions/stages]
     schedule:
       interval: monthly
+  - package-ecosystem: docker
+    directory: /images/base
+    schedule:
+      interval: monthly

@@ -7,6 +7,7 @@ shopt -s nullglob
 cd "$(dirname "$0")/.."
 
 : "${VERSION:?}" "${REGISTRY:?}" "${ARCHES:?}" "${WHEELS_PYTHON:?}" "${HELM:?}"
+BASE=${BASE:-$(sed -n 's/^FROM //p' images/base/Dockerfile)}
 WORK=$PWD/build/release
 declare -A MACHINES=([amd64]=x86_64 [arm64]=aarch64)
 # The image name for each Dockerfile target. An archive is named after its image.
@@ -71,7 +72,7 @@ build_images() {
     buildah manifest rm "$list" >/dev/null 2>&1 || true
     for arch in $ARCHES; do
       buildah build --layers --platform "linux/$arch" --target "$target" --manifest "$list" \
-        --build-arg WHEELS=prebuilt ${BASE:+--build-arg "BASE=$BASE"} \
+        --build-arg WHEELS=prebuilt --build-arg "BASE=$BASE" \
         --label "org.opencontainers.image.version=$VERSION" \
         --label "org.opencontainers.image.revision=$(git rev-parse HEAD)" .
     done

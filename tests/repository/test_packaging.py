@@ -69,6 +69,11 @@ def test_packages_include_the_license(member: str) -> None:
     assert (ROOT / member / "LICENSE").read_bytes() == (ROOT / "LICENSE").read_bytes()
 
 
+def test_released_images_have_the_default_base_apart_from_its_digest() -> None:
+    (released,) = re.findall(r"(?m)^FROM ([^@\s]+)", (ROOT / "images/base/Dockerfile").read_text())
+    assert f"\nARG BASE={released}\n" in (ROOT / "Dockerfile").read_text()
+
+
 def test_operator_directory_does_not_shadow_the_stdlib_operator_module() -> None:
     assert not (ROOT / "operator" / "__init__.py").exists()
 
