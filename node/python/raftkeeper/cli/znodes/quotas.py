@@ -49,7 +49,7 @@ def set_quota(
     soft_znodes: Annotated[
         int | None,
         typer.Option(
-            "--soft-znodes", "-n", help="Log a warning if the subtree exceeds this many znodes."
+            "--soft-znodes", "-n", help="Record a limit on znodes. Exceeding it has no effect."
         ),
     ] = None,
     soft_bytes: Annotated[
@@ -57,7 +57,7 @@ def set_quota(
         size_option(
             "--soft-bytes",
             "-b",
-            help="Log a warning if the subtree exceeds this many bytes of data.",
+            help="Record a limit on data bytes. Exceeding it has no effect.",
         ),
     ] = None,
     hard_znodes: Annotated[
@@ -80,7 +80,8 @@ def set_quota(
 ) -> None:
     """Limit the znode count or the data bytes of a subtree.
 
-    Hard limits apply only if the servers enforce quotas.
+    Hard limits apply only if the servers enforce quotas. As in ZooKeeper, everyone can change a
+    new quota until you set the ACLs of its znodes under /zookeeper/quota.
     """
     path = context.resolve(path)
     given = zip(LIMIT_FIELDS, (soft_znodes, soft_bytes, hard_znodes, hard_bytes), strict=True)
