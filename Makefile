@@ -146,7 +146,7 @@ DOWNLOAD := $(PIP) download --require-hashes --only-binary=:all: --python-versio
 .PHONY: wheels
 wheels: $(WHEELS_READY)
 
-$(WHEELS_READY): $(ASSETS) requirements/runtime.txt requirements/operator.txt $(RUST_SOURCES) $(PYTHON_SOURCES) | $(RUNTIME_READY) need-rust
+$(WHEELS_READY): $(ASSETS) node/THIRD-PARTY-NOTICES requirements/runtime.txt requirements/operator.txt $(RUST_SOURCES) $(PYTHON_SOURCES) | $(RUNTIME_READY) need-rust
 	rm -rf dist/wheels && mkdir -p dist/wheels
 	$(DOWNLOAD) -r requirements/runtime.txt -d dist/wheels/node
 	$(DOWNLOAD) -r requirements/operator.txt -d dist/wheels/operator
@@ -372,7 +372,7 @@ bench: need-benchmark need-java engine ## Run a benchmark on a release build (be
 	cd bench && $(abspath $(BIN))/python $(BENCH) $(ARGS)
 
 .PHONY: release-check
-release-check: ## Run every CI stage that a release must pass (hours, resumable)
+release-check: ## Run every CI stage that a release must pass (12 hours, resumable)
 	@.ci/run --release $(ARGS)
 
 ##@ Documentation and maintenance
@@ -397,6 +397,24 @@ generate: engine ## Regenerate the CRDs, install.yaml and the reference pages
 	$(BIN)/python tools/make_dashboard.py
 	$(BIN)/python tools/make_alerts.py
 	$(BIN)/python tools/make_install.py --helm $(HELM)
+
+# Not part of `generate`, because few changes need cargo-about. The tests fail while the file is outdated.
+.PHONY: notices
+notices: need-rust ## Regenerate the license notices after a change of Cargo.lock
+	@cargo about --version >/dev/null 2>&1 || { \
+	  echo "make: cargo-about not found. Install it with: cargo install --locked --features cli cargo-about" >&2; exit 1; }
+	cargo fetch --quiet $(CARGO_IN_NODE)
+	cd node && text=$$(cargo about generate --frozen --fail --workspace about.hbs | sed 's/[[:space:]]*$$//') \
+	  && echo "$$text" >THIRD-PARTY-NOTICES
+
+# Prints the name and version of each third-party crate in the released engine, for the tests of the notices. It fails
+# if it finds none.
+.PHONY: linked-crates
+linked-crates:
+	@$(MAKE) --silent need-rust >&2
+	@cargo tree --quiet $(CARGO_IN_NODE) --package raftkeeper-bindings --edges normal,no-proc-macro --prefix none \
+	  --target x86_64-unknown-linux-gnu --target aarch64-unknown-linux-gnu \
+	  | awk 'NF { print $$1, substr($$2, 2) }' | grep -v '^raftkeeper-' | sort -u
 
 # The pins contain hashes but no URLs, so they work with any package mirror.
 LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --universal --python-version 3.11 \

@@ -1,6 +1,7 @@
 """Checks of dependency pins, versions and imports that no standard linter covers."""
 
 import re
+import subprocess
 import tomllib
 from graphlib import TopologicalSorter
 from typing import Any
@@ -9,9 +10,10 @@ import grimp
 import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
-from tree import ROOT, files, name_of
+from tree import ROOT, files, lines_of, name_of
 
 REQUIREMENTS = ROOT / "requirements"
+NOTICES = ROOT / "node/THIRD-PARTY-NOTICES"
 
 
 def read_toml(name: str) -> dict[str, Any]:
@@ -67,6 +69,26 @@ def test_crates_charts_and_operator_have_the_same_version() -> None:
 @pytest.mark.parametrize("member", ["node", "operator"])
 def test_packages_include_the_license(member: str) -> None:
     assert (ROOT / member / "LICENSE").read_bytes() == (ROOT / "LICENSE").read_bytes()
+
+
+@pytest.mark.timeout(600)  # Cargo may have to download the crates
+def test_notices_name_every_linked_crate() -> None:
+    command = ["make", "--no-print-directory", "linked-crates"]
+    linked_crates = set(subprocess.check_output(command, cwd=ROOT, text=True).splitlines())
+    assert linked_crates - set(map(str.strip, lines_of(NOTICES))) == set(), "run `make notices`"
+
+
+def test_notices_name_every_library_of_the_console() -> None:
+    assets = (ROOT / "node/build_backend/console_assets.py").read_text(encoding="utf-8")
+    libraries = set(re.findall(r"# (\S+ [\d.]+) \(", assets))
+    assert libraries
+    assert libraries - set(map(str.strip, lines_of(NOTICES))) == set(), "update node/about.hbs"
+
+
+def test_notices_have_no_placeholder_for_a_copyright_holder() -> None:
+    """cargo-about falls back to a generic text if it does not recognize a crate's license file."""
+    generic = re.findall(r"<year>.*", NOTICES.read_text("utf-8"))
+    assert generic == [], "name the crate's license files in node/about.toml"
 
 
 def test_released_images_have_the_default_base_apart_from_its_digest() -> None:

@@ -1,6 +1,8 @@
 """A smoke test of the installed wheel. It does not use the test harness, which the wheel does not include."""
 
 import importlib
+import importlib.metadata
+import os
 import pkgutil
 import shutil
 import subprocess
@@ -46,6 +48,14 @@ def served(directory: Path) -> Iterator[KazooClient]:
 def test_wheel_installs_without_a_compiler() -> None:
     assert Path(raftkeeper.__file__).is_relative_to(sys.prefix)
     assert [name for name in ("cc", "gcc", "clang", "cargo") if shutil.which(name)] == []
+
+
+def test_wheel_has_the_notice_of_every_linked_crate() -> None:
+    package = importlib.metadata.distribution("raftkeeper")
+    notices = package.read_text("licenses/THIRD-PARTY-NOTICES")
+    assert notices
+    linked_crates = set(os.environ["LINKED_CRATES"].splitlines())
+    assert linked_crates - set(map(str.strip, notices.splitlines())) == set()
 
 
 def test_every_module_imports_with_the_declared_dependencies() -> None:
