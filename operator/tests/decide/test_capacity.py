@@ -27,6 +27,7 @@ from tests.decide.states import (
     make_volume,
     make_waiting,
     want,
+    with_budget,
     without_budget,
 )
 
@@ -345,6 +346,16 @@ def test_cluster_is_not_stalled_while_a_learner_catches_up() -> None:
     state = change_stateful_set(with_new_pod(placed(), **PENDING), "x", replicas=5)
     state = add_pod(state, make_pod("x-4", make_node(4), ready=False))
     assert not stall(add_member(state, make_member(4, "x-4", "learner", caught_up=False)), 600_000)
+
+
+def test_refused_learner_stalls_a_rollout_that_the_budget_would_block() -> None:
+    state = want(healthy_cluster(), replicas=5, revision="v2")
+    state = change_stateful_set(state, "x", replicas=4, revision="v2", creation_error="quota")
+    state = add_member(state, make_member(4, "x-3", "learner", active=False, caught_up=False))
+    previous = replace(state.previous, rejections={"x-3": Rejection("v2", LONG_AGO)})
+    state = with_budget(replace(state, previous=previous), 3)
+    assert stall(state, 600_000).startswith("PodRejected: x-3")
+    assert decide(without_budget(state)).name == "RequestGrant"
 
 
 def test_retained_volume_stalls_the_cluster() -> None:

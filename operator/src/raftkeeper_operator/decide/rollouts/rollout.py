@@ -261,6 +261,10 @@ def _restart(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member, target:
             pod.name,
         )
     is_healthy = facts.healthy(member)
+    refused = [one.pod for one in facts.learners(ensemble) if one.pod in facts.rejections]
+    if refused and is_healthy and facts.state.budget:
+        # The budget counts the learner, so every eviction would fail, and the retries would keep Stalled unset.
+        return _blocked(pod, f"the pod of learner {refused[0]} cannot be created")
     why = "with the new template" if is_healthy else "first, because it is unhealthy and outdated"
     plan = act(
         EvictPod(pod.name, pod.uid), "RestartingPod", f"restarting {pod.name} {why}", pod.name
