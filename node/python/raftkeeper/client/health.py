@@ -290,7 +290,7 @@ def _probe(
         with suppress(ProbeError):
             details += send_command(address, command, timeout_s, tls) + "\n"
     _read_details(report, details)
-    if member_id and report.id and report.id != member_id:
+    if member_id and _has_taken_address(report, member_id):
         # A host that has lost its disk rejoins with a new ID. Its response says nothing about the old member.
         return MemberReport(
             address,
@@ -300,6 +300,17 @@ def _probe(
             error=f"{address} responds as member {report.id}",
         )
     return report
+
+
+def _has_taken_address(report: MemberReport, member_id: int) -> bool:
+    """Return whether the server is another member with this member's peer address.
+
+    A shared client address proves nothing, because it may be that of a load balancer or a tunnel.
+    """
+    addresses = report.peer_addresses
+    if report.id is None or report.id == member_id or member_id not in addresses:
+        return False
+    return addresses[member_id] == addresses.get(report.id)
 
 
 def _read_details(report: MemberReport, details: str) -> None:

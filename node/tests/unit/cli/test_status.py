@@ -129,6 +129,18 @@ def test_status_lists_a_lost_voter_and_the_member_at_its_address_once(
     assert report["reason"].endswith(f"run `raftkeeper member {advice}`")
 
 
+def test_members_that_share_only_a_client_address_are_not_taken_for_lost(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    members = "".join(f"server.{n}=zk-{n}:2888:3888:participant;balancer:2181\n" for n in (1, 2, 3))
+
+    def send_command(_address: str, command: str, *_: object) -> str:
+        return "zk_server_state\tfollower\n" if command == "mntr" else f"serverId=1\n{members}"
+
+    monkeypatch.setattr(health, "send_command", send_command)
+    assert all(report.responded for report in health.probe_ensemble(["balancer:2181"], 60))
+
+
 def test_closed_port_counts_as_a_refusal() -> None:
     (report,) = health.probe_ensemble(["127.0.0.1:1"], 60)
     assert report.refused
