@@ -106,11 +106,11 @@ class AuditLog:
     def _prepare_files(self) -> None:
         """Create the file, and make it and its rotated copies private if every user has access to them."""
         self._write(b"")
-        if self._path.is_relative_to("/dev"):
-            return
         rotated = (Path(f"{self._path}.{n}") for n in range(1, limits.AUDIT_FILES_KEPT + 1))
         for file in (self._path, *rotated):
             try:
+                if file.is_symlink():
+                    continue  # as with /dev/stdout, its target may not be ours
                 if file.is_file() and file.stat().st_mode & stat.S_IRWXO:
                     file.chmod(_FILE_MODE)
             except OSError as error:

@@ -73,6 +73,15 @@ def test_redirected_output_keeps_its_mode(tmp_path: Path) -> None:
     assert stat.S_IMODE(file.stat().st_mode) == 0o644
 
 
+def test_target_of_a_link_keeps_its_mode(tmp_path: Path) -> None:
+    file = tmp_path / "unrelated"
+    file.touch()
+    file.chmod(0o644)
+    (tmp_path / "audit.log.1").symlink_to(file)
+    AuditLog(str(tmp_path / "audit.log")).close()
+    assert stat.S_IMODE(file.stat().st_mode) == 0o644
+
+
 def test_file_of_another_user_is_written_with_a_warning(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
