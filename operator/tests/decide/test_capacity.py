@@ -39,6 +39,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     why_held,
 )
 from raftkeeper_operator.decide.availability.disruptions import reconcile_budget
+from raftkeeper_operator.decide.availability.pods_not_running import explain_lack_of_room
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     Action,
@@ -333,6 +334,19 @@ def test_pod_without_a_node_is_named_at_once_but_stalls_the_cluster_only_at_the_
 def test_voter_without_a_node_gets_only_advice_that_works_for_it() -> None:
     message = stall(displace(placed(), "x-2", "n2"), 600_000)
     assert message.endswith("Make room on node n2, which has its volume, and uncordon that node")
+
+
+def test_only_a_learner_is_advised_to_release_a_node_that_another_pod_has_taken() -> None:
+    state = add_member(stolen(), make_member(4, "x-3", "learner"))
+    state = change_volume(displace(state, "x-3", "n0"), "data-x-3", cluster_id="ours")
+
+    def advice(one: ObservedState, pod: str = "x-3") -> str:
+        return explain_lack_of_room(Facts(one), Slot.of(pod)).message
+
+    assert "Release it from node n0" in advice(state)
+    assert "Make room" in advice(displace(state, "x-3", "free"))
+    assert "Make room" in advice(leaderless(state))
+    assert "Make room" in advice(displace(state, "x-2", "n0"), "x-2")
 
 
 def test_lost_volume_that_will_be_replaced_stalls_nothing() -> None:

@@ -151,9 +151,23 @@ def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
     if nodes is None or len(nodes) > 1:
         return new_node
     # The volume is tied to one node, so no other node helps.
-    if is_observer or not (slot in facts.occupied_slots or any(v.cluster_id for v in volumes)):
+    is_unused = not (slot in facts.occupied_slots or any(v.cluster_id for v in volumes))
+    if is_observer or is_unused or _is_displaced_learner(facts, slot, min(nodes)):
         return f"release it from node {min(nodes)} with `{release_command(facts, slot)}`"
     return f"make room on node {min(nodes)}, which has its volume, and uncordon that node"
+
+
+def _is_displaced_learner(facts: Facts, slot: Slot, node: str) -> bool:
+    """Return whether the slot holds only a learner, which another of the cluster's pods keeps off this node.
+
+    No pod gives way to a learner, so no room on that node would help. Only a committed membership shows that the
+    volume holds no voter's data.
+    """
+    members = facts.settled.at(slot.pod) if facts.settled is not None else ()
+    if not members or any(member.votes for member in members):
+        return False
+    is_taken = any(pod.node_name == node and pod.name != slot.pod for pod in facts.voter_pods)
+    return is_taken and facts.desired.requires_own_node
 
 
 def is_overdue(facts: Facts, slot: Slot) -> bool:
