@@ -433,6 +433,13 @@ def test_outage_without_room_names_the_revert_at_once() -> None:
             assert "revert the change, or it is rolled back after" in message
 
 
+def test_outage_without_room_names_the_nodes_that_no_budget_protects() -> None:
+    state = outage(on_new_revision(**PENDING))
+    assert "Do not delete" not in decide(state).message
+    local = change_volume(state, "data-x-2", node_names=frozenset({"n2"}))
+    assert "Do not delete the nodes that have their volumes (n2)" in decide(local).message
+
+
 def test_outage_without_room_promises_no_rollback_that_will_not_come() -> None:
     state = outage(on_new_revision(**PENDING))
     for kept in (want(state, on_failure="Pause"), break_pod(state, "x-0")):

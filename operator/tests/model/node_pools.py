@@ -98,8 +98,8 @@ class _Cloud:
                 self._replace(node)
         self._wait(lambda: self._run.step().idle)
         if self._is_rolled_back():
-            # The run has checked that this ends an outage, which only the loss of a second pod may cause.
-            if self._how.restart != "pod":
+            # The run has checked the deadline. Only a second pod that cannot leave its volume may lead to it.
+            if (self._how.restart, self._how.binding) != ("pod", "node"):
                 raise InvariantViolation("the user's change was rolled back")
         elif not self._run.settle():
             raise InvariantViolation(f"the upgrade needs a human: {self._run.stall}")
@@ -118,6 +118,9 @@ class _Cloud:
             self._arrivals[node.zone] = self._world.now_ms + self._how.delay_s * 1000
         if self._how.has_surge:
             self._wait(lambda: not self._arrivals)
+            # An outage can last until the deadline, and no budget protects the local volume of a Pending pod. The
+            # user keeps the old pool for as long as the status says so. Otherwise, those volumes are lost (ADR 44).
+            self._wait(lambda: "Do not delete the nodes" not in self._run.step().message)
         self._drain(old)
 
     def _drain(self, nodes: list[ModelNode]) -> None:

@@ -418,8 +418,10 @@ def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
     if rng.random() < 0.5 and not run.settle() and "zones" not in change:
         now = {member.id for member in world.ensemble.members if member.votes}
         is_complete = len(now) == world.desired.replicas  # only an observer lacks a node
-        # A sole voter leaves no pod on the old revision, so its larger requests are not rolled back (ADR 44).
-        may_be_down = len(voters) == 1 and world.desired.revision == LARGE_REVISION
+        # With no voter left on the old revision, as with a sole one, writes wait for the revert below (ADR 44).
+        revisions = {pod.revision for pod in world.kube.pods.values() if not pod.is_observer}
+        needs_revert = world.revisions.good not in revisions and not world.ensemble.serves()
+        may_be_down = needs_revert and world.desired.revision == LARGE_REVISION
         may_be_down = may_be_down or _member_holds_quota_of_voter(run)
         if not (now == voters or is_complete) or not (now <= world.ensemble.up or may_be_down):
             raise InvariantViolation(f"a change that cannot complete left the voters {now}")

@@ -147,14 +147,21 @@ def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
         if zone and zone not in facts.state.live_zones:
             return new_node  # the operator replaces no volume while its whole zone is down
         return "replace its volume as in docs/runbook/volume-lost.md"
-    nodes = next((v.node_names for v in volumes if v.node_names and not v.zone), None)
-    if nodes is None or len(nodes) > 1:
+    node = node_of_local_volume(facts, slot)
+    if not node:
         return new_node
     # The volume is tied to one node, so no other node helps.
     is_unused = not (slot in facts.occupied_slots or any(v.cluster_id for v in volumes))
-    if is_observer or is_unused or _is_displaced_learner(facts, slot, min(nodes)):
-        return f"release it from node {min(nodes)} with `{release_command(facts, slot)}`"
-    return f"make room on node {min(nodes)}, which has its volume, and uncordon that node"
+    if is_observer or is_unused or _is_displaced_learner(facts, slot, node):
+        return f"release it from node {node} with `{release_command(facts, slot)}`"
+    return f"make room on node {node}, which has its volume, and uncordon that node"
+
+
+def node_of_local_volume(facts: Facts, slot: Slot) -> str:
+    """Return the one node to which the slot's volume is tied, or '' if it can be mounted elsewhere."""
+    volumes = facts.volumes_at(slot)
+    nodes = next((v.node_names for v in volumes if v.node_names and not v.zone), None)
+    return min(nodes) if nodes is not None and len(nodes) == 1 else ""
 
 
 def _is_displaced_learner(facts: Facts, slot: Slot, node: str) -> bool:

@@ -18,7 +18,10 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_restarting,
     lacks_room_on_new_revision,
 )
-from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
+from raftkeeper_operator.decide.availability.pods_not_running import (
+    is_overdue,
+    node_of_local_volume,
+)
 from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
 from raftkeeper_operator.decide.availability.version_skew import (
     incompatible_pod,
@@ -147,9 +150,13 @@ def advice_to_revert(facts: Facts) -> str:
     if not slots or needs_recovery(facts):
         return ""
     pods = ", ".join(slot.pod for slot in slots)
-    advice = (
-        f"; the new scheduling requirements have found no room for {pods}. Unless the other "
-        "voters can form a quorum, writes wait until there is room, or you revert the change"
+    advice = f"; the new scheduling requirements have found no room for {pods}. "
+    if nodes := {node_of_local_volume(facts, slot) for slot in slots} - {""}:
+        # These nodes have no voter's pod now, so the disruption budget does not hold up their drains.
+        advice += f"Do not delete the nodes that have their volumes ({', '.join(sorted(nodes))}). "
+    advice += (
+        "Unless the other voters can form a quorum, writes wait until there is room, "
+        "or you revert the change"
     )
     if facts.desired.paused or facts.desired.strategy != "Auto":
         # Neither a revert nor a rollback would replace a pod.
