@@ -118,9 +118,10 @@ class _Cloud:
             self._arrivals[node.zone] = self._world.now_ms + self._how.delay_s * 1000
         if self._how.has_surge:
             self._wait(lambda: not self._arrivals)
-            # An outage can last until the deadline, and no budget protects the local volume of a Pending pod. The
-            # user keeps the old pool for as long as the status says so. Otherwise, those volumes are lost (ADR 44).
-            self._wait(lambda: "Do not delete the nodes" not in self._run.step().message)
+        if any("Do not delete the nodes" in message for *_, message in self._run.conditions):
+            # An outage can last until the deadline, and no budget protects the local volume of a Pending pod. A user
+            # who ignores this warning loses those volumes (ADR 44).
+            self._wait(self._world.ensemble.serves)
         self._drain(old)
 
     def _drain(self, nodes: list[ModelNode]) -> None:
