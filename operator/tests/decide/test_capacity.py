@@ -519,6 +519,45 @@ def test_restarting_container_keeps_its_node_while_another_voter_terminates() ->
     assert decide(change_pod(state, "x-2", cannot_start=True)).action == DeletePod("x-2", "uid-x-2")
 
 
+def with_sole_survivor(*losses: str) -> ObservedState:
+    """Return an outage in which x-0 is outdated and has a local volume. `losses` are those of x-1 and x-2."""
+    state = outage(on_new_revision())
+    state = change_pod(state, "x-0", ready=False)
+    state = change_volume(state, "data-x-0", node_names=frozenset({"n0"}))
+    for name, loss in zip(("x-1", "x-2"), losses, strict=True):
+        state = change_pod(state, name, revision="v2", running=True, created_ms=LONG_AGO)
+        if loss == "volume":
+            state = change_volume(change_pod(state, name, **PENDING), f"data-{name}", lost=True)
+        elif loss == "data":
+            state = change_pod(state, name, node=make_waiting(name))
+        elif loss == "node":
+            state = change_pod(state, name, start_blocker="its node is not ready")
+        elif loss == "mount":
+            state = change_pod(state, name, running=False, start_blocker="no volumes")
+    return state
+
+
+@pytest.mark.parametrize("first", ["volume", "data", "node"])
+@pytest.mark.parametrize("second", ["volume", "data", "node"])
+def test_last_local_copy_keeps_its_node(first: str, second: str) -> None:
+    state = with_sole_survivor(first, second)
+    assert decide(state).action is None
+    assert decide(change_pod(state, "x-0", running=False, node=None)).action is None
+
+
+def test_survivor_is_restarted_if_that_is_safe_or_may_be_the_repair() -> None:
+    lost = with_sole_survivor("volume", "volume")
+    for state in (
+        with_sole_survivor("volume", "nothing"),
+        want(with_sole_survivor("mount", "mount"), on_failure="Pause"),
+        replace(change_pod(lost, "x-0", node=None), previous=replace(lost.previous, members=())),
+        change_pod(lost, "x-0", running=False, cannot_start=True),
+        change_volume(lost, "data-x-0", node_names=None),
+        replace(lost, revisions=replace(lost.revisions, other_requirements=frozenset())),
+    ):
+        assert decide(state).action == DeletePod("x-0", "uid-x-0")
+
+
 def test_outdated_observer_without_a_node_returns_the_quota_of_a_voter() -> None:
     state = add_member(want(refused(), observers=1), make_member(4, "x-observer-0", "learner"))
     observers = replace(state.stateful_sets[0], name="x-observer", replicas=1, creation_error="")

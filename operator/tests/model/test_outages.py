@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from tests.model.scarcity import ROOMY, ZONES, ScarceRun, start
-from tests.model.scheduler import LARGE_REVISION, PRIORITY_REVISION, ModelNode
+from tests.model.scheduler import LARGE_REVISION, NEW_POOL_REVISION, PRIORITY_REVISION, ModelNode
 
 from raftkeeper_operator.decide.facts import quorum
 
@@ -97,3 +97,30 @@ def test_bad_image_is_rolled_back_early_while_a_pod_stays_terminating(spec: dict
     run.world.tick()
     assert not run.world.ensemble.serves()
     assert happens_within(run, SOON_MS, run.world.ensemble.serves)
+
+
+@clusters
+@pytest.mark.parametrize("revision", [LARGE_REVISION, NEW_POOL_REVISION])
+def test_last_local_volumes_stay_protected_when_the_other_nodes_are_deleted(
+    spec: dict[str, Any], revision: str
+) -> None:
+    run = begin(spec)
+    world = run.world
+    run.change(revision=revision)
+    assert not happens_within(run, SOON_MS, lambda: world.revisions.rejected)
+    take_quorum(run)
+    world.tick()
+    assert not happens_within(run, SOON_MS, world.ensemble.serves)
+
+    def occupied_nodes() -> set[str]:
+        return {pod.node for pod in world.kube.pods.values() if pod.node and not pod.terminating}
+
+    # An autoscaler deletes the nodes that look empty, whatever the status says.
+    survivors = occupied_nodes()
+    assert len(survivors) == quorum(world.desired.replicas) - 1
+    for node in sorted(run.pool.nodes.keys() - survivors):
+        world.kube.remove_node(node, world.now_ms)
+    assert not happens_within(run, DEADLINE_MS, lambda: occupied_nodes() != survivors)
+    for name in list(world.kube.pods):
+        world.drain(name)
+    assert occupied_nodes() == survivors

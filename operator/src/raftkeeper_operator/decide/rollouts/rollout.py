@@ -27,13 +27,15 @@ from raftkeeper_operator.decide.availability.capacity import (
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
+from raftkeeper_operator.decide.availability.pods_not_running import node_of_local_volume
+from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
 from raftkeeper_operator.decide.availability.rejoining import stop_ruling, why_cannot_rejoin
 from raftkeeper_operator.decide.availability.sites import is_forming
 from raftkeeper_operator.decide.availability.version_skew import (
     hold_until_finalizable,
     reject_incompatible_version,
 )
-from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts
+from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts, Slot, quorum
 from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
 from raftkeeper_operator.decide.rollouts.target_template import (
@@ -134,9 +136,14 @@ def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
         return True
     if pod.cannot_start:
         return False  # its node is of no use to it, and the new template may be the repair
+    is_unproven = target_revision(facts) in facts.state.revisions.other_requirements
+    if is_unproven and node_of_local_volume(facts, Slot.of(pod.name)) and _too_few_remain(facts):
+        # Its volume may be the last copy of the data. If its successor did not fit, the node would look empty, and
+        # nothing would keep a drain or an autoscaler from deleting it.
+        return True
     slots = [slot for slot in facts.occupied_slots if slot.stateful_set != facts.observer_set]
     is_recreating = facts.terminating or any(slot in facts.missing_slots for slot in slots)
-    if is_recreating and target_revision(facts) in facts.state.revisions.other_requirements:
+    if is_recreating and is_unproven:
         # Another voter has yet to show that the new requirements fit. This pod may only be restarting its container,
         # and a rollback needs one that runs on the old revision.
         return True
@@ -149,6 +156,15 @@ def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
         if facts.desired.requires_own_node or not is_repelled:
             return True
     return False
+
+
+def _too_few_remain(facts: Facts) -> bool:
+    """Return whether so many voters have lost their data or their node that no restart can restore the quorum."""
+    voters = known_voters(facts)
+    # A pod on a failed node still seems to run. One that has yet to start may only need the new template.
+    on_failed_nodes = {pod.name for pod in facts.voter_pods if pod.running and pod.start_blocker}
+    gone = [voter for voter in voters if voter.pod in on_failed_nodes or why_lost(facts, voter)]
+    return bool(gone) and len(voters) - len(gone) < quorum(len(voters))
 
 
 def _replace_broken(pod: Pod, why: str) -> Plan:
