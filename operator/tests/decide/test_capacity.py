@@ -543,6 +543,14 @@ def test_last_local_copy_keeps_its_node(first: str, second: str) -> None:
     state = with_sole_survivor(first, second)
     assert decide(state).action is None
     assert decide(change_pod(state, "x-0", running=False, node=None)).action is None
+    with_crashing_sidecar = change_pod(state, "x-0", cannot_start=True)
+    assert decide(with_crashing_sidecar).action is None
+
+
+def test_last_local_copy_keeps_its_node_after_a_revert() -> None:
+    state = want(with_sole_survivor("data", "data"), revision="v1")
+    state = change_pod(change_stateful_set(state, "x", revision="v1"), "x-0", revision="v2")
+    assert decide(state).action is None
 
 
 def test_survivor_is_restarted_if_that_is_safe_or_may_be_the_repair() -> None:
@@ -552,7 +560,6 @@ def test_survivor_is_restarted_if_that_is_safe_or_may_be_the_repair() -> None:
         want(with_sole_survivor("mount", "mount"), on_failure="Pause"),
         replace(change_pod(lost, "x-0", node=None), previous=replace(lost.previous, members=())),
         change_pod(lost, "x-0", running=False, cannot_start=True),
-        change_volume(lost, "data-x-0", node_names=None),
         replace(lost, revisions=replace(lost.revisions, other_requirements=frozenset())),
     ):
         assert decide(state).action == DeletePod("x-0", "uid-x-0")

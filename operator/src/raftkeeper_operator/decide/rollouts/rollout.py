@@ -27,7 +27,6 @@ from raftkeeper_operator.decide.availability.capacity import (
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
-from raftkeeper_operator.decide.availability.pods_not_running import node_of_local_volume
 from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
 from raftkeeper_operator.decide.availability.rejoining import stop_ruling, why_cannot_rejoin
 from raftkeeper_operator.decide.availability.sites import is_forming
@@ -35,7 +34,7 @@ from raftkeeper_operator.decide.availability.version_skew import (
     hold_until_finalizable,
     reject_incompatible_version,
 )
-from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts, Slot, quorum
+from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts, quorum
 from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
 from raftkeeper_operator.decide.rollouts.target_template import (
@@ -132,18 +131,13 @@ def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
     """Return whether the pod's successor would probably find no node, so that a restart would prolong an outage."""
     if not pod.node_name:
         return False
-    if is_held_by_cordon(facts, pod):
+    if is_held_by_cordon(facts, pod) or _restart_risks_last_copy(facts, pod):
         return True
     if pod.cannot_start:
         return False  # its node is of no use to it, and the new template may be the repair
-    is_unproven = target_revision(facts) in facts.state.revisions.other_requirements
-    if is_unproven and node_of_local_volume(facts, Slot.of(pod.name)) and _too_few_remain(facts):
-        # Its volume may be the last copy of the data. If its successor did not fit, the node would look empty, and
-        # nothing would keep a drain or an autoscaler from deleting it.
-        return True
     slots = [slot for slot in facts.occupied_slots if slot.stateful_set != facts.observer_set]
     is_recreating = facts.terminating or any(slot in facts.missing_slots for slot in slots)
-    if is_recreating and is_unproven:
+    if is_recreating and target_revision(facts) in facts.state.revisions.other_requirements:
         # Another voter has yet to show that the new requirements fit. This pod may only be restarting its container,
         # and a rollback needs one that runs on the old revision.
         return True
@@ -156,6 +150,19 @@ def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
         if facts.desired.requires_own_node or not is_repelled:
             return True
     return False
+
+
+def _restart_risks_last_copy(facts: Facts, pod: Pod) -> bool:
+    """Return whether the pod may have the last copy of the data, and its successor may not fit on its node.
+
+    That node would look empty, so nothing would keep a drain or an autoscaler from deleting it with its local volume.
+    """
+    if pod.cannot_start and not pod.running:
+        return False  # a forced recovery needs this pod, and the new template may be the repair
+    # A revert counts too, because the last good revision may never have run on this node.
+    revisions = {pod.revision, target_revision(facts)}
+    may_not_fit = bool(revisions & facts.state.revisions.other_requirements)
+    return may_not_fit and _too_few_remain(facts)
 
 
 def _too_few_remain(facts: Facts) -> bool:
