@@ -1,13 +1,23 @@
-"""Adds `--write-page`, with which `make compat` updates docs/reference/compatibility.md."""
+"""Adds the `keeper` fixture, and `--write-page`, with which `make compat` updates docs/reference/compatibility.md."""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from collections.abc import Iterator
 
 import pytest
 from tests.compat.compatibility_page import HERE, write_page
 
+from harness.cluster import Keeper
+
 OPTION = "--write-page"
+
+
+@pytest.fixture
+def keeper() -> Iterator[Keeper]:
+    """A running ClickHouse Keeper with a new data directory."""
+    with Keeper() as server:
+        yield server
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -1,13 +1,14 @@
 """Launchers for the servers that tests and benchmarks run: RaftKeeper nodes, ZooKeeper, and ensembles of either.
 
 `Node` runs `raftkeeper server` with any settings. `RaftKeeper` and `ZooKeeper` are configured from the same
-`ServerProfile`, so that the two can be compared.
+`ServerProfile`, so that the two can be compared. `Keeper` is a single ClickHouse Keeper.
 
 Importing this package must require only the standard library, because kazoo's test suite imports it from a separate
 virtual environment.
 """
 
 from .ensemble import Ensemble
+from .keeper import Keeper
 from .node import Node, RaftKeeper
 from .process import ProcessError
 from .server import Server, ServerProfile, applied_zxid, four_letter
@@ -34,6 +35,7 @@ def make(
 __all__ = [
     "SERVERS",
     "Ensemble",
+    "Keeper",
     "Node",
     "ProcessError",
     "RaftKeeper",
