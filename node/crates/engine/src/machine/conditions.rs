@@ -27,12 +27,16 @@ impl<'a> CheckNotExists<'a> {
         context.session?;
         path::validate(self.path)?;
         let Ok(id) = tree.find(self.path) else { return Ok(()) };
+        // On ZooKeeper, ClickHouse makes this check by creating and deleting the znode, which needs no permission on
+        // it. Only the version is protected: `exists` also tells any client whether a znode exists.
+        if self.version == -1 {
+            return Err(ErrorCode::NODE_EXISTS);
+        }
         let meta = tree.store.meta(id);
         if !context.allows(&tree.acls, meta.acl, acl::READ) {
             return Err(ErrorCode::NO_AUTH);
         }
-        let version_differs = self.version != -1 && self.version != meta.version;
-        if version_differs { Ok(()) } else { Err(ErrorCode::NODE_EXISTS) }
+        if self.version == meta.version { Err(ErrorCode::NODE_EXISTS) } else { Ok(()) }
     }
 }
 

@@ -125,6 +125,12 @@ impl<'a> Create<'a> {
         let requested = self.path.ok_or(ErrorCode::MARSHALLING_ERROR)?;
         let (parent_path, _) = path::split(requested)?;
         let acl = tree.intern_acl(self.acl, context.auth)?;
+        // ClickHouse sends createIfNotExists for every ancestor of a path, including those on which it has no
+        // permission. None is needed, because `exists` also tells any client whether a znode exists.
+        if self.op == ops::CREATE_IF_NOT_EXISTS && tree.find(requested).is_ok() {
+            effects.body.put_string(requested);
+            return Ok(());
+        }
         let parent = tree.find(parent_path)?;
         let parent_meta = tree.store.meta(parent);
         if !context.allows(&tree.acls, parent_meta.acl, acl::CREATE)
@@ -142,10 +148,6 @@ impl<'a> Create<'a> {
         let (_, name) = path::split(path)?;
         // An empty name refers to the root, which always exists.
         if name.is_empty() || tree.child(parent, name).is_some() {
-            if self.op == ops::CREATE_IF_NOT_EXISTS {
-                effects.body.put_string(path);
-                return Ok(());
-            }
             return Err(ErrorCode::NODE_EXISTS);
         }
         if matches!(Kind::of(parent_meta.owner), Kind::Ephemeral(_)) {

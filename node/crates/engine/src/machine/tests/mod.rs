@@ -2,6 +2,7 @@
 
 mod capacity;
 mod clickhouse;
+mod clickhouse_permissions;
 mod fork;
 pub mod import;
 mod multi;
