@@ -15,7 +15,7 @@ from tests.compat.transcript.comparison import (
     load_divergences,
 )
 from tests.compat.transcript.golden import read_coverage, read_golden
-from tests.compat.transcript.operations import ERRORS, OPERATIONS
+from tests.compat.transcript.operations import ERRORS, ZOOKEEPER_OPERATIONS
 from tests.compat.transcript.recording import Recording, Step
 from tests.compat.transcript.run import SETTINGS, Run
 from tests.compat.transcript.runner import run_scenarios, scenario_names
@@ -94,7 +94,7 @@ def test_ensemble_matches_golden_transcript(ensemble: Ensemble, scenario: str) -
 
 def test_scenarios_cover_every_opcode() -> None:
     sent = {name for scenario in read_coverage().values() for name in scenario["opcodes"]}
-    assert set(OPERATIONS) <= sent
+    assert set(ZOOKEEPER_OPERATIONS) <= sent
 
 
 def test_scenarios_cover_every_reachable_error_code() -> None:

@@ -7,13 +7,17 @@ Integers are big-endian and signed, and a length of -1 means null.
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from itertools import zip_longest
 from typing import Any
 
 from raftkeeper.protocol.wire import STAT
 
 Acl = tuple[int, str | None, str | None]
 """An ACL entry: (permission bits, scheme, ID)."""
+
+Listing = tuple[dict[str, int], list[tuple[str | None, dict[str, int] | None, bytes | None]]]
+"""A parent's Stat, and the name of each child with its Stat and data, if they were requested."""
 
 STAT_FIELDS = (
     *("czxid", "mzxid", "ctime", "mtime", "version", "cversion", "aversion"),
@@ -33,6 +37,9 @@ class Writer:
 
     def bool(self, value: bool) -> None:
         self.bytes.append(1 if value else 0)
+
+    def u8(self, value: int) -> None:
+        self.bytes.append(value)
 
     def i32(self, value: int) -> None:
         self.bytes += struct.pack(">i", value)
@@ -57,6 +64,10 @@ class Writer:
 
     def acls(self, values: Sequence[Acl] | None) -> None:
         self._vector(values, self._acl)
+
+    def expected_stat(self, values: Mapping[str, int]) -> None:
+        """Write the Stat of a checkStat, in which the omitted fields match any value."""
+        self.bytes += STAT.pack(*(values.get(field, -1) for field in STAT_FIELDS))
 
     def _acl(self, value: Acl) -> None:
         permissions, scheme, identity = value
@@ -113,6 +124,11 @@ class Reader:
 
     def stat(self) -> dict[str, int]:
         return dict(zip(STAT_FIELDS, STAT.unpack(self._take(STAT.size)), strict=True))
+
+    def listing(self) -> Listing:
+        names, parent = self.strs(), self.stat()
+        stats, data = self._vector(self.stat), self._vector(self.buf)
+        return parent, list(zip_longest(names or (), stats or (), data or ()))
 
     def _vector(self, read: Callable[[], Any]) -> list[Any] | None:
         count = self.i32()

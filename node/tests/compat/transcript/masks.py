@@ -15,7 +15,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any
 
-from .jute import Acl
+from .jute import Acl, Listing
 from .operations import ERRORS
 
 CLOCK_SLACK_MS = 3_600_000
@@ -104,11 +104,21 @@ class Masks:
         }
         return "{" + " ".join(f"{name}={value}" for name, value in shown.items()) + "}"
 
+    def listing(self, listing: Listing) -> str:
+        parent, children = listing
+        shown = (
+            f"{string_text(name)}:{self.stat(stat) if stat else 'null'}:{data_text(data)}"
+            for name, stat, data in sorted(children, key=lambda child: string_text(child[0]))
+        )
+        return f"[{' '.join(shown)}] of {self.stat(parent)}"
+
     def value(self, kind: str, value: Any) -> str:
         """Format a request or response field according to its Jute type."""
         match kind:
             case "stat":
                 return self.stat(value)
+            case "listing":
+                return self.listing(value)
             case "zxid":
                 return self.zxid(value)
             case "buf":

@@ -20,7 +20,7 @@ class Operation:
     reply: str = ""
 
 
-OPERATIONS: dict[str, Operation] = {
+ZOOKEEPER_OPERATIONS = {
     "create": Operation(1, "path:str data:buf acl:acls flags:i32", "path:str"),
     "delete": Operation(2, "path:str version:i32"),
     "exists": Operation(3, "path:str watch:bool", "stat:stat"),
@@ -58,6 +58,27 @@ OPERATIONS: dict[str, Operation] = {
     "whoAmI": Operation(107, "", "ids:ids"),
     "closeSession": Operation(-11),
 }
+
+CLICKHOUSE_OPERATIONS = {
+    "filteredList": Operation(500, "path:str watch:bool filter:u8", "children:strs stat:stat"),
+    "checkNotExists": Operation(501, "path:str version:i32"),
+    "createIfNotExists": Operation(502, "path:str data:buf acl:acls flags:i32", "path:str"),
+    "removeRecursive": Operation(503, "path:str limit:i32"),
+    "checkStat": Operation(504, "path:str version:i32 stat:expected_stat"),
+    "tryRemove": Operation(505, "path:str version:i32"),
+    "listWithStatsAndData": Operation(
+        506, "path:str watch:bool filter:u8 stats:bool data:bool", "children:listing"
+    ),
+    "listRecursive": Operation(507, "path:str limit:i32", "paths:strs"),
+    "listWithOptions": Operation(
+        508,
+        "format:i32 path:str watch:bool filter:u8 stats:bool data:bool"
+        " recursive:bool limit:i32 shuffle:bool",
+        "children:listing truncated:bool",
+    ),
+}
+
+OPERATIONS = ZOOKEEPER_OPERATIONS | CLICKHOUSE_OPERATIONS
 
 NAMES = {operation.code: name for name, operation in OPERATIONS.items()}
 
@@ -149,6 +170,9 @@ def decode_multi(reader: Reader) -> list[tuple[str, int, list[tuple[str, str, An
         code, _, error = header
         if code == -1:
             results.append(("error", error, [("error", "i32", reader.i32())]))
+        elif error:
+            # In the multiRead of a ClickHouse client, a failed read keeps its opcode and has no body.
+            results.append((NAMES[code], error, []))
         else:
             name = NAMES[code]
             results.append((name, error, decode_reply(name, reader)))

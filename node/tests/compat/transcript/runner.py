@@ -41,7 +41,7 @@ def run_random_walk(server: Server | Ensemble, seed: int) -> Recording:
     recording = Recording(f"random walk {seed}", "")
     run = Run(server, recording)
     try:
-        random_walk.explore(run, seed, EXPLORED_STEPS)
+        random_walk.explore(random_walk.Walk(run, seed), EXPLORED_STEPS)
     finally:
         run.finish()
     return recording

@@ -57,12 +57,11 @@ def scenario(run: Run) -> None:
     Walk(run, GOLDEN_SEED).run_steps(GOLDEN_STEPS)
 
 
-def explore(run: Run, seed: int, steps: int) -> None:
+def explore(walk: Walk, steps: int) -> None:
     """Send about `steps` random requests, alternating between sequential and pipelined ones.
 
     Each seed uses its own subtree.
     """
-    walk = Walk(run, seed)
     for _ in range(steps // (2 * BURST_STEPS)):
         walk.run_steps(BURST_STEPS)
         walk.burst(BURST_STEPS)
