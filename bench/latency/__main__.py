@@ -1,4 +1,4 @@
-"""Compare throughput, latency and CPU time with ZooKeeper (`make bench`).
+"""Compare throughput, latency and CPU time with ZooKeeper and ClickHouse Keeper (`make bench`).
 
 The benchmark has several parts. Each saves its samples in bench/runs when it finishes.
 """
@@ -89,7 +89,7 @@ def _arguments() -> argparse.Namespace:
         choices=[*(part.name for part in PARTS), *SCENARIOS],
         default=[part.name for part in PUBLISHED_PARTS],
         metavar="PART",
-        help="run these of the parts %(choices)s (default: the first five)",
+        help="run these of the parts %(choices)s (default: the first six)",
     )
     parser.add_argument("--quick", action="store_true", help="run a smoke test, and save nothing")
     parser.add_argument(

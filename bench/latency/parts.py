@@ -68,6 +68,8 @@ class Setup:
     """The speed of those devices."""
     zookeeper: str = REFERENCE
     """The ZooKeeper release to compare with."""
+    against_keeper: bool = False
+    """Whether to compare with ClickHouse Keeper instead. Each system then has one member, as chDB's Keeper does."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,12 +120,27 @@ SWEEP = Part(
 )
 """Closed loops of more and more clients in three zones. A few clients measure only the latency, not the capacity."""
 
+KEEPER_CLIENTS = 60
+"""The embedded Keeper serves at most 63. The rest is for the sessions that prepare and clean up a sample."""
+_KEEPER_CASES = tuple(
+    Case(workload, rate, connections=KEEPER_CLIENTS)
+    for workload, rate in ((_SET, 1_000), (_SET, None), (Workload.GET, None), (_CLICKHOUSE, None))
+)
+AGAINST_KEEPER = Part(
+    "keeper",
+    replace(_VOLUMES, warm_up=_KEEPER_CASES, against_keeper=True),
+    _KEEPER_CASES,
+    timing=Timing(samples=4, measured_s=7.5),
+)
+"""One node against ClickHouse Keeper. The emulated volumes let each run verify that both wait for their fsyncs."""
+
 PUBLISHED_PARTS = (
     ZONES,
     Part("local", _LOCAL, (*_LIGHT_TO_FULL, Case(_MIXED))),
     Part("volume", replace(_VOLUMES, disk=SLOW_VOLUME), (Case(_SET),)),
     Part("regions", Setup(_WRITES, rtt_ms=80), _AT_EACH_ROLE, timing=_LONG_LINKS),
     SWEEP,
+    AGAINST_KEEPER,
 )
 """The parts that the performance page shows. They run unless others are selected."""
 

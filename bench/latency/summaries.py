@@ -12,7 +12,7 @@ from load import Measurement
 
 from .parts import Case
 
-RAFTKEEPER, BASELINE, ZOOKEEPER = "RaftKeeper", "Baseline", "ZooKeeper"
+RAFTKEEPER, BASELINE, ZOOKEEPER, KEEPER = "RaftKeeper", "Baseline", "ZooKeeper", "Keeper"
 SUSTAINED_SHARE = 0.95
 """A system counts as saturated if it completes less than this fraction of the offered operations."""
 EXCESS_RTT_MS_MAX = 0.1
@@ -32,7 +32,7 @@ class Summary:
     saturated: bool
     errors: int
     snapshots: int = 0
-    """The number of snapshots that the three servers took during the case."""
+    """The number of snapshots that the servers took during the case."""
     excess_rtt_ms: float = 0.0
     """By how much the round trips between members exceeded those of the setup, on average."""
     samples: tuple[Summary, ...] = field(default=(), compare=False)

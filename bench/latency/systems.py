@@ -16,14 +16,14 @@ import processes
 import servers
 
 from harness.block_device import BlockDevice, Speed
-from harness.cluster import SERVERS, Ensemble, ServerProfile
+from harness.cluster import SERVERS, Ensemble, Keeper, ServerProfile
 from raftkeeper.bench.options import Load, Tls
 from raftkeeper.client.errors import ClientError
 from raftkeeper.server.settings.config import Config
 
 from .delay_proxy import DelayProxy
 from .parts import DISTANT_RTT_MS, Case, Setup
-from .summaries import BASELINE, RAFTKEEPER, ZOOKEEPER
+from .summaries import BASELINE, KEEPER, RAFTKEEPER, ZOOKEEPER
 
 ELECTION_ROUND_TRIPS = 10
 """The election timeout for multi-region ensembles, in round trips. See docs/operating/sizing.md."""
@@ -31,6 +31,7 @@ DISTANT_OUTSTANDING_LIMIT = 10_000
 """ZooKeeper's `globalOutstandingLimit` on long links. The default allows only 500 requests in flight per follower."""
 VOLUME_MIB = 4096
 IDLE_DEADLINE_S = 10.0
+SNAPSHOT_PATTERNS = {ZOOKEEPER: "version-2/snapshot.*", KEEPER: f"{Keeper.SNAPSHOTS}/snapshot_*"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +98,7 @@ class System:
 
     def snapshots(self) -> set[Path]:
         """Return the snapshot files of all members."""
-        pattern = "version-2/snapshot.*" if self.name == ZOOKEEPER else "snapshots/*.snap"
+        pattern = SNAPSHOT_PATTERNS.get(self.name, "snapshots/*.snap")
         return {path for one in self.ensemble.members for path in one.data_directory.glob(pattern)}
 
 
@@ -112,7 +113,8 @@ def running(setup: Setup, directory: Path, baseline: Path | None) -> Iterator[li
     """
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
-    names = (RAFTKEEPER, BASELINE, ZOOKEEPER) if baseline else (RAFTKEEPER, ZOOKEEPER)
+    other = KEEPER if setup.against_keeper else ZOOKEEPER
+    names = (RAFTKEEPER, BASELINE, other) if baseline else (RAFTKEEPER, other)
     with ExitStack() as stack:
         systems = [_create(name, setup, directory, baseline) for name in names]
         for system in systems:
@@ -133,13 +135,18 @@ def running(setup: Setup, directory: Path, baseline: Path | None) -> Iterator[li
 def _create(name: str, setup: Setup, directory: Path, baseline: Path | None) -> System:
     proxy = DelayProxy(setup.rtt_ms) if setup.rtt_ms else None
     is_distant = setup.rtt_ms >= DISTANT_RTT_MS
-    ensemble: Ensemble[Any] = Ensemble(
-        directory / name.lower(),
-        server=SERVERS["zookeeper" if name == ZOOKEEPER else "raftkeeper"],
-        peer_proxy=proxy.forward if proxy else lambda port: port,
-        profile=ServerProfile(java_heap=servers.HEAP),
-        tls=setup.tls or None,
-    )
+    ensemble: Ensemble[Any]
+    if name == KEEPER:
+        ensemble = Ensemble(directory / name.lower(), server=Keeper, size=1)
+    else:
+        ensemble = Ensemble(
+            directory / name.lower(),
+            server=SERVERS["zookeeper" if name == ZOOKEEPER else "raftkeeper"],
+            size=1 if setup.against_keeper else 3,
+            peer_proxy=proxy.forward if proxy else lambda port: port,
+            profile=ServerProfile(java_heap=servers.HEAP),
+            tls=setup.tls or None,
+        )
     for member in ensemble.members:
         if name == BASELINE:
             member.python = str(baseline)

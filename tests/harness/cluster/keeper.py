@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from .environments import environment
-from .process import InteractiveProcess
-from .server import Server
+from .process import InteractiveProcess, ProcessError
+from .server import Membership, Server
 
 REQUIREMENTS = Path(__file__).with_name("keeper-requirements.txt")
 PROGRAM = Path(__file__).with_name("keeper_process.py")
@@ -20,10 +20,15 @@ class Keeper(Server, InteractiveProcess):
     """
 
     kind = "keeper"
+    SNAPSHOTS = "coordination/snapshots"
 
-    def __init__(self, directory: Path | None = None) -> None:
+    def __init__(
+        self, directory: Path | None = None, *, membership: Membership | None = None
+    ) -> None:
+        if membership and len(membership.members) > 1:
+            raise ProcessError(f"the embedded Keeper has 1 member, not {len(membership.members)}")
         super().__init__(directory)
-        self.snapshot_directory = self.data_directory / "coordination" / "snapshots"
+        self.snapshot_directory = self.data_directory / self.SNAPSHOTS
 
     def command(self) -> Sequence[str]:
         python = environment("clickhouse-keeper", REQUIREMENTS, "--no-deps") / "bin" / "python"
