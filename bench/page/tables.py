@@ -10,8 +10,8 @@ from failover.availability import budget
 from failover.availability.events import EVENTS
 from failover.availability.measure import Data, find_effects
 from failover.report import format_spread
-from latency.parts import CONNECTIONS, SWEEP_CLIENTS, Case
-from latency.summaries import RAFTKEEPER, ZOOKEEPER
+from latency.parts import AGAINST_KEEPER, CONNECTIONS, SWEEP_CLIENTS, Case
+from latency.summaries import KEEPER, RAFTKEEPER, ZOOKEEPER
 
 from raftkeeper.bench.options import Workload
 
@@ -26,6 +26,11 @@ LOADS = {Case(Workload.SET, rate).title: rate for rate in (200, 1_000, 5_000)}
 CLOSED_LOOP = Case(Workload.SET).title
 MIXED = Case(Workload.MIXED).title
 SWEEP_LABELS = {Workload.CREATE: "Creates", Workload.CRUD: "The mix"}
+KEEPER_LABELS = {
+    Workload.SET: "Writes",
+    Workload.GET: "Reads",
+    Workload.CLICKHOUSE: "Simulated inserts",
+}
 MIB = 1 << 20
 
 
@@ -99,6 +104,26 @@ def failover(data: dict[str, Any]) -> str:
 
 def clickhouse(data: clickhouse_report.Data) -> str:
     return _table(["", *SYSTEMS], clickhouse_report.rows(data))
+
+
+def keeper(part: Part) -> str:
+    """Return a row for each workload, with ClickHouse Keeper's figures in parentheses."""
+    columns = {
+        "per_second": "Per second",
+        "p50_ms": "p50, ms",
+        "p99_ms": "p99, ms",
+        "max_ms": "Slowest, ms",
+        "cpu_us": "CPU, µs",
+    }
+    rows = []
+    for case in AGAINST_KEEPER.cases:
+        ours, theirs = part[case.title][RAFTKEEPER], part[case.title][KEEPER]
+        load = "fixed rate" if case.rate else "waiting clients"
+        cells = (
+            f"{format_number(ours[figure])} ({format_number(theirs[figure])})" for figure in columns
+        )
+        rows.append([f"{KEEPER_LABELS[case.workload]}, {load}", *cells])
+    return _table(["", *columns.values()], rows)
 
 
 def availability(data: Data) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 
 import results
 from failover.availability import budget, events
-from latency.parts import PUBLISHED_PARTS
+from latency.parts import KEEPER_CLIENTS, PUBLISHED_PARTS
 from latency.summaries import RAFTKEEPER, ZOOKEEPER
 from servers import REPOSITORY
 
@@ -21,7 +21,7 @@ README = REPOSITORY / "README.md"
 README_TABLE = re.compile(r"(?<=^## Compared with ZooKeeper\n\n)(\|.*\n)+", re.MULTILINE)
 
 TREES = ("trees-member", "trees-ensemble", "trees-zookeeper")
-INDEPENDENT = ("sweep", "availability", "clickhouse", *TREES)
+INDEPENDENT = ("sweep", "keeper", "availability", "clickhouse", *TREES)
 """The benchmarks that may be of any commit, because their sections name it."""
 NAMES = (
     *(part.name for part in PUBLISHED_PARTS if part.name not in INDEPENDENT),
@@ -81,6 +81,9 @@ def render(runs: Runs) -> dict[Path, str]:
         **describe_trees(runs),
         clickhouse=tables.clickhouse(data["clickhouse"]),
         clickhouse_run=_origin(runs["clickhouse"]),
+        keeper=tables.keeper(data["keeper"]),
+        keeper_clients=KEEPER_CLIENTS,
+        keeper_run=_origin(runs["keeper"]),
         sessions=f"{clients['sessions']:,}",
         sessions_lost=f"{clients['sessions_lost']:,}",
         disconnects=f"{clients['disconnects']:,}",
