@@ -49,12 +49,13 @@ def _with_sorted_events(received: Sequence[str]) -> list[str]:
     """Sort the events between two responses, because a removeRecursive deletes siblings in any order."""
     lines: list[str] = []
     for are_events, group in groupby(received, lambda line: " < event " in line):
-        lines += sorted(group) if are_events else group
+        consecutive = list(group)
+        lines += sorted(consecutive) if are_events else consecutive
     return lines
 
 
 class KeeperMasks(Masks):
-    """Masks that hide cversions, pzxids and the zxids of headers (K4 to K6). Other zxids are numbered as they appear."""
+    """Masks that hide cversions, pzxids and header zxids (K4 to K6). Other zxids are numbered as they appear."""
 
     def __init__(self) -> None:
         super().__init__()
