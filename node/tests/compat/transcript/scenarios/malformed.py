@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 
 from ..api import OPEN, check_op, create_op, get_data_op
-from ..operations import OPERATIONS, encode_multi, encode_request
+from ..operations import ZOOKEEPER_OPERATIONS, encode_multi, encode_request
 from ..run import Run
 
 VALUES: dict[str, object] = {
@@ -40,7 +40,7 @@ TRAILING_BYTES = b"\0\1\2\3"
 def scenario(run: Run) -> None:
     a = run.client("a")
     a.create("/malformed", b"")
-    for name in OPERATIONS:
+    for name in ZOOKEEPER_OPERATIONS:
         if name in SKIPPED:
             continue
         body = encode_request(name, _values(name))
@@ -67,7 +67,7 @@ def scenario(run: Run) -> None:
 
 
 def _values(name: str) -> dict[str, object]:
-    wanted = [item.partition(":")[0] for item in OPERATIONS[name].request.split()]
+    wanted = [item.partition(":")[0] for item in ZOOKEEPER_OPERATIONS[name].request.split()]
     values = {field: VALUES[field] for field in wanted if field in VALUES}
     if name.startswith("setWatches"):
         values["data"] = []
