@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 from tests.model.scarcity import ROOMY, ZONES, ScarceRun, start
-from tests.model.scheduler import LARGE_REVISION, NEW_POOL_REVISION, PRIORITY_REVISION, ModelNode
+from tests.model.scheduler import LARGE_REVISION, PRIORITY_REVISION, ModelNode
 
 from raftkeeper_operator.decide.facts import quorum
 
@@ -100,13 +100,12 @@ def test_bad_image_is_rolled_back_early_while_a_pod_stays_terminating(spec: dict
 
 
 @clusters
-@pytest.mark.parametrize("revision", [LARGE_REVISION, NEW_POOL_REVISION])
 def test_last_local_volumes_stay_protected_when_the_other_nodes_are_deleted(
-    spec: dict[str, Any], revision: str
+    spec: dict[str, Any],
 ) -> None:
     run = begin(spec)
     world = run.world
-    run.change(revision=revision)
+    run.change(revision=LARGE_REVISION)
     assert not happens_within(run, SOON_MS, lambda: world.revisions.rejected)
     take_quorum(run)
     world.tick()

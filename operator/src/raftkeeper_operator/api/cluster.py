@@ -145,7 +145,11 @@ class ClusterSpec(ApiModel):
     logging: LoggingSpec = LoggingSpec()
     network_policy: NetworkPolicySpec = NetworkPolicySpec()
     hibernate: bool = False
-    """Stop all members and keep their volumes. Set it to false to start them again."""
+    """Stop all members and keep their volumes. Set it to false to start them again.
+
+    With local volumes, take a backup first. Their nodes then look empty, so an autoscaler or a
+    node pool upgrade can delete them, and all the data.
+    """
     paused: bool = False
     """Pause reconciliation.
 

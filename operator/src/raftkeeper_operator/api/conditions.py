@@ -91,6 +91,8 @@ class Reason(StrEnum):
     """A ResourceQuota or an admission policy keeps refusing a pod that the cluster needs, or its claim."""
     VOLUME_RETAINED = "VolumeRetained"
     """A new member needs the name of a claim that only an administrator may delete."""
+    HELD_BY_LOCAL_VOLUME = "HeldByLocalVolume"
+    """A rollout has waited for upgrade.progressDeadline, because a member could not return to its local volume."""
     PAUSED = "Paused"
     """Reconciliation is paused by spec.paused."""
     # Reasons for the FullyReplicated condition

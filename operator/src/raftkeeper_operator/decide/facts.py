@@ -126,6 +126,16 @@ class Facts:
         """The pods of the members. A new pod that waits for room, or for the rest of its scale-up, is not one."""
         return tuple(pod for pod in self.state.pods if Slot.of(pod.name) in self.occupied_slots)
 
+    @cached_property
+    def outdated_observers(self) -> tuple[Pod, ...]:
+        """The observers' pods that lack the target revision or their StatefulSet's placement, and are not stopping."""
+        stateful_set = self.state.stateful_set(self.observer_set)
+        if stateful_set is None:
+            return ()
+        wanted = (self.state.revisions.target(self.desired.revision), stateful_set.placement)
+        pods = filter(None, map(self.pod_at, self.observer_slots))
+        return tuple(p for p in pods if (p.revision, p.placement) != wanted and not p.terminating)
+
     def address(self, slot: Slot) -> str:
         return slot.pod + self.desired.address_suffix
 

@@ -112,11 +112,13 @@ from raftkeeper_operator.decide.rollouts.target_template import (
     explain_rollback,
     handle_rollout_restart,
     record_good_revision,
+    release_held_templates,
     roll_back,
     set_pod_templates,
 )
 from raftkeeper_operator.decide.storage.first_apply import delete_unbound_volumes, restart_bootstrap
 from raftkeeper_operator.decide.storage.foreign_claims import adopt_claims_of_members
+from raftkeeper_operator.decide.storage.local_volumes import explain_held_rollout
 from raftkeeper_operator.decide.storage.volume_expansion import expand_volumes, replace_unbound
 from raftkeeper_operator.decide.storage.volumes import retire_volumes, wipe_removed
 from raftkeeper_operator.observe.observed_state import ObservedState
@@ -173,6 +175,8 @@ RULES: tuple[Rule, ...] = (
     finish_learners,
     shrink_stateful_sets,
     repair_lost_volumes,
+    # Set the template before a volume is replaced, or the new volume could be created on an excluded node.
+    release_held_templates,
     wipe_removed,
     remove_members_with_lost_disks,
     # Renew certificates before applying user-requested changes, so that a slow change cannot delay
@@ -191,6 +195,8 @@ RULES: tuple[Rule, ...] = (
     handle_rollout_restart,
     set_pod_templates,
     finalize_when_due,
+    # The rest of a rollout may wait for a held member, so this plan takes precedence.
+    explain_held_rollout,
     roll_out,
     allow_eviction,
     # Revoke the disruption grant only if none of the rules above has a use for it.

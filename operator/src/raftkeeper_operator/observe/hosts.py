@@ -4,8 +4,8 @@ A volume that no node matches is not always lost. A cloud disk outlives the node
 one when a pod needs it. A local disk is gone with its node. Kubernetes expresses both as a label in the volume's
 affinity, and each CSI driver chooses its own key, so the operator has to tell which keys identify a single node.
 
-Invariant: a key counts as identifying a node only on evidence. A wrong "lost" removes a member and deletes its claim,
-whereas a wrong "not lost" only leaves that step to an administrator.
+Invariant: a volume is lost only on evidence that its key identifies a node. A wrong "lost" removes a member and deletes
+its claim, whereas a wrong "not lost" only leaves that step to an administrator.
 """
 
 import re
@@ -33,6 +33,16 @@ def read_term(term: Mapping[str, Any]) -> Term:
             key = str(match.get("key") or "")
             found[DEPRECATED_LABELS.get(key, key)] = frozenset(map(str, match.get("values") or ()))
     return found
+
+
+def _names_node(key: str) -> bool:
+    return key == NODE_NAME or bool(_NAMES_NODE.search(key.rpartition("/")[2]))
+
+
+def _names_area(key: str, topology_key: str) -> bool:
+    if _names_node(key):
+        return False  # even if the spec treats each node as a zone
+    return key == topology_key or bool(_NAMES_AREA.search(key.rpartition("/")[2]))
 
 
 class Hosts:
@@ -65,6 +75,20 @@ class Hosts:
             for term in terms
         )
 
+    def are_areas(self, terms: Iterable[Term], topology_key: str) -> bool:
+        """Return whether some term allows a whole area, such as a zone, even if that has only one node now.
+
+        Unlike in `are_deleted`, an unknown key needs no evidence: a local volume that is taken for a zonal one would
+        lose its protection.
+        """
+        return any(
+            all(
+                _names_area(key, topology_key) or len(self._having(key, values)) > 1
+                for key, values in term.items()
+            )
+            for term in terms
+        )
+
     def _having(self, key: str, values: frozenset[str]) -> set[str]:
         index = self._index(key)
         found = {name for value in values for name in index.get(value, ())}
@@ -81,10 +105,9 @@ class Hosts:
         return self._indexes[key]
 
     def _identifies_node(self, key: str, topology_key: str) -> bool:
-        name = key.rpartition("/")[2]
-        if key == NODE_NAME or _NAMES_NODE.search(name):
+        if _names_node(key):
             return True
-        if key == topology_key or _NAMES_AREA.search(name):
+        if _names_area(key, topology_key):
             return False
         if key not in self._node_keys:
             self._node_keys[key] = self._has_value_per_node(key)

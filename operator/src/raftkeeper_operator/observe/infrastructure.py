@@ -3,6 +3,8 @@
 The cache is shared by all clusters. Slightly stale data is harmless, because it rarely changes and the rules wait
 for minutes before they act on it. If the operator lacks permission to read an object, the object is treated as
 unknown, never as deleted.
+
+The nodes of local volumes are also read without the cache, because a restart must not miss a recent cordon.
 """
 
 import asyncio
@@ -25,7 +27,8 @@ from raftkeeper_operator.observe.fields import (
     milliseconds,
     name_of,
 )
-from raftkeeper_operator.observe.hosts import Hosts, read_term
+from raftkeeper_operator.observe.hosts import Hosts
+from raftkeeper_operator.observe.node_filters import Body, selects, untolerated
 from raftkeeper_operator.observe.observed_state import RollbackPlacement
 from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
 from raftkeeper_operator.observe.volume_claims import Storage, VolumeTopology, read_volume_topology
@@ -48,8 +51,6 @@ DRAIN_TAINTS = {
 }
 """The taints that autoscalers set, instead of a cordon, before they drain a node."""
 
-Body = Mapping[str, Any]
-
 
 @dataclass(frozen=True, slots=True)
 class KubernetesNode:
@@ -62,6 +63,23 @@ class KubernetesNode:
     schedulable: bool
     taints: tuple[Body, ...] = ()
     """The taints that reserve the node for particular pods. Those of a drain or a failure are left out."""
+    temporary_taints: tuple[Body, ...] = ()
+    """The taints of a drain or a failure."""
+
+    def exclusions(self, pod_spec: Body) -> frozenset[str]:
+        """Return what keeps a pod off this node until its spec or the node's configuration changes, as noun phrases."""
+        found = {f"the taint {key}" for key in untolerated(pod_spec, self.taints)}
+        if not selects(pod_spec, self.name, self.labels):
+            found.add("the node selector or affinity")
+        return frozenset(found)
+
+    def why_closed(self, pod_spec: Body) -> str:
+        """Return why a drain or a failure keeps a new pod off this node, such as `is cordoned`, or ''."""
+        if self.host.cordoned:
+            # A toleration would not help, because a waiting drain ends as soon as the present pod is gone.
+            return "is cordoned"
+        keys = untolerated(pod_spec, self.temporary_taints)
+        return f"has the taint {keys[0]}" if keys else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,19 +111,10 @@ class KubernetesNodes:
 
     def placement_of(self, pod_spec: Body) -> RollbackPlacement | None:
         """Return where a pod's selector, affinity and tolerations let it run, or None if the nodes are unknown."""
-        hosts = self.hosts()
-        if hosts is None:
+        if not self.known:
             return None
-        selector = pod_spec.get("nodeSelector") or {}
-        terms = get_field(pod_spec, "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
-        allowed = hosts.matching(map(read_term, terms or [{}]))
-        nodes = {
-            node.name: node.host.since_ms
-            for node in self.nodes
-            if node.name in allowed
-            and selector.items() <= node.labels.items()
-            and all(_tolerates(pod_spec, taint) for taint in node.taints)
-        }
+        allowed = (node for node in self.nodes if not node.exclusions(pod_spec))
+        nodes = {node.name: node.host.since_ms for node in allowed}
         repelled = get_field(pod_spec, "affinity", "podAntiAffinity", REQUIRED)
         return RollbackPlacement(nodes, requires_own_node=bool(repelled))
 
@@ -125,29 +134,20 @@ def read_node(body: Body) -> KubernetesNode:
     taints = get_field(body, "spec", "taints") or []
     is_draining = any(taint.get("key") in DRAIN_TAINTS for taint in taints)
     cordoned = bool(get_field(body, "spec", "unschedulable") or is_draining)
+    binding = [taint for taint in taints if taint.get("effect") != "PreferNoSchedule"]
     return KubernetesNode(
         name_of(body),
         {sys.intern(str(key)): sys.intern(str(value)) for key, value in labels},
         NodeReadiness(is_ready, milliseconds(ready.get("lastTransitionTime")), cordoned),
         is_ready and not cordoned and not is_deleting(body),
-        tuple(filter(_reserves_node, taints)),
+        tuple(taint for taint in binding if not _is_temporary(taint)),
+        tuple(filter(_is_temporary, binding)),
     )
 
 
-def _reserves_node(taint: Body) -> bool:
+def _is_temporary(taint: Body) -> bool:
     key = str(taint.get("key"))
-    is_temporary = key in DRAIN_TAINTS or key.startswith("node.kubernetes.io/")
-    return not is_temporary and taint.get("effect") != "PreferNoSchedule"
-
-
-def _tolerates(pod_spec: Body, taint: Body) -> bool:
-    """Return whether one of a pod's tolerations matches the taint. An empty key or effect matches any."""
-    return any(
-        one.get("key") in {None, "", taint.get("key")}
-        and one.get("effect") in {None, "", taint.get("effect")}
-        and (one.get("operator") == "Exists" or one.get("value", "") == taint.get("value", ""))
-        for one in pod_spec.get("tolerations") or ()
-    )
+    return key in DRAIN_TAINTS or key.startswith("node.kubernetes.io/")
 
 
 def _read_class(body: Body) -> tuple[str, bool]:
@@ -174,6 +174,11 @@ class Infrastructure:
         """Return the Kubernetes nodes."""
         await self._refresh()
         return self._kube_nodes
+
+    async def current_node(self, name: str) -> KubernetesNode | None:
+        """Return a node without using the cache, or None if it is gone. Call this only if the nodes can be listed."""
+        found = await self._kube.list_objects(NODES, fields=f"metadata.name={name}")
+        return read_node(found[0]) if found else None
 
     async def storage(self, claims: list[dict[str, Any]]) -> Storage:
         """Return the topology and storage classes for these claims."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.api.names import Names
+from raftkeeper_operator.api.names import MEMBER_COMPONENT, Names
 from raftkeeper_operator.clients.errors import KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.kube_access import ByteBudget
@@ -29,7 +29,14 @@ from raftkeeper_operator.clients.resources import (
     VOLUME_CLAIMS,
     Resource,
 )
-from raftkeeper_operator.observe.fields import controller_of, is_deleting, is_owned, name_of, uid_of
+from raftkeeper_operator.observe.fields import (
+    controller_of,
+    is_deleting,
+    is_owned,
+    label,
+    name_of,
+    uid_of,
+)
 
 Object = dict[str, Any]
 
@@ -101,6 +108,15 @@ async def read_objects(kube: Kube, namespace: str, cluster: str, uid: str) -> Ob
             if resource is VOLUME_CLAIMS or is_owned(item, cluster, *controllers)
         }
     return Objects(by_kind, frozenset(absent), unreadable)
+
+
+def members_of(objects: Objects) -> dict[str, Object]:
+    """Return the member pods by name, excluding the pods of Jobs, which also have the cluster label."""
+    return {
+        name: pod
+        for name, pod in sorted(objects.of(PODS).items())
+        if label(pod, labels.COMPONENT) == MEMBER_COMPONENT
+    }
 
 
 def find_orphans(objects: Objects, names: Names) -> tuple[tuple[str, str], ...]:

@@ -150,6 +150,8 @@ class Volume:
     """The zone that the volume is restricted to. Empty if it is not restricted to one zone."""
     node_names: frozenset[str] | None = None
     """The Kubernetes nodes that can mount the volume, or None if any can or that is unknown."""
+    is_zonal: bool = False
+    """Whether the volume belongs to an area, and outlives its nodes. A local volume may name a zone too."""
     lost: bool = False
     """Whether the claim's phase is Lost, or all the nodes that it is bound to have been deleted."""
     lost_since_ms: int = 0
@@ -169,9 +171,33 @@ class Volume:
     recovery: str = ""
     """The claim's record of the cluster's last forced recovery (`labels.RECOVERY`), or '' if it has none."""
 
+    @property
+    def local_node(self) -> str:
+        """The one Kubernetes node that has this volume, or '' if it is not local, or that node is gone or unknown."""
+        nodes = self.node_names or ()
+        return min(nodes) if len(nodes) == 1 and not self.is_zonal else ""
+
     def is_of_other_ensemble(self, cluster_id: str) -> bool:
         """Return whether the claim is labeled with an ensemble other than `cluster_id`, such as a replaced one."""
         return self.cluster_id not in {"", cluster_id}
+
+
+@dataclass(frozen=True, slots=True)
+class LocalNode:
+    """The Kubernetes node that has a pod's local volume, and what is certain to keep that pod's successors off it.
+
+    An exclusion is a noun phrase for a lasting mismatch with a pod spec, such as `the taint dedicated`.
+    """
+
+    name: str
+    why_closed: str = ""
+    """Why the node takes no new pod for now, such as `is cordoned`, or ''."""
+    pod_exclusions: frozenset[str] = frozenset()
+    """The exclusions under the present pod's own spec."""
+    template_exclusions: frozenset[str] = frozenset()
+    """The exclusions under the template that its StatefulSet has now."""
+    target_exclusions: frozenset[str] = frozenset()
+    """The exclusions under the template that all pods should converge to."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -441,6 +467,8 @@ class ObservedState:
     """Zones that have at least one ready, schedulable node."""
     open_nodes: Mapping[str, str] | None = None
     """The zone, or '', of each ready and schedulable Kubernetes node. None if the operator cannot list nodes."""
+    local_nodes: Mapping[str, LocalNode] = field(default_factory=dict)
+    """The node of each local volume, by the name of its pod. Empty if the operator cannot list nodes."""
     rollback_placement: RollbackPlacement | None = None
     """Where the voters could run after a rollback.
 

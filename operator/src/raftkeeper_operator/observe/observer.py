@@ -13,7 +13,6 @@ import pydantic
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
-from raftkeeper_operator.api.names import MEMBER_COMPONENT
 from raftkeeper_operator.clients.keeper import KeeperAccess, KeeperClient
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import (
@@ -21,7 +20,6 @@ from raftkeeper_operator.clients.resources import (
     CERTIFICATES,
     CLUSTERS,
     CONFIG_MAPS,
-    PODS,
     SECRETS,
     STATEFUL_SETS,
     VOLUME_CLAIMS,
@@ -38,16 +36,20 @@ from raftkeeper_operator.observe.fields import (
     annotation,
     get_field,
     is_deleting,
-    label,
     milliseconds,
     name_of,
     uid_of,
     version_of,
 )
 from raftkeeper_operator.observe.imports import read_import
-from raftkeeper_operator.observe.infrastructure import Infrastructure, KubernetesNodes
+from raftkeeper_operator.observe.infrastructure import (
+    Infrastructure,
+    KubernetesNode,
+    KubernetesNodes,
+)
+from raftkeeper_operator.observe.local_nodes import read_local_nodes
 from raftkeeper_operator.observe.members import MemberResponses, admin_endpoint, query_members
-from raftkeeper_operator.observe.objects import Objects, find_orphans, read_objects
+from raftkeeper_operator.observe.objects import Objects, find_orphans, members_of, read_objects
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observed_state import (
     DisruptionBudget,
@@ -238,10 +240,12 @@ class Observer:
         zones = kube_nodes.zones(cluster.spec.placement.topology_key)
         state = await self._state(observation, pods, revisions, kube_nodes)
         state = await self._with_claims(observation, state)
+        local_nodes = await self._nodes_of_local_volumes(state.volumes)
         return replace(
             observation,
             state=replace(
                 state,
+                local_nodes=read_local_nodes(cluster, objects, target, local_nodes),
                 unusable_credentials=credentials.problems,
                 unusable_certificates=secrets.unusable,
             ),
@@ -378,6 +382,14 @@ class Observer:
             sorted(found, key=lambda volume: (volume.stateful_set, volume.ordinal, volume.is_log))
         )
 
+    async def _nodes_of_local_volumes(
+        self, volumes: tuple[Volume, ...]
+    ) -> dict[str, KubernetesNode]:
+        """Return the current state of the node that has each pod's local volume, by pod name."""
+        names = {f"{v.stateful_set}-{v.ordinal}": v.local_node for v in volumes if v.local_node}
+        nodes = {name: await self._infrastructure.current_node(name) for name in {*names.values()}}
+        return {pod: node for pod, name in names.items() if (node := nodes[name]) is not None}
+
     def _leader_since(self, uid: str, term: int, leader_id: int, body: Object) -> int:
         """Return when this leader was first seen.
 
@@ -392,15 +404,6 @@ class Observer:
             since_ms = milliseconds(get_field(status, "leader", "since"))
         self._leaders[uid] = (term, leader_id, since_ms or self._clock_ms())
         return self._leaders[uid][2]
-
-
-def members_of(objects: Objects) -> dict[str, Object]:
-    """Return the member pods by name, excluding the pods of Jobs, which also have the cluster label."""
-    return {
-        name: pod
-        for name, pod in sorted(objects.of(PODS).items())
-        if label(pod, labels.COMPONENT) == MEMBER_COMPONENT
-    }
 
 
 def _check_size(spec: object) -> None:

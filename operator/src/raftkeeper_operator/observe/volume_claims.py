@@ -96,6 +96,11 @@ def _node_names(body: Mapping[str, Any], storage: Storage) -> frozenset[str] | N
     return storage.hosts.matching(terms) if terms and storage.hosts is not None else None
 
 
+def _is_zonal(body: Mapping[str, Any], storage: Storage, topology_key: str) -> bool:
+    terms = _topology(body, storage).terms
+    return storage.hosts is not None and storage.hosts.are_areas(terms, topology_key)
+
+
 def _topology(body: Mapping[str, Any], storage: Storage) -> VolumeTopology:
     return storage.topologies.get(
         str(get_field(body, "spec", "volumeName") or ""), VolumeTopology()
@@ -127,6 +132,7 @@ def read_volume(
         terminating=is_deleting(body),
         zone=_topology(body, storage).zone(topology_key),
         node_names=_node_names(body, storage),
+        is_zonal=_is_zonal(body, storage, topology_key),
         lost=is_lost(body, storage, topology_key),
         lost_since_ms=lost_since_ms,
         expandable=(storage.classes or {}).get(class_of(body), False),

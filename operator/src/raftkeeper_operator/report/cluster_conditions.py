@@ -45,6 +45,10 @@ from raftkeeper_operator.decide.rollouts.target_template import (
     target_revision,
 )
 from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
+from raftkeeper_operator.decide.storage.local_volumes import (
+    explain_held_rollout,
+    hibernation_warning,
+)
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp
@@ -129,7 +133,8 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     if facts.members_unreachable:
         return unknown(C.READY, facts)
     if facts.desired.hibernate and ensemble is None:
-        return no(C.READY, R.HIBERNATED, "spec.hibernate is set; volumes are retained")
+        message = f"spec.hibernate is set; volumes are retained{hibernation_warning(facts)}"
+        return no(C.READY, R.HIBERNATED, message)
     if (restore := explain_restore(facts)) is not None:
         return no(C.READY, R.VOLUMES_RESTORED, restore.message)
     if (stalled := explain_stalled_recovery(facts)) is not None:
@@ -219,6 +224,10 @@ def _reconciling(facts: Facts, plan: Plan) -> Verdict:
     is_unchanged = plan.reason == facts.state.previous.plan_reason
     if is_unchanged and (overdue := explain_overdue_pod(facts)) is not None:
         return yes(C.RECONCILING, Reason(overdue.reason), overdue.message)
+    # A drain or a pool upgrade ends a hold without any help, so it gets the same time as a late node.
+    is_overdue = is_unchanged and facts.plan_age_ms >= facts.desired.progress_deadline_ms
+    if plan.reason == R.HELD_BY_LOCAL_VOLUME and is_overdue:
+        return yes(C.RECONCILING, R.HELD_BY_LOCAL_VOLUME, plan.message)
     return yes(C.RECONCILING, R.BLOCKED, plan.message)
 
 
@@ -311,6 +320,8 @@ def _upgraded(facts: Facts) -> Verdict:
         return no(C.UPGRADED, R.VERSION_SKEW, f"{skewed[0].name}: {skewed[1]}")
     if (failed := failed_start(facts)) is not None:
         return no(C.UPGRADED, R.UPGRADE_STALLED, ": ".join(failed))
+    if (held := explain_held_rollout(facts)) is not None:
+        return no(C.UPGRADED, R.BLOCKED, held.message)
     untried = target != facts.state.revisions.good
     for pod in facts.state.pods if untried else ():
         if pod.revision == target and pod.problem and not pod.ready:

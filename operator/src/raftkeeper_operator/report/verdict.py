@@ -28,6 +28,7 @@ STALLING = frozenset(
         *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED, Reason.RECONCILE_FAILED),
         *(Reason.LOG_TRUNCATED, Reason.RECOVERY_STALLED),
         *(Reason.POD_UNSCHEDULABLE, Reason.POD_REJECTED, Reason.VOLUME_RETAINED),
+        Reason.HELD_BY_LOCAL_VOLUME,
     }
 )
 """The reasons for which a resource cannot reach its spec until someone intervenes."""

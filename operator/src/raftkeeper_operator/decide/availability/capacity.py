@@ -166,7 +166,7 @@ def usable_nodes(facts: Facts, slot: Slot) -> set[str] | None:
 def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
     """Return whether an outdated pod that the quorum needs cannot be restarted, because it would get no node again.
 
-    A drain may be waiting for this pod. The restart would finish that drain, and a local volume may go with the node.
+    This protects the quorum, with any kind of volume. `local_volumes.py` protects the data.
     """
     ensemble, revisions = facts.state.ensemble, facts.state.revisions
     is_needed = ensemble is None or [voter.pod for voter in ensemble.voters] == [pod.name]

@@ -17,6 +17,11 @@ from raftkeeper_operator.decide.availability.capacity import (
 )
 from raftkeeper_operator.decide.facts import ANTI_AFFINITY_HINT, Facts, Slot
 from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
+from raftkeeper_operator.decide.storage.local_volumes import (
+    advice_to_replace,
+    node_of_local_volume,
+    why_restart_strands,
+)
 from raftkeeper_operator.decide.storage.volumes import release_command
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -154,14 +159,11 @@ def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
     is_unused = not (slot in facts.occupied_slots or any(v.cluster_id for v in volumes))
     if is_observer or is_unused or _is_displaced_learner(facts, slot, node):
         return f"release it from node {node} with `{release_command(facts, slot)}`"
+    local = facts.state.local_nodes.get(slot.pod)
+    if local is not None and local.target_exclusions:
+        allow = f"allow node {node}, which has its volume, in the spec, and uncordon that node"
+        return allow + advice_to_replace(facts, slot)
     return f"make room on node {node}, which has its volume, and uncordon that node"
-
-
-def node_of_local_volume(facts: Facts, slot: Slot) -> str:
-    """Return the one node to which the slot's volume is tied, or '' if it can be mounted elsewhere."""
-    volumes = facts.volumes_at(slot)
-    nodes = next((v.node_names for v in volumes if v.node_names and not v.zone), None)
-    return min(nodes) if nodes is not None and len(nodes) == 1 else ""
 
 
 def _is_displaced_learner(facts: Facts, slot: Slot, node: str) -> bool:
@@ -230,6 +232,7 @@ def retry_unscheduled(facts: Facts) -> Plan | None:
         for pod in facts.state.pods
         if pod.unschedulable
         and not pod.terminating
+        and not why_restart_strands(facts, pod)
         # Timestamps have one-second resolution. Use >= to cover the case where another pod was scheduled in the
         # same second in which this pod was created.
         and (

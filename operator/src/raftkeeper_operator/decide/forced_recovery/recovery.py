@@ -48,6 +48,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.storage.local_volumes import why_restart_strands
 from raftkeeper_operator.observe.observed_state import Pod, RecoveryOrder
 
 RECHECK_MS = 1_000
@@ -193,6 +194,10 @@ def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
                 recheck_ms=RECHECK_MS,
             )
         if _must_restart(facts, order, pod):
+            # The survivor's node may have been closed since the request. The other members are being replaced.
+            if pod.name == order.pod and (why := why_restart_strands(facts, pod)):
+                message = f"recovery {order.epoch} is on hold: {why}"
+                return wait("Recovering", message, target=pod.name, recheck_ms=RECHECK_MS)
             role = (
                 "to start the new ensemble from its data"
                 if pod.name == order.pod

@@ -33,9 +33,11 @@ from raftkeeper_operator.decide.forced_recovery.restored_volumes import isolate
 from raftkeeper_operator.decide.forced_recovery.survivors import (
     RecoveryOptions,
     recovery_options,
+    why_isolation_strands,
     why_no_request,
 )
 from raftkeeper_operator.decide.plan import Plan, RemoveRecoveryRequest, StartRecovery, act, wait
+from raftkeeper_operator.decide.storage.local_volumes import why_restart_strands
 from raftkeeper_operator.observe.observed_state import BootstrapConfig
 
 TOKEN_LENGTH = 16
@@ -110,6 +112,7 @@ def answer_to_request(facts: Facts) -> Answer | None:
             f"since the token was read. Run `kubectl raftkeeper recover {state.name}` again",
         )
     why = _why_not_survivor(options, request) if request.survivor else _why_not_isolate(facts)
+    why = why or _why_survivor_must_stay(facts, request)
     return _refusal(why) if why else None
 
 
@@ -161,6 +164,21 @@ def _why_not_survivor(options: RecoveryOptions, request: RecoveryRequest) -> str
             f"{copy.pod} may not have the most recent data: {copy.warning}. To lose the "
             "difference, add acceptOlderCopy=true"
         )
+    return ""
+
+
+def _why_survivor_must_stay(facts: Facts, request: RecoveryRequest) -> str:
+    """Return why the request would strand the survivor's local volume, or ''.
+
+    The status keeps proposing that survivor. Otherwise it would offer an older copy, where an uncordon is enough.
+    """
+    for pod in facts.state.pods:
+        if not request.survivor:
+            why = why_isolation_strands(facts, pod)
+        else:
+            why = why_restart_strands(facts, pod) if pod.name == request.survivor else ""
+        if why:
+            return f"after its restart, {why}. Then repeat the request"
     return ""
 
 

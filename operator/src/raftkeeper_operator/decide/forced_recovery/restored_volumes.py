@@ -25,7 +25,11 @@ voter, so no other rule acts on the old membership.
 from raftkeeper_operator.api.recovery_request import RecoveryRequest
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.forced_recovery.recovery import RECHECK_MS, has_unknown_recovery
-from raftkeeper_operator.decide.forced_recovery.survivors import recovery_options
+from raftkeeper_operator.decide.forced_recovery.survivors import (
+    recovery_options,
+    why_isolation_is_held,
+    why_isolation_strands,
+)
 from raftkeeper_operator.decide.plan import DeletePod, IsolateMembers, Plan, act, wait
 
 REASON = "VolumesRestored"
@@ -72,6 +76,8 @@ def restart_in_isolation(facts: Facts) -> Plan | None:
     if bootstrap is None or not bootstrap.is_isolated or facts.desired.hibernate:
         return None
     for pod in facts.state.pods:
+        if why_isolation_strands(facts, pod):
+            continue  # `explain_restore` reports it
         if pod.uid in bootstrap.outdated_pods and not pod.terminating:
             why = f"restarting {pod.name}, so that it serves no clients from its restored volume"
             return act(DeletePod(pod.name, pod.uid), REASON, why, pod.name)
@@ -82,6 +88,8 @@ def explain_restore(facts: Facts) -> Plan | None:
     """Report what the isolated members are waiting for."""
     if not facts.is_isolated:
         return None
+    if why := why_isolation_is_held(facts):
+        return wait(REASON, why, recheck_ms=RECHECK_MS)
     options = recovery_options(facts)
     command = f"`kubectl raftkeeper recover {facts.state.name}`"
     if facts.desired.hibernate:

@@ -1,6 +1,6 @@
 """What a forced recovery could start from: each pod's copy of the data, and the risk of choosing it.
 
-The status shows the result, and `recovery_requests.py` judges a request by it. A request is therefore accepted exactly
+The status shows the result, and `recovery_requests.py` judges a request by it. A request is therefore accepted only
 if the status has offered it.
 
 A recovery is possible in three situations:
@@ -31,7 +31,9 @@ from raftkeeper_operator.decide.availability.quorum import (
 )
 from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
+from raftkeeper_operator.decide.storage.local_volumes import why_restart_strands
 from raftkeeper_operator.observe.ensemble import NodeStatus
+from raftkeeper_operator.observe.observed_state import Pod
 
 IF_RESTORED = "If the volumes were restored from copies, see docs/operating/restoring-volumes.md"
 
@@ -82,6 +84,9 @@ def recovery_options(facts: Facts) -> RecoveryOptions:
     """Return the copies from which a forced recovery could start now, or why there can be none."""
     if why := why_no_request(facts) or _why_not_needed(facts):
         return RecoveryOptions(blocked_by=why)
+    if why := why_isolation_is_held(facts):
+        # That pod's log is not final, and offering only the others could lead to an older copy.
+        return RecoveryOptions(blocked_by=why)
     if why_secrets_unusable(facts):
         # The operator may be about to issue the certificate, as when a recreated cluster wakes.
         why = f"it restarts every pod, but {why_secrets_unusable(facts)}"
@@ -117,6 +122,25 @@ def why_no_request(facts: Facts) -> str:
             "the other sites may have a quorum. If they are lost for good, remove them from "
             "spec.multiSite.sites first"
         )
+    return ""
+
+
+def why_isolation_strands(facts: Facts, pod: Pod) -> str:
+    """Return why restarting the pod in isolation would strand a copy that may become the survivor, or ''."""
+    is_empty = pod.node is not None and pod.node.is_blank
+    if pod.terminating or is_empty or not _is_voter_pod(facts, pod.name):
+        return ""
+    return why_restart_strands(facts, pod)
+
+
+def why_isolation_is_held(facts: Facts) -> str:
+    """Return why a pod that predates the isolation is not restarted, or '' if there is no such pod."""
+    bootstrap = facts.state.bootstrap
+    if bootstrap is None or not bootstrap.is_isolated:
+        return ""
+    for pod in facts.state.pods:
+        if pod.uid in bootstrap.outdated_pods and (why := why_isolation_strands(facts, pod)):
+            return f"the isolation is on hold, and clients may still be served: {why}"
     return ""
 
 

@@ -17,6 +17,7 @@ from raftkeeper_operator.decide.plan import (
     UpdateStatefulSet,
     act,
 )
+from raftkeeper_operator.decide.storage.local_volumes import is_template_held
 from raftkeeper_operator.observe.observed_state import DriftedObject
 
 POD_PREREQUISITES: Final = frozenset(
@@ -56,6 +57,8 @@ def _differences(facts: Facts) -> Iterator[Plan]:
             resource.name,
         )
     for stateful_set in facts.state.stateful_sets:
+        if is_template_held(facts, stateful_set.name):
+            continue  # the update would also change the zone constraints of the template
         if not stateful_set.current and not stateful_set.deleting:
             yield act(
                 UpdateStatefulSet(stateful_set.name, stateful_set.resource_version),

@@ -46,6 +46,7 @@ from raftkeeper_operator.decide.storage.foreign_claims import (
     refuse_foreign_claims,
     refuse_new_pods,
 )
+from raftkeeper_operator.decide.storage.local_volumes import newly_excluded
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 
@@ -190,7 +191,7 @@ def _missing_stateful_sets(facts: Facts) -> Iterator[Plan]:
                 name,
                 facts.zone_of_stateful_set(name),
                 replicas,
-                _first_revision(facts),
+                _first_revision(facts, name),
                 facts.desired.storage_bytes,
                 facts.desired.log_bytes,
             ),
@@ -215,7 +216,7 @@ def _prerequisites_pending(facts: Facts) -> bool:
     return bool(needed) or any(not certificate.covers_all for certificate in state.certificates)
 
 
-def _first_revision(facts: Facts) -> str:
+def _first_revision(facts: Facts, name: str) -> str:
     """Return the pod template revision for a new StatefulSet.
 
     New pods must not bypass a rolling update, so reuse the revision of the existing StatefulSets if they all agree.
@@ -223,6 +224,10 @@ def _first_revision(facts: Facts) -> str:
     target revision, which is never a rolled-back revision.
     """
     state = facts.state
+    for slot in newly_excluded(facts, name):
+        pod = facts.pod_at(slot)
+        if pod is not None and pod.revision in state.revisions.known:
+            return pod.revision  # recreating a StatefulSet must not end the hold on its template
     revisions = {stateful_set.revision for stateful_set in state.stateful_sets}
     revisions = revisions or {pod.revision for pod in state.pods} & set(state.revisions.known)
     return (

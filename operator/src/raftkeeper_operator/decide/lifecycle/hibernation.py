@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, ScaleStatefulSet, act, wait
 from raftkeeper_operator.decide.storage.foreign_claims import conflicts_last, refuse_new_pods
+from raftkeeper_operator.decide.storage.local_volumes import hibernation_warning
 
 
 def hibernate(facts: Facts) -> Plan | None:
@@ -29,7 +30,8 @@ def hibernate(facts: Facts) -> Plan | None:
     if facts.state.pods:
         stopping = ", ".join(pod.name for pod in facts.state.pods)
         return wait("Hibernating", f"waiting for pods to stop: {stopping}")
-    return wait("Hibernated", "all members are stopped; set hibernate to false to start them")
+    message = "all members are stopped; set hibernate to false to start them"
+    return wait("Hibernated", message + hibernation_warning(facts), message)
 
 
 def wake(facts: Facts) -> Plan | None:

@@ -21,6 +21,7 @@ from raftkeeper_operator.decide.membership.learners import why_disk_unusable
 from raftkeeper_operator.decide.membership.scale import drain_and_remove, grow
 from raftkeeper_operator.decide.plan import EvictPod, Plan, RemoveMember, act, wait
 from raftkeeper_operator.decide.rollouts.target_template import healthy_ms, target_revision
+from raftkeeper_operator.decide.storage.local_volumes import is_observer_held
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -89,12 +90,7 @@ def restart_observers(facts: Facts) -> Plan | None:
     stateful_set, target = facts.state.stateful_set(facts.observer_set), target_revision(facts)
     if stateful_set is None or stateful_set.revision != target or not stateful_set.current:
         return None
-    pods = [pod for slot in facts.observer_slots if (pod := facts.pod_at(slot)) is not None]
-    outdated = [
-        pod
-        for pod in reversed(pods)
-        if (pod.revision, pod.placement) != (target, stateful_set.placement) and not pod.terminating
-    ]
+    outdated = [p for p in reversed(facts.outdated_observers) if not is_observer_held(facts, p)]
     if not outdated:
         return None
     if facts.desired.strategy != "Auto":

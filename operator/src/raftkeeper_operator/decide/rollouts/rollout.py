@@ -42,6 +42,7 @@ from raftkeeper_operator.decide.rollouts.target_template import (
     incompatible_new_pod,
     target_revision,
 )
+from raftkeeper_operator.decide.storage.local_volumes import why_restart_strands
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 
@@ -67,6 +68,8 @@ def roll_out(facts: Facts) -> Plan | None:
         # pods running until all voters have joined, because a restart in an incomplete ensemble could cause an
         # outage.
         outdated = [pod for pod in outdated if pod.revision != target + BOOTSTRAP_SUFFIX]
+    # Every restart below takes its pod from this list. `explain_held_rollout` reports the pods that are left out.
+    outdated = [pod for pod in outdated if not why_restart_strands(facts, pod)]
     if not outdated:
         return None
     if facts.desired.strategy != "Auto":
@@ -156,6 +159,7 @@ def _restart_risks_last_copy(facts: Facts, pod: Pod) -> bool:
     """Return whether the pod may have the last copy of the data, and its successor may not fit on its node.
 
     That node would look empty, so nothing would keep a drain or an autoscaler from deleting it with its local volume.
+    Unlike `why_restart_strands`, this covers what is not certain, such as larger requests.
     """
     if pod.cannot_start and not pod.running:
         return False  # a forced recovery needs this pod, and the new template may be the repair

@@ -18,10 +18,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_restarting,
     lacks_room_on_new_revision,
 )
-from raftkeeper_operator.decide.availability.pods_not_running import (
-    is_overdue,
-    node_of_local_volume,
-)
+from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
 from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
 from raftkeeper_operator.decide.availability.version_skew import (
     incompatible_pod,
@@ -39,6 +36,12 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.decide.rollouts.upgrade_queue import wait_in_upgrade_queue
+from raftkeeper_operator.decide.storage.local_volumes import (
+    is_template_held,
+    newly_excluded,
+    node_of_local_volume,
+    replaces_volume,
+)
 from raftkeeper_operator.observe.observed_state import Pod
 
 ROLLOUT_RESTART_IGNORED = "RolloutRestartIgnored"
@@ -338,10 +341,18 @@ def handle_rollout_restart(facts: Facts) -> Plan | None:
     )
 
 
+def release_held_templates(facts: Facts) -> Plan | None:
+    """Set a template that local volumes have held back, once the replacement of a volume needs it."""
+    names = (stateful_set.name for stateful_set in facts.state.stateful_sets)
+    is_needed = any(newly_excluded(facts, name) and replaces_volume(facts, name) for name in names)
+    return set_pod_templates(facts) if is_needed else None
+
+
 def set_pod_templates(facts: Facts) -> Plan | None:
     """Set the pod template of each outdated StatefulSet to the target revision. This must precede any pod restart."""
     target = target_revision(facts)
     outdated = [p for p in facts.state.stateful_sets if p.revision != target and not p.deleting]
+    outdated = [one for one in outdated if not is_template_held(facts, one.name)]
     if not outdated:
         return None
     if facts.desired.strategy == "Paused":

@@ -1,0 +1,183 @@
+"""The rule that keeps members on the Kubernetes nodes of their local volumes (ADR 44).
+
+Only a pod keeps a drain or an autoscaler from deleting a node. If a member's pod is stopped, and its successor is not
+allowed on that node, the volume is *stranded*: its node looks empty, and no budget protects it.
+
+Invariants:
+
+1.  The operator does not restart a member whose successor is certain not to be allowed on the node of its local
+    volume. Every rule that restarts a member asks `why_restart_strands`. ADR 44 lists the deletions that are exempt.
+2.  A StatefulSet does not get a template that excludes such a node, because any pod that is deleted would get it.
+    The exceptions are a revert, and the replacement of a volume. See `is_template_held`.
+
+Only selectors, required node affinity, taints and cordons are certain. Resources are not considered.
+"""
+
+from raftkeeper_operator.api.conditions import Reason
+from raftkeeper_operator.decide.availability.capacity import pods_needed
+from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.plan import Plan, wait
+from raftkeeper_operator.decide.storage.volumes import release_command
+from raftkeeper_operator.observe.observed_state import LocalNode, Pod
+
+RECHECK_MS = 5_000
+"""Polling interval while a rollout is held. A change of a node triggers no reconcile."""
+
+
+def node_of_local_volume(facts: Facts, slot: Slot) -> str:
+    """Return the one node to which the slot's volume is tied, or '' if it can be mounted elsewhere."""
+    return next((volume.local_node for volume in facts.volumes_at(slot) if volume.local_node), "")
+
+
+# Invariant 1: restarts
+
+
+def why_restart_strands(facts: Facts, pod: Pod) -> str:
+    """Return why the pod's successor could not return to its local volume, and what to do, or '' if it may."""
+    node = facts.state.local_nodes.get(pod.name)
+    if node is None:
+        return ""  # the volume is not local, its node is gone, or the operator cannot list nodes
+    if pod.node_name:
+        is_stranded = bool(node.why_closed or _exclusions(node))
+    else:
+        # This pod protects no node. It is kept only if it may still return there, and its successor could not.
+        is_stranded = bool(_exclusions(node)) and not node.pod_exclusions
+    return _describe(pod.name, node) if is_stranded else ""
+
+
+def _exclusions(node: LocalNode) -> frozenset[str]:
+    """Return what excludes the next pod. Its StatefulSet may get the target before that pod is created."""
+    return node.template_exclusions | node.target_exclusions
+
+
+def _describe(pod: str, node: LocalNode) -> str:
+    problems, steps = [], []
+    if _exclusions(node):
+        problems.append(f"is excluded by {' and '.join(sorted(_exclusions(node)))}")
+        steps.append("allow that node too in the spec")
+    if node.why_closed:
+        problems.append(node.why_closed)
+        steps.append("stop any drain, and uncordon or repair that node")
+    return (
+        f"{pod} could not return to its local volume, because node {node.name} "
+        f"{', and '.join(problems)}. {', '.join(steps).capitalize()}"
+    )
+
+
+# Invariant 2: templates
+
+
+def is_template_held(facts: Facts, stateful_set: str) -> bool:
+    """Return whether the named StatefulSet must keep its pod template."""
+    if stateful_set == facts.observer_set:
+        # Observers follow the voters. A hold of their own would keep the voters' revision from being recorded.
+        others = (one.name for one in facts.state.stateful_sets if one.name != stateful_set)
+        return any(is_template_held(facts, name) for name in others)
+    return bool(newly_excluded(facts, stateful_set)) and not replaces_volume(facts, stateful_set)
+
+
+def newly_excluded(facts: Facts, stateful_set: str) -> list[Slot]:
+    """Return the members of a StatefulSet whose nodes the target excludes, and the present template does not."""
+    revisions, owner = facts.state.revisions, facts.state.stateful_set(stateful_set)
+    target = revisions.target(facts.desired.revision)
+    if target == revisions.good and owner is not None and owner.revision != target:
+        return []  # a revert may be the repair of the members that have not moved
+    return [
+        slot
+        for slot in facts.occupied_slots
+        if slot.stateful_set == stateful_set
+        and (node := facts.state.local_nodes.get(slot.pod)) is not None
+        # A template that excludes the node for the same reason protects nothing, and the target may correct it.
+        and node.target_exclusions - node.template_exclusions
+    ]
+
+
+def replaces_volume(facts: Facts, stateful_set: str) -> bool:
+    """Return whether a pod of the StatefulSet is about to get a new volume, in place of a voter's."""
+    ensemble = facts.state.ensemble
+    if ensemble is None:
+        return False  # no member can be replaced, and the remaining copies may be the last
+    for slot in facts.wanted_slots:
+        if slot.stateful_set != stateful_set:
+            continue
+        if slot not in facts.occupied_slots and pods_needed(facts, ensemble) > 1:
+            continue  # this is a scale-up, which can wait
+        volume = facts.volume_at(slot)
+        # A lost volume counts only after `replaceAfter`. Until then, one stranded pod would end the quorum.
+        if volume is None or volume.unbound or volume.terminating or facts.is_abandoned(volume):
+            return True
+    return False
+
+
+# Reporting
+
+
+def explain_held_rollout(facts: Facts) -> Plan | None:
+    """Report a member whose local volume holds a rollout back, with the ways on, or return None if there is none."""
+    held = _held_slots(facts)
+    if not held:
+        return None
+    # If a held member is down, its volume is the only one that can be replaced.
+    slot = next((slot for slot in held if _can_spare(facts, slot)), held[0])
+    why = _describe(slot.pod, facts.state.local_nodes[slot.pod])
+    return wait(
+        Reason.HELD_BY_LOCAL_VOLUME.value,
+        f"the rollout is on hold: {why}{advice_to_replace(facts, slot)}",
+        f"{slot.pod} must be allowed on the node of its volume",
+        target=slot.pod,
+        recheck_ms=RECHECK_MS,
+    )
+
+
+def is_observer_held(facts: Facts, pod: Pod) -> bool:
+    """Return whether invariant 1 keeps an observer from being restarted."""
+    # An observer outside its zones is being replaced, which begins with the eviction of its pod.
+    is_replaced = any(map(facts.is_misplaced, facts.volumes_at(Slot.of(pod.name))))
+    return bool(why_restart_strands(facts, pod)) and not is_replaced
+
+
+def _held_slots(facts: Facts) -> list[Slot]:
+    target = facts.state.revisions.target(facts.desired.revision)
+    outdated = [pod for pod in facts.voter_pods if pod.revision != target and not pod.terminating]
+    held = [Slot.of(pod.name) for pod in outdated if why_restart_strands(facts, pod)]
+    for stateful_set in facts.state.stateful_sets:
+        # A change of the zone constraints is held too, although it makes no pod outdated.
+        if stateful_set.name != facts.observer_set:
+            held += newly_excluded(facts, stateful_set.name)
+    if held or outdated:
+        return held  # it is not the observers' turn yet
+    return [Slot.of(pod.name) for pod in facts.outdated_observers if is_observer_held(facts, pod)]
+
+
+def _can_spare(facts: Facts, slot: Slot) -> bool:
+    """Return whether the slot's volume can be erased now, because all other voters are healthy, and a majority."""
+    ensemble = facts.settled
+    if ensemble is None:
+        return False
+    if not any(member.votes for member in ensemble.at(slot.pod)):
+        return True
+    others = [voter for voter in ensemble.voters if voter.pod != slot.pod]
+    # A member whose claim is being deleted stays healthy until its pod stops.
+    is_replacing = any(v.terminating for one in others for v in facts.volumes_at(Slot.of(one.pod)))
+    return len(others) >= 2 and all(map(facts.healthy, others)) and not is_replacing
+
+
+def advice_to_replace(facts: Facts, slot: Slot) -> str:
+    """Return the second way on, as a message suffix. It names the command only while that loses no data."""
+    if _can_spare(facts, slot):
+        command = release_command(facts, slot)
+        return f", or replace the volumes one at a time, starting with `{command}`"
+    if facts.desired.replicas < 3 and not facts.has_other_sites:
+        return ", or raise replicas to 3, and only then replace the volumes one at a time"
+    return ", or replace the volumes one at a time once all voters are healthy"
+
+
+def hibernation_warning(facts: Facts) -> str:
+    """Return the warning for a hibernated cluster with local volumes, as a message suffix, or ''."""
+    nodes = {volume.local_node for volume in facts.state.volumes if not volume.retired_ms} - {""}
+    if not nodes:
+        return ""
+    return (
+        f". No pod protects the local volumes on {', '.join(sorted(nodes))}: if an autoscaler or "
+        "a pool upgrade deletes these nodes, the data is lost"
+    )
