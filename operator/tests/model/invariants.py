@@ -1,5 +1,6 @@
 """Safety invariants, checked just before each action is executed."""
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from tests.model.ensemble import InvariantViolation, Rejected
@@ -8,6 +9,7 @@ from tests.model.kubernetes import OBSERVER_SET, ModelClaim, ModelPod, corruptio
 from raftkeeper_operator.decide.facts import Slot
 from raftkeeper_operator.decide.forced_recovery.recovery_requests import Answer
 from raftkeeper_operator.observe.ensemble import Member
+from raftkeeper_operator.observe.observed_state import RecoveryOrder
 
 if TYPE_CHECKING:
     from tests.model.world import World
@@ -84,10 +86,7 @@ def check_observer_restart(world: "World", pod: ModelPod) -> None:
     All other observers required by the spec must be serving, unless a voter is waiting for a node. The same goes for
     the pod that restores an odd number of voters.
     """
-    ahead = [member.pod for member in world.ensemble.members if member.votes]
-    if len(ahead) % 2 == 0:
-        ahead += [slot.pod for slot in world.spec_facts().wanted_slots]
-    if any(other.scheduler_message for name, other in world.kube.pods.items() if name in ahead):
+    if _voter_waits_for_node(world):
         return
     if pod.stateful_set != OBSERVER_SET or not pod.ready_since_ms or world.ensemble.view() is None:
         return
@@ -96,6 +95,43 @@ def check_observer_restart(world: "World", pod: ModelPod) -> None:
         other = world.kube.pods.get(name)
         if other is None or not other.ready_since_ms:
             raise InvariantViolation(f"{pod.name} was taken down while {name} was unavailable")
+
+
+def _voter_waits_for_node(world: "World") -> bool:
+    ahead = [member.pod for member in world.ensemble.members if member.votes]
+    if len(ahead) % 2 == 0:
+        ahead += [slot.pod for slot in world.spec_facts().wanted_slots]
+    return any(other.scheduler_message for name, other in world.kube.pods.items() if name in ahead)
+
+
+def check_way_back(world: "World", pod: ModelPod) -> None:
+    """Check that the scheduler would allow a restarted member's successor on the node of its local volume (ADR 44)."""
+    kube, pool = world.kube, world.kube.pool
+    stateful_set = kube.stateful_sets.get(pod.stateful_set)
+    if pool is None or stateful_set is None:
+        return
+    has_data = any(m.pod == pod.name and is_intact(world, m) for m in world.ensemble.members)
+    if not has_data or _may_lose_its_node(world, pod):
+        return
+    revision = stateful_set.revision
+    successor = replace(pod, revision=revision, allowed_zones=stateful_set.allowed_zones)
+    if why := pool.why_no_way_back(successor):
+        raise InvariantViolation(f"a restart strands the local volume of {pod.name}: {why}")
+
+
+def _may_lose_its_node(world: "World", pod: ModelPod) -> bool:
+    """Return whether ADR 44 exempts the deletion of this member's pod."""
+    order = RecoveryOrder.parse((world.kube.bootstrap or {}).get("recovery", ""))
+    if order is not None and world.is_recovering:
+        return pod.name != order.pod
+    if not pod.is_observer:
+        return False
+    assert world.kube.pool is not None
+    zones = world.desired.observer_zones
+    is_replaced = world.kube.pool.local_volumes_name_zones and bool(zones) and pod.zone not in zones
+    is_refused = any(one.creation_error for one in world.kube.stateful_sets.values())
+    gives_way = _voter_waits_for_node(world) or (is_refused and not pod.ready_since_ms)
+    return is_replaced or gives_way or world.is_isolated
 
 
 def check_commitment(world: "World", pod: ModelPod) -> None:

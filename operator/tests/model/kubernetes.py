@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from tests.model.ensemble import Disk, Rejected
 from tests.model.scheduler import (
+    BOTH_POOLS_REVISION,
     LARGE_REVISION,
     NEW_POOL_REVISION,
     PRIORITY_REVISION,
@@ -317,7 +318,8 @@ class ModelKubernetes:
         """Return the revisions whose scheduling requirements differ from those of `good`, the last healthy revision."""
         oversized = self.oversized_revisions
         if self.pool is not None and good:
-            special = {LARGE_REVISION, NEW_POOL_REVISION, PRIORITY_REVISION, SHARING_REVISION}
+            special = {LARGE_REVISION, PRIORITY_REVISION, SHARING_REVISION}
+            special |= {NEW_POOL_REVISION, BOTH_POOLS_REVISION}
             ordinary = {one.revision for one in (*self.stateful_sets.values(), *self.pods.values())}
             return frozenset((special | ordinary if good in special else special) - {good})
         return frozenset(oversized if good and good not in oversized else ())

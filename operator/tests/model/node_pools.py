@@ -1,7 +1,8 @@
 """Replaces the node pool under a cluster with the default time limits, as a cloud's upgrade does (ADR 44).
 
 New nodes arrive late, and nothing announces them. Each drain retries until its node is empty, and the node is then
-deleted with its local volumes. That must cost neither the data nor the user's change, and must need no human.
+deleted with its local volumes. An autoscaler also deletes any old node that is empty, and nobody reads the status. That
+must cost neither the data nor the user's change, and must need no human.
 """
 
 import itertools
@@ -9,6 +10,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Literal
 
+from tests.model.autoscaler import Autoscaler
 from tests.model.ensemble import InvariantViolation
 from tests.model.invariants import is_intact
 from tests.model.run import Decide
@@ -91,6 +93,7 @@ class _Cloud:
 
     def upgrade(self) -> None:
         old = [node for node in self._run.pool.nodes.values() if not node.label]
+        self._run.autoscaler = Autoscaler(node.name for node in old)
         if self._how.has_new_selector:
             self._move_to_new_pool(old)
         else:
@@ -98,10 +101,8 @@ class _Cloud:
                 self._replace(node)
         self._wait(lambda: self._run.step().idle)
         if self._is_rolled_back():
-            # The run has checked the deadline. Only a second pod that cannot leave its volume may lead to it.
-            if (self._how.restart, self._how.binding) != ("pod", "node"):
-                raise InvariantViolation("the user's change was rolled back")
-        elif not self._run.settle():
+            raise InvariantViolation("the user's change was rolled back")
+        if not self._run.settle():
             raise InvariantViolation(f"the upgrade needs a human: {self._run.stall}")
 
     def _replace(self, node: ModelNode) -> None:
@@ -118,10 +119,6 @@ class _Cloud:
             self._arrivals[node.zone] = self._world.now_ms + self._how.delay_s * 1000
         if self._how.has_surge:
             self._wait(lambda: not self._arrivals)
-        if any("Do not delete the nodes" in message for *_, message in self._run.conditions):
-            # An outage can last until the deadline, and no budget protects the local volume of a Pending pod. A user
-            # who ignores this warning loses those volumes (ADR 44).
-            self._wait(self._world.ensemble.serves)
         self._drain(old)
 
     def _drain(self, nodes: list[ModelNode]) -> None:
@@ -156,6 +153,7 @@ class _Cloud:
 
     def _retry_drains(self) -> None:
         world = self._world
+        self._draining = [node for node in self._draining if node.name in self._run.pool.nodes]
         for node in list(self._draining):
             pods = [pod for pod in world.kube.pods.values() if pod.node == node.name]
             for pod in pods:

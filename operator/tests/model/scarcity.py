@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
+from tests.model.autoscaler import Autoscaler
 from tests.model.ensemble import InvariantViolation
 from tests.model.invariants import is_intact
 from tests.model.kubernetes import ModelClaim, ModelPod
@@ -75,12 +76,15 @@ class ScarceRun(Run):
     def __init__(self, desired: DesiredState, pool: NodePool, decide: Decide) -> None:
         super().__init__(World(desired), decide)
         self.pool = self.world.kube.pool = pool
+        self.autoscaler = Autoscaler()
         self.stall: tuple[str, str] | None = None
         """The reason and message of the Stalled condition after the last reconcile, or None if it is not set."""
         self._placed_ms = self.world.now_ms
         """The last time at which every pod existed and had a node, on which it could restart if it was outdated."""
 
     def step(self, *, dies: bool = False) -> Plan:
+        for node in self.autoscaler.scale_down(self.world.kube, self.world.now_ms):
+            self.history.append(f"-- the autoscaler deletes {node}")
         waiting = self._waiting_voters()
         plan = super().step(dies=dies)
         verdicts = with_stalled(self.conditions)
@@ -255,7 +259,7 @@ class ScarceRun(Run):
         world = self.world
         if not world.ensemble.serves():
             return False  # no change is possible, and rule 1 says which voters must run
-        if self._sole_voter_cannot_restart():
+        if self._sole_voter_cannot_restart() or self._outdated_pod_is_tied():
             return False
         facts = world.spec_facts()
         wanted = [slot.pod for slot in facts.all_wanted_slots]
@@ -277,6 +281,15 @@ class ScarceRun(Run):
         if len(voters) > 1 or world.kube.pods[voters[0]].revision == world.desired.revision:
             return False
         return not self._can_place(voters, [])
+
+    def _outdated_pod_is_tied(self) -> bool:
+        """Return whether an outdated pod has a local volume on a node where the spec's pod could not run."""
+        for pod in self.world.kube.pods.values():
+            zones = self.world.allowed_zones(pod.stateful_set)
+            wanted = replace(pod, revision=self.world.desired.revision, allowed_zones=zones)
+            if wanted != pod and self.pool.why_no_way_back(wanted):
+                return True
+        return False
 
     def _can_place(self, names: Sequence[str], others: Sequence[ModelPod]) -> bool:
         """Return whether the quota and the nodes admit new pods with these names, beside `others`."""
@@ -333,6 +346,8 @@ class ScarceRun(Run):
                 node.cordoned, node.capacity = False, node.capacity + ROOMY
             else:
                 self._follow_deletion(message)
+        elif found := re.search(r"node (\w+) is cordoned\. Stop any drain", message):
+            self.pool.nodes[found[1]].cordoned = False
         elif found := re.search(r"Add a node(?: in zone (\w+))?", message):
             self.pool.add_node(found[1] or "a", ROOMY)
         else:

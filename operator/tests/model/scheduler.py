@@ -17,6 +17,8 @@ SHARING_REVISION = "sharing"
 """A revision with `nodeAntiAffinity: Preferred`. Every other revision has the default, `Required`."""
 NEW_POOL_REVISION = "new-pool"
 """A revision that selects the nodes labeled `NEW_POOL`. Every other revision selects those without a label."""
+BOTH_POOLS_REVISION = "both-pools"
+"""The exception: a revision that selects both kinds of nodes."""
 NEW_POOL = "new"
 PRIORITY_REVISION = "priority"
 """A revision whose pods preempt those of other workloads."""
@@ -49,6 +51,8 @@ class ModelNode:
     """When that workload was told to stop, or 0 if it was not."""
 
     def is_selected_by(self, revision: str) -> bool:
+        if revision == BOTH_POOLS_REVISION:
+            return self.label in {"", NEW_POOL}
         return self.label == (NEW_POOL if revision == NEW_POOL_REVISION else "")
 
 
@@ -64,6 +68,8 @@ class NodePool:
     """The limit on the requests of all pods, including Pending ones, or None if there is none."""
     claims_quota: int | None = None
     """The limit on the number of claims, or None if there is none."""
+    local_volumes_name_zones: bool = False
+    """Whether the affinity of a local volume has its zone too, as with some CSI drivers."""
     added: int = 0
     scheduled_ms: int = 0
     """When the scheduler last ran. A node that is added now is newer than that."""
@@ -113,6 +119,15 @@ class NodePool:
         if any(_repel(pod, other) for other in neighbors):
             return "node(s) didn't match pod anti-affinity rules"
         return ""
+
+    def why_no_way_back(self, successor: "ModelPod") -> str:
+        """Return what is certain to keep a pod off `successor.node`, if it has a local volume there, or ''."""
+        if self.binding != "node" or successor.node not in self.nodes:
+            return ""
+        # Resources and other pods are not certain, so the node is taken to be empty, and large enough.
+        capacity = request_of(successor.revision)
+        node = replace(self.nodes[successor.node], capacity=capacity, is_filled=False)
+        return self.why_not_on(node, successor, (), ())
 
     def preempt_for(
         self, pod: "ModelPod", claims: list["ModelClaim"], pods: list["ModelPod"]

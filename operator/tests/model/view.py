@@ -11,12 +11,13 @@ from tests.model.kubernetes import (
     corruption_reason,
 )
 from tests.model.releases import level_of
-from tests.model.scheduler import SHARING_REVISION
+from tests.model.scheduler import SHARING_REVISION, ModelNode
 
 from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
     DisruptionBudget,
+    LocalNode,
     ObservedState,
     Pod,
     RecoveryOrder,
@@ -61,6 +62,7 @@ def observe(world: "World") -> ObservedState:
         ensemble=_ensemble_with_levels(world) if responds else None,
         live_zones=_live_zones(world),
         open_nodes=_open_nodes(world),
+        local_nodes=_local_nodes(world),
         rollback_placement=_rollback_placement(world),
         recovery_request=world.recovery_request,
         previous=world.previous,
@@ -78,6 +80,33 @@ def _open_nodes(world: "World") -> dict[str, str] | None:
         return None
     nodes = pool.nodes.values()
     return {node.name: node.zone for node in nodes if not (node.cordoned or node.is_dead)}
+
+
+def _local_nodes(world: "World") -> dict[str, LocalNode]:
+    kube, pool = world.kube, world.kube.pool
+    if pool is None or pool.binding != "node":
+        return {}
+    target, found = world.revisions.target(world.desired.revision), {}
+    for claim in kube.claims.values():
+        name, node = claim.name.partition("-")[2], pool.nodes.get(claim.node)
+        current = kube.stateful_sets.get(claim.stateful_set) or kube.pods.get(name)
+        if node is None or current is None or not claim.bound:
+            continue
+        pod = kube.pods.get(name, current)
+        failure = "has the taint node.kubernetes.io/unreachable" if node.is_dead else ""
+        found[name] = LocalNode(
+            node.name,
+            why_closed="is cordoned" if node.cordoned else failure,
+            pod_exclusions=_exclusions(node, pod.revision, pod.allowed_zones),
+            template_exclusions=_exclusions(node, current.revision, current.allowed_zones),
+            target_exclusions=_exclusions(node, target, world.allowed_zones(claim.stateful_set)),
+        )
+    return found
+
+
+def _exclusions(node: ModelNode, revision: str, zones: tuple[str, ...]) -> frozenset[str]:
+    is_allowed = node.is_selected_by(revision) and (not zones or node.zone in zones)
+    return frozenset(() if is_allowed else {"the node selector or affinity"})
 
 
 def _rollback_placement(world: "World") -> RollbackPlacement | None:
@@ -206,6 +235,7 @@ def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
         claim.terminating,
         zone=_zone_of_claim(world, claim),
         node_names=_nodes_of_claim(world, claim),
+        is_zonal=world.kube.pool is not None and world.kube.pool.binding == "zone",
         lost=bool(claim.lost_since_ms),
         lost_since_ms=claim.lost_since_ms,
         expandable=True,
@@ -227,7 +257,7 @@ def _nodes_of_claim(world: "World", claim: ModelClaim) -> frozenset[str] | None:
 
 def _zone_of_claim(world: "World", claim: ModelClaim) -> str:
     if (pool := world.kube.pool) is not None:
-        return claim.zone if pool.binding == "zone" else ""
+        return claim.zone if pool.binding == "zone" or pool.local_volumes_name_zones else ""
     is_observer = claim.stateful_set == OBSERVER_SET
     return claim.zone if is_observer else claim.stateful_set.partition("-")[2]
 

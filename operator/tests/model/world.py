@@ -19,6 +19,7 @@ from tests.model.invariants import (
     check_observer_restart,
     check_removal,
     check_roles,
+    check_way_back,
 )
 from tests.model.kubernetes import (
     OBSERVER_SET,
@@ -548,6 +549,7 @@ class World:
         if fresh:
             check_commitment(self, pod)
             check_observer_restart(self, pod)
+            check_way_back(self, pod)
         self.kube.stop(pod)
         # The administrator has consented to the outage of a forced recovery.
         if not serving or self.is_isolated or self.is_recovering:
