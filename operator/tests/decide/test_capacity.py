@@ -519,6 +519,21 @@ def test_restarting_container_keeps_its_node_while_another_voter_terminates() ->
     assert decide(change_pod(state, "x-2", cannot_start=True)).action == DeletePod("x-2", "uid-x-2")
 
 
+def test_restarting_container_does_not_get_an_untried_image() -> None:
+    state = want(on_new_revision(), on_failure="Pause")
+    state = replace(state, revisions=replace(state.revisions, other_requirements=frozenset()))
+    stopping = change_pod(state, "x-2", revision="v1", terminating=True)
+    failed = change_pod(state, "x-2", cannot_start=True, created_ms=LONG_AGO)
+    missing = drop_pod(state, "x-2")
+    restart = DeletePod("x-1", "uid-x-1")
+    for waiting in (*map(outage, (stopping, missing, failed)), break_pod(missing, "x-1")):
+        assert decide(waiting).action is None
+        assert decide(change_pod(waiting, "x-1", cannot_start=True)).action == restart
+    proven = replace(missing, revisions=replace(state.revisions, good="v2"))
+    for no_trial in (proven, change_stateful_set(missing, "x", creation_error="quota")):
+        assert decide(outage(no_trial)).action == restart
+
+
 def with_sole_survivor(*losses: str) -> ObservedState:
     """Return an outage in which x-0 is outdated and has a local volume. `losses` are those of x-1 and x-2."""
     state = outage(on_new_revision())

@@ -23,6 +23,7 @@ from collections.abc import Sequence
 
 from raftkeeper_operator.decide.availability.capacity import (
     is_held_by_cordon,
+    is_restarting,
     lacks_room_on_new_revision,
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
@@ -96,6 +97,27 @@ def _wait_until_gone(pod: Pod) -> Plan:
     return wait("PodTerminating", f"{pod.name} is stopping")
 
 
+def _awaits_trial(facts: Facts, pod: Pod) -> str:
+    """Return the voter that must first show that the target starts, if `pod` may only be restarting its container.
+
+    Such a pod is back within seconds on its old revision. On an untried one, it may never be.
+    """
+    target = target_revision(facts)
+    is_untried = facts.state.revisions.good not in {"", target}
+    if not is_untried or pod.running or pod.cannot_start or not pod.node_name:
+        return ""
+    for slot in facts.occupied_slots:
+        if slot.stateful_set == facts.observer_set:
+            continue
+        other = facts.pod_at(slot)
+        # A pod that Kubernetes refuses, or one on a dead node, tries nothing.
+        is_about_to_try = is_restarting(facts, slot) and not facts.creation_error(slot)
+        has_failed = other is not None and other.revision == target and other.cannot_start
+        if is_about_to_try or has_failed:
+            return slot.pod
+    return ""
+
+
 # Rollout while the ensemble has no leader
 
 
@@ -115,7 +137,11 @@ def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | No
         is_starting = not (pod.running or pod.unschedulable or pod.terminating)
         if pod.revision == target and is_starting and within_deadline:
             return wait("WaitingForPod", f"{pod.name} is starting", target=pod.name)
-    replaceable = [pod for pod in outdated if not _must_keep_its_node(facts, pod)]
+    replaceable = [
+        pod
+        for pod in outdated
+        if not (_must_keep_its_node(facts, pod) or _awaits_trial(facts, pod))
+    ]
     for pod in replaceable:
         if not pod.running and not pod.terminating:
             return _replace_broken(pod, "it is not running")
@@ -208,6 +234,8 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
             target=unsettled.name,
             recheck_ms=1_000,
         )
+    if broken and (first := _awaits_trial(facts, broken[0])):
+        return wait("WaitingForPod", f"{first} must start on the new revision first", target=first)
     if broken:
         why = "it is not running" if not broken[0].running else "it is not a member"
         return _replace_broken(broken[0], why)
