@@ -6,6 +6,7 @@ import pytest
 
 from e2e.framework.api import Api, Object
 from e2e.framework.ensemble import (
+    DEFAULTS,
     SHARED_NODES,
     AvailabilityWatch,
     Ensemble,
@@ -234,11 +235,15 @@ def test_change_is_rolled_back_only_while_the_old_revision_has_a_node(
         ensemble.apply(podTemplate=selecting("old"))
         ensemble.wait_settled(3)
         ensemble.wait_for_rollback_target()
-        ensemble.change(podTemplate=selecting("typo"))
+        ensemble.change(resources={"requests": {"cpu": "1000"}})
         ensemble.wait_for_message("Stalled", "rolled back")
+        ensemble.wait_for_message("FullyReplicated", "all 3 voters")
 
         move_nodes_to(None)
-        ensemble.change(podTemplate=selecting("new"))
+        ensemble.change(podTemplate=selecting("new"), resources=DEFAULTS["resources"])
+        # The operator itself takes no member off the node of its local volume.
+        ensemble.wait_for_message("Upgraded", "on hold")
+        ensemble.api.delete("pods", ensemble.namespace, "zoo-2")
         wait_stalled(ensemble, "revert the change")
         move_nodes_to("new")
         ensemble.wait_settled(3)

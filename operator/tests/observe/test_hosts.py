@@ -109,3 +109,17 @@ def test_cloud_disk_has_the_zone_that_its_driver_names(key: str) -> None:
 def test_local_disk_is_not_given_the_zone_of_its_driver() -> None:
     labels = {"directpv.min.io/zone": "default", "directpv.min.io/node": "n1"}
     assert not volume({}, term(labels)).zone
+
+
+@pytest.mark.parametrize("key", [*NODE_KEYS, "example.test/disk"])
+def test_local_volume_that_also_names_a_zone_is_local(key: str) -> None:
+    labels = {key: "id-1", ZONE: "a"}
+    assert volume({"n1": labels, "n2": {ZONE: "a"}}, term(labels)).local_node == "n1"
+    assert not volume(None, term(labels)).local_node
+
+
+@pytest.mark.parametrize("key", AREA_KEYS)
+def test_cloud_disk_in_a_zone_with_one_node_is_not_local(key: str) -> None:
+    nodes = {zone * 2: {key: zone, ZONE: zone, "example.test/ssd": "true"} for zone in "ab"}
+    found = volume(nodes, term({key: "a", "example.test/ssd": "true"}))
+    assert (found.node_names, found.local_node) == ({"aa"}, "")

@@ -154,8 +154,8 @@ def _can_spare(facts: Facts, slot: Slot) -> bool:
     ensemble = facts.settled
     if ensemble is None:
         return False
-    if not any(member.votes for member in ensemble.at(slot.pod)):
-        return True
+    if any(map(facts.is_observer, ensemble.at(slot.pod))):
+        return True  # its disk holds nothing unique
     others = [voter for voter in ensemble.voters if voter.pod != slot.pod]
     # A member whose claim is being deleted stays healthy until its pod stops.
     is_replacing = any(v.terminating for one in others for v in facts.volumes_at(Slot.of(one.pod)))
@@ -168,7 +168,7 @@ def advice_to_replace(facts: Facts, slot: Slot) -> str:
         command = release_command(facts, slot)
         return f", or replace the volumes one at a time, starting with `{command}`"
     if facts.desired.replicas < 3 and not facts.has_other_sites:
-        return ", or raise replicas to 3, and only then replace the volumes one at a time"
+        return ". To move, then raise replicas to 3 before you replace the volumes one at a time"
     return ", or replace the volumes one at a time once all voters are healthy"
 
 

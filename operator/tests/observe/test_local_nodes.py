@@ -1,0 +1,102 @@
+"""Tests of what the operator concludes from Node objects about local volumes.
+
+tests/e2e/test_local_volumes.py holds the filters against the real scheduler.
+"""
+
+from typing import Any
+
+import pytest
+from tests.fake_api.objects import ApiError, Object
+from tests.flow.test_flow import KEY, World, world
+
+from raftkeeper_operator.manifests.observer_placement import REQUIRED
+from raftkeeper_operator.observe.infrastructure import read_node
+
+__all__ = ["world"]
+
+TAINT = {"key": "dedicated", "effect": "NoSchedule"}
+TOLERATION = {"key": "dedicated", "operator": "Exists"}
+
+
+def requiring(key: str, operator: str, *values: str, kind: str = "matchExpressions") -> Object:
+    return with_terms({kind: [{"key": key, "operator": operator, "values": list(values)}]})
+
+
+def with_terms(*terms: Any) -> Object:
+    return {"affinity": {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": list(terms)}}}}
+
+
+@pytest.mark.parametrize(
+    ("allowing", "excluding"),
+    [
+        ({"nodeName": "n"}, {"nodeName": "other"}),
+        (requiring("pool", "In", "new", "old"), requiring("pool", "In", "n")),
+        (requiring("other", "NotIn", "old"), requiring("pool", "NotIn", "old")),
+        (requiring("pool", "Exists"), requiring("other", "Exists")),
+        (requiring("other", "DoesNotExist"), requiring("pool", "DoesNotExist")),
+        (requiring("size", "Gt", "7"), requiring("size", "Gt", "8")),
+        (requiring("size", "Lt", "10"), requiring("pool", "Lt", "10")),
+        (
+            requiring("metadata.name", "In", "n", kind="matchFields"),
+            requiring("metadata.name", "NotIn", "n", kind="matchFields"),
+        ),
+        (with_terms("malformed"), with_terms({})),
+        ({"nodeSelector": "pool=new", "tolerations": TOLERATION}, {"nodeSelector": {"pool": "x"}}),
+    ],
+)
+def test_node_is_excluded_only_if_that_is_certain(allowing: Object, excluding: Object) -> None:
+    node = read_node({"metadata": {"name": "n", "labels": {"pool": "old", "size": "8"}}})
+    assert not node.exclusions(allowing)
+    assert node.exclusions(excluding)
+
+
+@pytest.mark.parametrize("key", ["karpenter.sh/disrupted", "node.kubernetes.io/disk-pressure"])
+def test_temporary_taint_closes_a_node_without_excluding_it(key: str) -> None:
+    node = read_node({"spec": {"taints": [TAINT | {"key": key}]}})
+    assert node.why_closed({})
+    assert not node.exclusions({})
+
+
+async def start_with_local_volume(world: World, **pod_spec: Any) -> Object:
+    """Start a sole voter whose local volume also names its zone, and return its Node."""
+    world.want(replicas=1, podTemplate={"spec": pod_spec})
+    await world.settle("")
+    node = world.api.objects.get(("nodes", "", "node1"))
+    labels = node["metadata"]["labels"] | {"kubernetes.io/hostname": "node1"}
+    term = [{"key": key, "operator": "In", "values": [value]} for key, value in labels.items()]
+    affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": term}]}}
+    volume = {"metadata": {"name": "pv"}, "spec": {"nodeAffinity": affinity}}
+    world.api.put({"kind": "PersistentVolume", **volume})
+    world.controllers.of("persistentvolumeclaims")["data-zoo-0"]["spec"]["volumeName"] = "pv"
+    return node
+
+
+async def test_cordon_holds_a_restart_before_the_cached_nodes_show_it(world: World) -> None:
+    node = await start_with_local_volume(world)
+    reconcile = world.start("")
+    await reconcile(KEY)
+    node["spec"] = {"unschedulable": True}
+    world.want(version="1.0.1")
+    for _ in range(10):
+        await reconcile(KEY)
+    assert "node node1 is cordoned. Stop any drain" in world.plan()["message"]
+
+
+async def test_only_a_toleration_that_admission_adds_is_expected_again(world: World) -> None:
+    node = await start_with_local_volume(world, tolerations=[TOLERATION | {"value": ""}])
+    node["spec"] = {"taints": [TAINT, TAINT | {"key": "sandbox"}]}
+    pod = world.controllers.of("pods")["zoo-0"]
+    pod["spec"]["tolerations"] = [TOLERATION, TOLERATION | {"key": "sandbox"}]
+    world.want(podTemplate={})
+    await world.run_until("node node1 is excluded by the taint dedicated. Allow")
+    assert world.controllers.of("statefulsets")["zoo"]["spec"]["template"]["spec"]["tolerations"]
+
+
+async def test_nothing_is_held_if_the_nodes_cannot_be_listed(world: World) -> None:
+    await start_with_local_volume(world)
+    world.want(podTemplate={"spec": {"nodeSelector": {"pool": "new"}}})
+    await world.run_until("the rollout is on hold")
+    world.api.faults.append(
+        lambda _method, path: ApiError(403, "Forbidden", "no") if path.endswith("/nodes") else None
+    )
+    await world.run_until("the cluster is down while it restarts")
