@@ -31,7 +31,7 @@ runs:
       run: |
         read -ra stages <<<"$STAGES"
         case $STAGES in
-          *faults* | *soak* | *compat*) # these create network namespaces and cgroups
+          *faults* | *soak* | *compat* | *e2e-full*) # network namespaces, cgroups and debootstrap need root
             trap 'sudo chown -R "$USER" . ~/.cache ~/.cargo ~/.rustup' EXIT
             sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run "${stages[@]}" ;;
           *) .ci/run "${stages[@]}" ;;
