@@ -5,6 +5,7 @@ which is cached in the user's cache directory.
 """
 
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -14,6 +15,7 @@ from harness.cluster import ProcessError
 from harness.cluster.process import cache_directory
 
 PROGRAM = Path(__file__).with_name("client.c")
+LIBRARY_PACKAGE = "libzookeeper-mt-dev"
 BUILD_DEADLINE_S = 600.0
 REQUIRED_TOOLS = ("apt-get", "dpkg", "dpkg-source", "gcc")
 
@@ -87,22 +89,26 @@ def _source() -> Path:
 def _fetch(into: Path) -> None:
     lists = into / "lists"
     (lists / "partial").mkdir(parents=True)
+    # The source is in the same repository and component as the library: main on Debian, and universe on Ubuntu.
     found = subprocess.run(
-        ["apt-get", "indextargets", "--format", "$(SITE) $(RELEASE)", "Created-By: Packages"],
+        ["apt-cache", "madison", LIBRARY_PACKAGE],
         capture_output=True,
         text=True,
         check=True,
     ).stdout
-    site, release = next(line.split() for line in found.splitlines() if "-" not in line.split()[1])
+    origin = re.search(r"(\S+) (\S+)/(\S+) \S+ Packages", found)
+    if origin is None:
+        raise ProcessError(f"no repository has {LIBRARY_PACKAGE}; run `apt-get update`")
+    site, release, component = origin.groups()
     sources = into / "sources.list"
-    sources.write_text(f"deb-src {site} {release} main\n")
+    sources.write_text(f"deb-src {site} {release} {component}\n")
     apt_options = (
         *("-q", "-o", f"Dir::Etc::sourcelist={sources}", "-o", "Dir::Etc::sourceparts=/dev/null"),
         *("-o", f"Dir::State::lists={lists}"),
     )
     _run(into, "apt-get", *apt_options, "update")
     _run(into, "apt-get", *apt_options, "source", "zookeeper")
-    _run(into, "apt-get", "download", "libzookeeper-mt-dev")
+    _run(into, "apt-get", "download", LIBRARY_PACKAGE)
     _run(into, "dpkg", "-x", next(into.glob("*.deb")), into)
 
 
