@@ -108,9 +108,14 @@ def test_policy_opens_no_port_in_a_namespace_that_denies_by_default(
     assert wait_for_backup(ensemble, "once")["phase"] == "Succeeded"
     print(load.finish(ensemble.addresses()))
 
+    ensemble.change(networkPolicy={"clients": [{"ipBlock": {"cidr": "192.0.2.1"}}]})  # no prefix
+    ensemble.wait_for_message("SpecAccepted", "192.0.2.1")
+    assert ensemble.condition("Stalled")["reason"] == "ObjectNotApplied"
+
     # These are the two forms that the API server's message suggests for an empty list.
     here = {"matchLabels": {"kubernetes.io/metadata.name": ensemble.namespace}}
     lists = {"clients": [{"namespaceSelector": {}}], "monitoring": [{"namespaceSelector": here}]}
     ensemble.change(networkPolicy=lists)
     ensemble.wait_settled(3)
+    assert ensemble.condition("SpecAccepted")["status"] == "True"
     assert open_ports("admitted", {}) == {CLIENT_PORT, HTTP_PORT}

@@ -9,12 +9,12 @@ from tests.manifests.clusters import make_cluster
 
 from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.observe.objects import Objects
-from raftkeeper_operator.observe.observed_state import Backoff
+from raftkeeper_operator.observe.observed_state import Backoff, DriftedObject
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.observe.referenced_objects import ReferencedSecrets
 from raftkeeper_operator.report.acceptance import with_acceptance_conditions
 from raftkeeper_operator.report.action_report import Report, Result
-from raftkeeper_operator.report.verdict import Verdict
+from raftkeeper_operator.report.verdict import Verdict, with_stalled
 
 VALID: Verdict = ("CertificatesValid", "True", "CertificatesCurrent", "all valid")
 
@@ -176,3 +176,32 @@ def test_external_service_that_admits_anonymous_clients_is_reported(
     (verdict,) = with_acceptance_conditions([], observe_spec(spec), None)
     assert verdict[1:3] == ("True", "OpenToExternalClients" if is_open else "SpecValid")
     assert ("but services.members can" in verdict[3]) == is_open
+
+
+@pytest.mark.parametrize(
+    ("unwanted", "reconciling", "stalled"),
+    [
+        (False, "Blocked", ["ObjectNotApplied"]),
+        (False, "PodUnschedulable", ["PodUnschedulable"]),
+        (True, "Blocked", []),
+    ],
+)
+def test_rejected_object_stalls_if_it_is_needed_and_hides_no_other_cause(
+    unwanted: bool, reconciling: str, stalled: list[str]
+) -> None:
+    state = replace(
+        healthy_cluster(),
+        drifted=(DriftedObject("Service", "x", unwanted=unwanted),),
+        backed_off=(Backoff(f"ApplyObject/Service/x/{unwanted}", "denied"),),
+    )
+    observation = replace(observe_spec({}), state=state)
+    before = [("Reconciling", "True", reconciling, "")]
+    found = with_stalled(with_acceptance_conditions(before, observation, None))
+    assert [verdict[2] for verdict in found if verdict[0] == "Stalled"] == stalled
+
+
+def test_rejection_is_forgotten_once_the_object_is_applied() -> None:
+    last = {"reason": "ObjectNotApplied", "message": "denied", "observedGeneration": 1}
+    observation = replace(observe_spec({}), body={"status": {"conditions": [last]}})
+    (verdict,) = with_acceptance_conditions([], observation, None)
+    assert verdict[2] == "SpecValid"

@@ -211,6 +211,8 @@ class Reason(StrEnum):
     """The operator cannot process the spec or the cluster's objects."""
     NAME_CONFLICT = "NameConflict"
     """An object that the cluster needs already exists and has a different owner."""
+    OBJECT_NOT_APPLIED = "ObjectNotApplied"
+    """Kubernetes keeps rejecting an object that the spec requires, such as the NetworkPolicy."""
     # Reasons for the BackupHealthy condition
     LAST_BACKUP_SUCCEEDED = "LastBackupSucceeded"
     """The most recent backup succeeded."""

@@ -1,4 +1,4 @@
-"""The SpecAccepted condition, which reports ignored fields and name conflicts.
+"""The SpecAccepted condition, which reports ignored fields, rejected objects and name conflicts.
 
 This module is separate from `cluster_conditions` because the condition needs the raw Kubernetes
 objects, not only the `ObservedState`.
@@ -10,6 +10,7 @@ from raftkeeper_operator.api.conditions import REMOVE_RESTORE, ConditionType, Re
 from raftkeeper_operator.api.names import CLIENT_TLS_PORT
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.lifecycle.apply_objects import apply_object
 from raftkeeper_operator.decide.storage.foreign_claims import conflicting_claims, describe_conflict
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.job_pod import ignored_job_overrides
@@ -18,7 +19,7 @@ from raftkeeper_operator.manifests.supporting_objects import wanted_objects
 from raftkeeper_operator.observe.fields import get_field
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.action_report import Report
-from raftkeeper_operator.report.verdict import Verdict
+from raftkeeper_operator.report.verdict import STALLING, Verdict, no
 
 C, R = ConditionType, Reason
 
@@ -28,7 +29,15 @@ def with_acceptance_conditions(
 ) -> list[Verdict]:
     """Add SpecAccepted to the conditions, and set CertificatesValid to False if a Secret is inadequate."""
     found = [verdict for verdict in verdicts if verdict[0] != C.SPEC_ACCEPTED]
-    found.append(_accepted(observation, report))
+    not_applied = _why_not_applied(observation)
+    if not_applied:
+        # Reconciling reports it too, because SpecAccepted may have another reason, such as the port that stays open.
+        stalled = no(C.RECONCILING, R.OBJECT_NOT_APPLIED, not_applied)
+        found = [
+            stalled if verdict[0] == C.RECONCILING and verdict[2] not in STALLING else verdict
+            for verdict in found
+        ]
+    found.append(_accepted(observation, report, not_applied))
     secrets = observation.referenced_secrets
     unusable = (*secrets.missing, *observation.state.unusable_credentials)
     if problems := secrets.expired or unusable or tuple(_missing_names(observation)):
@@ -56,7 +65,27 @@ def _missing_names(observation: Observation) -> Iterator[str]:
         )
 
 
-def _accepted(observation: Observation, report: Report | None) -> Verdict:
+def _why_not_applied(observation: Observation) -> str:
+    """Describe the supporting objects that the operator keeps failing to create or update, or return ''."""
+    state = observation.state
+    facts = Facts(state)
+    plans = [apply_object(resource) for resource in state.drifted if not resource.unwanted]
+    errors = [
+        f"{plan.message}, and cannot be applied: {backoff.message}"
+        for plan in plans
+        if (backoff := facts.backoff(plan))
+    ]
+    if errors:
+        return "; ".join(errors)
+    # A backoff ends for each retry, and when the operator restarts. Neither shows that the cause is gone.
+    for last in get_field(observation.body, "status", "conditions") or []:
+        is_current = last.get("observedGeneration") == state.generation
+        if plans and is_current and last.get("reason") == R.OBJECT_NOT_APPLIED:
+            return str(last["message"])
+    return ""
+
+
+def _accepted(observation: Observation, report: Report | None, not_applied: str) -> Verdict:
     kind = C.SPEC_ACCEPTED.value
     foreign = [one.message for one in observation.state.backed_off if one.foreign]
     if report is not None and report.foreign:
@@ -70,26 +99,42 @@ def _accepted(observation: Observation, report: Report | None) -> Verdict:
         return kind, "False", R.FIELDS_IGNORED.value, "; ".join(ignored)
     is_restored = facts.desired.restore and bool(facts.cluster_id)
     advice = f". {REMOVE_RESTORE}" if is_restored else ""
-    if exposed := _unrestricted_services(observation.cluster):
+    exposed = _unrestricted_services(observation.cluster)
+    wants_policy = observation.cluster.spec.network_policy.enabled
+    if exposed and wants_policy and _runs_without_policy(observation):
+        message = (
+            f"{' and '.join(exposed)} can be reached from outside Kubernetes without credentials: "
+            f"{not_applied or 'the NetworkPolicy does not exist yet'}"
+        )
+        return kind, "True", R.OPEN_TO_EXTERNAL_CLIENTS.value, message + advice
+    if exposed and not wants_policy:
         message = (
             f"the spec is valid, but {' and '.join(exposed)} can be reached from outside Kubernetes "
             "without credentials; set auth.requireSasl, tls.client.clientAuth: Need, "
             "loadBalancerSourceRanges or networkPolicy.clients"
         )
         return kind, "True", R.OPEN_TO_EXTERNAL_CLIENTS.value, message + advice
+    if not_applied:
+        return kind, "False", R.OBJECT_NOT_APPLIED.value, not_applied
     if is_restored:
         return kind, "True", R.RESTORE_COMPLETE.value, f"the spec is valid{advice}"
     return kind, "True", R.SPEC_VALID.value, "the spec is valid"
 
 
+def _runs_without_policy(observation: Observation) -> bool:
+    """Return whether pods exist, but their NetworkPolicy does not. An outdated policy still restricts clients."""
+    state = observation.state
+    is_missing = any(one.kind == "NetworkPolicy" and one.missing for one in state.drifted)
+    return is_missing and bool(state.pods)
+
+
 def _unrestricted_services(cluster: ClusterContext) -> list[str]:
-    """Return the spec fields of the external Services that admit any client without authentication."""
+    """Return the spec fields of the external Services that admit any client, unless a NetworkPolicy prevents it."""
     spec = cluster.spec
     if (
         spec.auth.require_sasl
         or spec.tls.client.client_auth == "Need"
         or spec.keeper.extra.get("auth.required_schemes")
-        or spec.network_policy.enabled
     ):
         return []
     services = {"services.client": spec.services.client, "services.members": spec.services.members}

@@ -26,7 +26,7 @@ STALLING = frozenset(
         *(Reason.ROLLED_BACK, Reason.UPGRADE_STALLED, Reason.VERSION_SKEW),
         *(Reason.CLUSTER_ID_MISMATCH, Reason.ADDRESS_CHANGED, Reason.PERMANENT_QUORUM_LOSS),
         *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED, Reason.RECONCILE_FAILED),
-        *(Reason.LOG_TRUNCATED, Reason.RECOVERY_STALLED),
+        *(Reason.LOG_TRUNCATED, Reason.RECOVERY_STALLED, Reason.OBJECT_NOT_APPLIED),
         *(Reason.POD_UNSCHEDULABLE, Reason.POD_REJECTED, Reason.VOLUME_RETAINED),
         Reason.HELD_BY_LOCAL_VOLUME,
     }
@@ -58,7 +58,11 @@ def with_stalled(verdicts: Sequence[Verdict]) -> list[Verdict]:
     """Add Stalled if a condition has a `STALLING` reason. Reconciling becomes False, or kstatus would keep waiting."""
     reconciling = ConditionType.RECONCILING.value
     # The reasons of Reconciling come last. A pod without a node may follow from a lost quorum or a failed rollout.
-    ordered = sorted(verdicts, key=lambda verdict: verdict[0] == reconciling)
+    # Only a rejected object is less urgent, because it stops no running member.
+    ordered = sorted(
+        verdicts,
+        key=lambda verdict: (verdict[2] == Reason.OBJECT_NOT_APPLIED, verdict[0] == reconciling),
+    )
     cause = next((verdict[2:] for verdict in ordered if verdict[2] in STALLING), None)
     if cause is None:
         return list(verdicts)
