@@ -20,6 +20,7 @@ from tests.decide.states import (
     grant,
     healthy_cluster,
     leaderless,
+    make_log,
     make_member,
     make_node,
     make_pod,
@@ -28,6 +29,7 @@ from tests.decide.states import (
     make_waiting,
     want,
     with_budget,
+    with_logs,
     without_budget,
 )
 
@@ -35,6 +37,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     REPORT_WAIT_MS,
     awaits_rollout,
     give_way,
+    is_held_by_cordon,
     pods_needed,
     why_held,
 )
@@ -48,6 +51,7 @@ from raftkeeper_operator.decide.plan import (
     RemoveMember,
     ScaleStatefulSet,
 )
+from raftkeeper_operator.decide.rollouts.rollout import roll_out
 from raftkeeper_operator.decide.rollouts.target_template import failed_start
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
@@ -665,3 +669,39 @@ def test_rollback_names_the_last_crash_of_a_container_that_is_running_again() ->
     state = on_new_revision(running=True, last_crash=Crash(NOW, "exit code 2: bad setting"))
     failed = failed_start(Facts(replace(state, now_ms=NOW + 600_000)))
     assert failed == ("x-2", "exit code 2: bad setting")
+
+
+# Restarts that would cost a voter its place
+
+
+@pytest.mark.parametrize(
+    ("name", "open_node", "is_held"),
+    [("x-0", "n1", True), ("x-0", "spare", False), ("x-observer-0", "n1", False)],
+)
+def test_cordon_holds_a_voter_in_an_outage_if_the_other_nodes_are_taken(
+    name: str, open_node: str, is_held: bool
+) -> None:
+    state = replace(leaderless(want(placed(), revision="v2")), open_nodes={open_node: ""})
+    pod = make_pod(name, None, node_name="n0", cordoned=True)
+    assert is_held_by_cordon(Facts(state), pod) == is_held
+
+
+@pytest.mark.parametrize(
+    ("other_requirements", "reason"), [((), "DisruptionBlocked"), (("v2",), "RestartingPod")]
+)
+def test_sole_voter_restarts_beside_a_refused_pod_only_if_that_may_make_room(
+    other_requirements: tuple[str, ...], reason: str
+) -> None:
+    state = want(placed(1), replicas=3, revision="v2")
+    state = change_stateful_set(state, "x", replicas=2, revision="v2", creation_error="quota")
+    revisions = replace(state.revisions, other_requirements=frozenset(other_requirements))
+    plan = roll_out(Facts(replace(state, revisions=revisions)))
+    assert plan is not None
+    assert plan.reason == reason
+
+
+def test_retained_volume_is_not_adopted_while_the_other_volume_terminates() -> None:
+    state = want(with_logs(placed()), replicas=5, when_scaled="Retain")
+    state = add_volume(state, make_volume("x-3", 0, retired_ms=LONG_AGO))
+    plan = decide(add_volume(state, make_log("x-3", 0, terminating=True)))
+    assert (plan.action, plan.reason) == (None, "VolumeTerminating")

@@ -11,8 +11,13 @@ from tests.model.scheduler import LARGE_REVISION, SHARING_REVISION
 
 from raftkeeper_operator.decide.rules import decide
 
-SEEDS = 12
+SEEDS = 9
 """A sample. The release check runs 1,000."""
+FIXED_SEEDS = (
+    9110192,  # an outage, in which a voter's only other node is taken
+    9110767,  # a sole voter's restart beside a refused pod
+    9111694,  # a retained data volume beside a terminating log volume
+)
 
 
 def hosts(run: ScarceRun) -> dict[str, str]:
@@ -40,7 +45,7 @@ def lose_place(run: ScarceRun, member: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", [*range(SEEDS), *FIXED_SEEDS])
 def test_random_changes_and_faults_keep_the_three_rules(seed: int) -> None:
     play_scarce_seed(decide, seed)
 

@@ -173,7 +173,20 @@ def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
     is_outdated = pod.revision != revisions.target(facts.desired.revision)
     if not (pod.cordoned and is_needed and is_outdated):
         return False
-    return usable_nodes(facts, Slot.of(pod.name)) == set()
+    nodes = usable_nodes(facts, Slot.of(pod.name))
+    if nodes is None:
+        return False  # what is unknown counts as allowed
+    if pod.stateful_set == facts.observer_set:
+        return not nodes  # an observer may share a voter's node
+    return all(_is_taken(facts, node, ignoring=pod) for node in nodes)
+
+
+def rival_for_quota(facts: Facts, pod: Pod) -> str:
+    """Return the name of a refused pod that could take this pod's share of a quota during its restart, or ''."""
+    revisions = facts.state.revisions
+    if {pod.revision, revisions.target(facts.desired.revision)} & revisions.other_requirements:
+        return ""  # smaller requests may be what makes room for both
+    return next(iter(facts.rejections), "")
 
 
 def has_node_after_rollback(facts: Facts, slot: Slot) -> bool:

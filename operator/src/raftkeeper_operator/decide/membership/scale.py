@@ -158,6 +158,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
                 f"volume {volume.name} is needed for {slot.pod} but still holds member {volume.member_id}",
                 target=slot.pod,
             )
+    # Adopt a volume only once the pod can be created. During a wait, `retire_volumes` would retire it again.
+    for volume in facts.volumes_at(slot):
         is_replaced = volume.is_of_other_ensemble(ensemble.cluster_id)
         if is_replaced or facts.desired.when_scaled == "Retain":
             # Reuse the volume. This is safe because `grow` has already skipped those that hold a removed member,

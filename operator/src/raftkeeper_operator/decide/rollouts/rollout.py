@@ -25,6 +25,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_held_by_cordon,
     is_restarting,
     lacks_room_on_new_revision,
+    rival_for_quota,
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
@@ -309,6 +310,9 @@ def _restart(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member, target:
             return _blocked(pod, blocker)
         if is_held_by_cordon(facts, pod):
             return _blocked(pod, f"it is the only voter, and node {pod.node_name} is cordoned")
+        if rival := rival_for_quota(facts, pod):
+            # That pod could take the voter's share of the quota, and without a leader it may never give way.
+            return _blocked(pod, f"it is the only voter, and {rival} cannot be created")
         return act(
             DeletePod(pod.name, pod.uid),
             "RestartingPod",
