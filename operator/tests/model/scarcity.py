@@ -33,7 +33,7 @@ from tests.model.world import World, first_desired, want
 
 from raftkeeper_operator.api.conditions import ConditionType
 from raftkeeper_operator.decide.facts import Slot, quorum
-from raftkeeper_operator.decide.plan import AddLearner, Plan, RejectRevision
+from raftkeeper_operator.decide.plan import AddLearner, DeletePod, EvictPod, Plan, RejectRevision
 from raftkeeper_operator.decide.rules import decide as real_decide
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.report.verdict import with_stalled
@@ -46,6 +46,8 @@ INTERVENTIONS_MAX = 20
 QUIET_MS = 40_000
 """Once the operator has waited this long with the same plan, time passes in steps of `LEAP_MS`."""
 LEAP_MS = 15_000
+LOOP_STEPS = 100
+"""A run that does not end is in a loop if the operator has still acted in this many last steps."""
 
 CHANGES: tuple[dict[str, Any], ...] = (
     *({"replicas": count} for count in (1, 3, 3, 5, 5, 5, 7)),
@@ -70,6 +72,10 @@ FAULTS = (
 )
 
 
+class Stall(InvariantViolation):
+    """A violation of progress alone. Every other violation is one of safety (docs/internals/releasing.md)."""
+
+
 class ScarceRun(Run):
     """A run on a limited pool of nodes. The administrator does only what a Stalled status says."""
 
@@ -81,6 +87,10 @@ class ScarceRun(Run):
         """The reason and message of the Stalled condition after the last reconcile, or None if it is not set."""
         self._placed_ms = self.world.now_ms
         """The last time at which every pod existed and had a node, on which it could restart if it was outdated."""
+        self.deferred_stalls: list[str] | None = None
+        """The stalls so far, or None if the first one ends the run."""
+        self._stopped: set[int] = set()
+        """The IDs of the running members that the operator has stopped, and that have not run since."""
 
     def step(self, *, dies: bool = False) -> Plan:
         for node in self.autoscaler.scale_down(self.world.kube, self.world.now_ms):
@@ -95,6 +105,16 @@ class ScarceRun(Run):
             self._check_addition(plan.target, waiting)
         self._check_patience(plan)
         return plan
+
+    def _act(self, plan: Plan, *, late: bool, fresh: bool) -> None:
+        world = self.world
+        pods = [pod for pod in world.kube.pods.values() if pod.running and not pod.terminating]
+        running = {pod.name: world.member_of(pod) for pod in pods}
+        self._stopped.difference_update(running.values())
+        super()._act(plan, late=late, fresh=fresh)
+        action = plan.action
+        if self.acted and isinstance(action, DeletePod | EvictPod) and action.pod in running:
+            self._stopped.add(running[action.pod])
 
     def advance(self) -> Plan:
         """Run one reconcile, and let time pass unless the operator has acted."""
@@ -111,6 +131,23 @@ class ScarceRun(Run):
         self.history.append(f"-- spec {spec}")
         want(self.world, **spec)
         want(self.world, requires_own_node=self.world.desired.revision != SHARING_REVISION)
+
+    # Stalls
+
+    def note_stall(self, message: str) -> None:
+        if self.deferred_stalls is None:
+            raise Stall(message)
+        self.history.append(f"-- stall: {message}")
+        self.deferred_stalls.append(message)
+
+    def note_dead_end(self, message: str) -> None:
+        """Note that the operator will not continue. That is only a stall if it has left no voter down."""
+        ensemble = self.world.ensemble
+        for member in ensemble.members:
+            is_left_down = member.id in self._stopped - ensemble.up
+            if member.votes and is_left_down and is_intact(self.world, member):
+                raise InvariantViolation(f"{message}; the operator has taken {member.pod} down")
+        self.note_stall(message)
 
     # Random events
 
@@ -192,7 +229,20 @@ class ScarceRun(Run):
                 # A StatefulSet cannot leave out an ordinal, so the pods below a voter always use the quota.
                 others += [pod for pod in self._pods_below_voters() if pod not in others]
             if self._can_place([name], others):
-                raise InvariantViolation(f"a voter is down, although there is room for it: {name}")
+                message = f"a voter is down, although there is room for it: {name}"
+                if self._could_serve_beside(others):
+                    raise InvariantViolation(message)
+                self.note_dead_end(message)  # only a human can end this outage in any case
+
+    def _could_serve_beside(self, others: Sequence[ModelPod]) -> bool:
+        """Return whether a quorum runs, or would if the waiting voters got the room that `others` leave."""
+        ensemble = self.world.ensemble
+        voters = {member.id for member in ensemble.members if member.votes}
+        lacking = max(0, quorum(len(voters)) - len(voters & ensemble.up))
+        return any(
+            self._can_place(names, [pod for pod in others if pod.name not in names])
+            for names in itertools.combinations(self._waiting_voters(), lacking)
+        )
 
     def _pods_below_voters(self) -> list[ModelPod]:
         voters = [Slot.of(member.pod) for member in self.world.ensemble.members if member.votes]
@@ -216,7 +266,7 @@ class ScarceRun(Run):
             self._placed_ms = world.now_ms
         is_overdue = world.now_ms - self._placed_ms >= world.desired.progress_deadline_ms
         if self.stall and self.stall[0] in {"PodUnschedulable", "PodRejected"} and not is_overdue:
-            raise InvariantViolation(f"Stalled before the deadline: {self.stall[1]}")
+            self.note_stall(f"Stalled before the deadline: {self.stall[1]}")
         if not isinstance(plan.action, RejectRevision) or not self.acted:
             return
         if world.desired.revision in kube.bad_revisions:
@@ -231,11 +281,13 @@ class ScarceRun(Run):
 
     def settle(self) -> bool:
         """Reconcile without any help. Return True once the spec is reached, and False once Stalled stays set."""
-        quiet = stalled = 0
+        quiet = stalled = passive = 0
         for _ in range(CONVERGENCE_STEPS_MAX):
             plan = self.advance()
             quiet = quiet + 1 if plan.idle else 0
             stalled = stalled + 1 if self.stall and plan.action is None else 0
+            # A Pending pod is recreated periodically by design.
+            passive = passive + 1 if not plan.action or plan.reason == "RetryingScheduling" else 0
             # Retired claims are deleted after the quarantine, which takes ten ticks, and may free a quota.
             if quiet > 12:
                 self.check_converged()
@@ -243,13 +295,17 @@ class ScarceRun(Run):
             if stalled > 20:
                 self._check_stall()
                 return False
-        raise InvariantViolation(f"neither done nor Stalled: {plan.reason}: {plan.message}")
+        if passive < LOOP_STEPS:
+            raise InvariantViolation(f"the operator acts endlessly: {plan.reason}: {plan.message}")
+        self._check_voters_have_their_nodes()
+        self.note_dead_end(f"neither done nor Stalled: {plan.reason}: {plan.message}")
+        return False
 
     def _check_stall(self) -> None:
         assert self.stall is not None
         self._check_voters_have_their_nodes()
         if self.stall[0] not in {"RolledBack", "VolumeRetained"} and self._has_room_for_spec():
-            raise InvariantViolation(f"Stalled, although the nodes have room: {self.stall[1]}")
+            self.note_dead_end(f"Stalled, although the nodes have room: {self.stall[1]}")
 
     def _has_room_for_spec(self) -> bool:
         """Return whether the pods that the spec lacks can be placed without moving a pod that it keeps.
@@ -329,10 +385,11 @@ class ScarceRun(Run):
         for _ in range(INTERVENTIONS_MAX):
             if self.settle():
                 return
-            assert self.stall is not None
+            if self.stall is None:
+                return  # `settle` has noted the stall, and there is no advice to follow
             self.history.append(f"-- following {self.stall}")
             self._follow(*self.stall)
-        raise InvariantViolation(f"the advice does not work: {self.stall}")
+        self.note_dead_end(f"the advice does not work: {self.stall}")
 
     def _follow(self, reason: str, message: str) -> None:
         """Take the first step that the message names."""
@@ -356,7 +413,8 @@ class ScarceRun(Run):
     def _follow_deletion(self, message: str) -> None:
         found = re.search(r"kubectl delete ((?:\w+/[\w-]+ ?)+)", message)
         if found is None:
-            raise InvariantViolation(f"Stalled names no step: {message}")
+            self.note_dead_end(f"Stalled names no step: {message}")
+            return
         kube = self.world.kube
         for kind, _, name in (word.partition("/") for word in found[1].split()):
             if kind == "pvc":
@@ -392,7 +450,16 @@ def explained(run: Run) -> Iterator[None]:
     try:
         yield
     except InvariantViolation as violation:
-        raise InvariantViolation("\n".join([str(violation), *run.history[-60:]])) from violation
+        raise type(violation)("\n".join([str(violation), *run.history[-60:]])) from violation
+
+
+@contextmanager
+def stalls_deferred(run: ScarceRun) -> Iterator[None]:
+    """Raise the first stall only at the end, so that it cannot hide a later violation of safety."""
+    run.deferred_stalls = []
+    yield
+    if run.deferred_stalls:
+        raise Stall(run.deferred_stalls[0])
 
 
 def play_scarce_seed(decide: Decide, seed: int) -> None:
@@ -412,7 +479,7 @@ def play_scarce_seed(decide: Decide, seed: int) -> None:
         zones=rng.choice([(), (), ZONES]),
         when_scaled=rng.choice(["Quarantine", "Delete"]),
     )
-    with explained(run):
+    with explained(run), stalls_deferred(run):
         if rng.random() < 0.3:
             run.set_quota(rng.choice(["requests", "claims"]), rng.randrange(3))
         _change_and_revert(run, rng)
@@ -444,7 +511,7 @@ def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
         return  # the change is finished, so going back is another change
     run.change(**before)
     if not run.settle() and not _member_holds_quota_of_voter(run):
-        raise InvariantViolation(f"the revert needs help: {run.stall}")
+        run.note_dead_end(f"the revert needs help: {run.stall}")
 
 
 def _member_holds_quota_of_voter(run: ScarceRun) -> bool:
