@@ -1480,6 +1480,8 @@ spec:
               hibernate:
                 type: boolean
                 description: Stop all members and keep their volumes. Set it to false to start them again.
+                  With local volumes, take a backup first. Their nodes then look empty, so an autoscaler
+                  or a node pool upgrade can delete them, and all the data.
                 default: false
               paused:
                 type: boolean
