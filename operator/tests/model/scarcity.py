@@ -23,7 +23,10 @@ from tests.model.invariants import is_intact
 from tests.model.kubernetes import ModelClaim, ModelPod
 from tests.model.run import CONVERGENCE_STEPS_MAX, Decide, Run
 from tests.model.scheduler import (
+    BOTH_POOLS_REVISION,
     LARGE_REVISION,
+    NEW_POOL,
+    NEW_POOL_REVISION,
     SHARING_REVISION,
     Binding,
     NodePool,
@@ -48,6 +51,8 @@ QUIET_MS = 40_000
 LEAP_MS = 15_000
 LOOP_STEPS = 100
 """A run that does not end is in a loop if the operator has still acted in this many last steps."""
+MOVES_SHARE = 0.3
+"""The share of the seeds with local volumes that end with a move to another pool."""
 
 CHANGES: tuple[dict[str, Any], ...] = (
     *({"replicas": count} for count in (1, 3, 3, 5, 5, 5, 7)),
@@ -487,6 +492,31 @@ def play_scarce_seed(decide: Decide, seed: int) -> None:
         for _ in range(rng.randrange(60)):
             run.move(rng.choice(FAULTS), rng.randrange(1_000))
         run.settle_with_help()
+        if run.pool.binding == "node" and rng.random() < MOVES_SHARE and not run.deferred_stalls:
+            _move_local_volumes(run, rng)
+
+
+def _move_local_volumes(run: ScarceRun, rng: random.Random) -> None:
+    """Select another pool while pods restart and an autoscaler deletes empty nodes, and then follow the status."""
+    world, pool = run.world, run.pool
+    pool.local_volumes_name_zones = rng.random() < 0.5
+    run.set_quota("", 0)
+    run.autoscaler = Autoscaler(pool.nodes)
+    for pod in world.kube.pods.values():
+        # Whoever deletes a pod on a cordoned or overfull node loses its volume, whatever the operator does.
+        node = pool.nodes[pod.node]
+        node.cordoned, node.capacity = False, node.capacity + ROOMY
+        pool.add_node(pod.zone, ROOMY, NEW_POOL)
+    members = world.ensemble.members
+    run.change(revision=NEW_POOL_REVISION)
+    for _ in range(rng.randrange(20)):
+        run.move(rng.choice((*RESTARTS, "crash")), rng.randrange(1_000))
+    run.settle()
+    if lost := [member.pod for member in members if not is_intact(world, member)]:
+        raise InvariantViolation(f"a new selector has cost the volumes of {lost}")
+    if world.desired.replicas == 1:
+        run.change(revision=BOTH_POOLS_REVISION)
+    run.settle_with_help()
 
 
 def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
