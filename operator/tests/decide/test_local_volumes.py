@@ -22,7 +22,7 @@ from tests.decide.states import (
     with_request,
     without_budget,
 )
-from tests.decide.test_capacity import PENDING, stall
+from tests.decide.test_capacity import PENDING, on_new_revision, outage, overdue, stall
 from tests.decide.test_observers import with_observer
 from tests.decide.test_recovery import decide, fenced, lost, ordered
 from tests.decide.test_restored_volumes import emptied, isolated
@@ -45,7 +45,7 @@ obstacles = pytest.mark.parametrize("obstacle", [CORDONED, EXCLUDED], ids=["cord
 def local(state: ObservedState, *pods: str, **obstacle: Any) -> ObservedState:
     """Give these pods, or all, a local volume on a node of their own."""
     for pod in pods or [pod.name for pod in state.pods]:
-        node = LocalNode(f"node-{pod}", **obstacle)
+        node = replace(LocalNode(f"node-{pod}", alternatives=frozenset({"spare"})), **obstacle)
         state = change_volume(state, f"data-{pod}", node_names=frozenset({node.name}))
         state = change_pod(state, pod, node_name=node.name)
         state = replace(state, local_nodes={**state.local_nodes, pod: node})
@@ -129,6 +129,21 @@ def test_revert_correction_and_cordon_hold_no_template() -> None:
         assert decide(state).action == SET_TEMPLATE
 
 
+def test_template_that_lets_a_stranded_member_return_is_not_held() -> None:
+    state = local(moving(), "x-1", template_exclusions=SELECTOR)
+    assert is_template_held(Facts(state), "x")
+    assert not is_template_held(Facts(change_pod(state, "x-1", **PENDING)), "x")
+
+
+@pytest.mark.parametrize("failure", [PENDING, {"cannot_start": True}])
+def test_failed_change_is_rolled_back_although_the_next_is_held(failure: dict[str, Any]) -> None:
+    state = want(on_new_revision(**failure), revision="v3")
+    state = replace(state, local_nodes={"x-0": LocalNode("n0", target_exclusions=SELECTOR)})
+    assert decide(state).action is None
+    for failed in (state, outage(state)):
+        assert decide(overdue(failed)).name == "RejectRevision"
+
+
 def test_template_is_released_only_when_a_volume_is_replaced() -> None:
     gone = change_volume(break_pod(moving(), "x-1"), "data-x-1", lost=True, lost_since_ms=NOW)
     abandoned = change_volume(gone, "data-x-1", lost_since_ms=LONG_AGO)
@@ -149,11 +164,17 @@ def test_replacement_in_one_zone_does_not_release_the_others() -> None:
     assert [zone for zone in "abc" if is_template_held(Facts(state), f"x-{zone}")] == ["a", "c"]
 
 
-def test_recreated_stateful_set_keeps_the_hold() -> None:
-    state = change_stateful_set(moving(zones=("a", "b", "c")), "x-b", revision="v2")
-    action = decide(replace(state, stateful_sets=state.stateful_sets[1:])).action
-    assert isinstance(action, CreateStatefulSet)
-    assert action.revision == "v1"
+def test_recreated_stateful_set_keeps_the_hold_unless_a_member_has_moved() -> None:
+    zonal = change_stateful_set(moving(zones=("a", "b", "c")), "x-b", revision="v2")
+    for state, revision in (
+        (zonal, "v1"),
+        (replace(leaderless(moving()), pods=(), local_nodes={}), "v1"),
+        (change_pod(moving(), "x-0", revision="v2"), "v2"),
+    ):
+        revisions = replace(state.revisions, known=("v1", "v2"))
+        plan = decide(replace(state, stateful_sets=state.stateful_sets[1:], revisions=revisions))
+        assert isinstance(plan.action, CreateStatefulSet)
+        assert plan.action.revision == revision
 
 
 def test_zone_constraint_that_excludes_a_local_volume_is_held() -> None:
@@ -187,6 +208,17 @@ def test_status_names_no_volume_to_delete_that_the_quorum_needs() -> None:
     assert "raise replicas to 3" in advice(moving(replicas=1))
     assert "pvc/data-x-1" in advice(break_pod(moving(), "x-1"))
     assert "pvc/data-x-1" in advice(change_volume(moving(), "data-x-1", terminating=True))
+
+
+def test_status_names_no_volume_to_delete_for_nothing() -> None:
+    crowded = moving(requires_own_node=True)
+    for state in (
+        moving(strategy="Paused"),
+        want(moving(), zones=("a",)),
+        local(crowded, target_exclusions=SELECTOR, alternatives=frozenset()),
+        local(crowded, **CORDONED, alternatives=frozenset({"node-x-1"})),
+    ):
+        assert "kubectl delete" not in advice(state)
 
 
 def test_hibernated_cluster_warns_only_of_local_volumes() -> None:

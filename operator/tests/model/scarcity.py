@@ -410,6 +410,10 @@ class ScarceRun(Run):
                 self._follow_deletion(message)
         elif found := re.search(r"node (\w+) is cordoned\. Stop any drain", message):
             self.pool.nodes[found[1]].cordoned = False
+        elif "add a node that the spec allows" in message:
+            label = NEW_POOL if self.world.desired.revision == NEW_POOL_REVISION else ""
+            for zone in "abcd":
+                self.pool.add_node(zone, ROOMY, label)
         elif found := re.search(r"Add a node(?: in zone (\w+))?", message):
             self.pool.add_node(found[1] or "a", ROOMY)
         else:

@@ -70,3 +70,13 @@ def test_pod_that_is_deleted_while_a_volume_is_lost_returns() -> None:
     kube.stop(kube.pods["x-1"])
     run.work(20)
     assert run.world.ensemble.serves()
+
+
+def test_hold_does_not_keep_a_bad_image_in_place() -> None:
+    run = start()
+    run.change(revision="bad")
+    run.work(8)
+    assert "bad" in {pod.revision for pod in run.world.kube.pods.values()}
+    run.change(revision=NEW_POOL_REVISION)
+    assert not run.settle()
+    assert all(pod.ready_since_ms for pod in run.world.kube.pods.values())

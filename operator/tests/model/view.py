@@ -94,12 +94,16 @@ def _local_nodes(world: "World") -> dict[str, LocalNode]:
             continue
         pod = kube.pods.get(name, current)
         failure = "has the taint node.kubernetes.io/unreachable" if node.is_dead else ""
+        pinned = kube.pods[name].pinned_zone if name in kube.pods else current.zone
+        zones = (pinned,) if pinned else world.allowed_zones(claim.stateful_set)
+        others = (pool.nodes[other] for other in _open_nodes(world) or () if other != node.name)
         found[name] = LocalNode(
             node.name,
             why_closed="is cordoned" if node.cordoned else failure,
             pod_exclusions=_exclusions(node, pod.revision, pod.allowed_zones),
             template_exclusions=_exclusions(node, current.revision, current.allowed_zones),
-            target_exclusions=_exclusions(node, target, world.allowed_zones(claim.stateful_set)),
+            target_exclusions=_exclusions(node, target, zones),
+            alternatives=frozenset(n.name for n in others if not _exclusions(n, target, zones)),
         )
     return found
 

@@ -31,6 +31,7 @@ from tests.model.kubernetes import (
 )
 from tests.model.losses import check_survivor, majority_is_gone
 from tests.model.releases import can_interoperate, is_compatible, level_of
+from tests.model.scheduler import NEW_POOL_REVISION
 from tests.model.view import observe
 
 from harness.eviction import PodState, allows_eviction
@@ -660,7 +661,11 @@ class World:
         """Return the revisions that may be why a member has no place in the pool."""
         names = (member.pod for member in self.ensemble.members)
         pods = (self.kube.pods.get(name) for name in names if not name.startswith(OBSERVER_SET))
-        if self.kube.pool is None or all(pod is not None and pod.node for pod in pods):
+        pool, templates = self.kube.pool, {one.revision for one in self.kube.stateful_sets.values()}
+        is_held = pool and pool.binding == "node" and self.desired.revision == NEW_POOL_REVISION
+        if is_held and templates & self.kube.bad_revisions:
+            return frozenset({NEW_POOL_REVISION})  # its hold keeps the bad template in place
+        if pool is None or all(pod is not None and pod.node for pod in pods):
             return frozenset()
         return self.kube.other_requirements(self.revisions.good)
 

@@ -8,7 +8,7 @@ from raftkeeper_operator.clients.resources import PODS, SECRETS, STATEFUL_SETS
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.pod_template import for_stateful_set
 from raftkeeper_operator.observe.fields import Object, annotation, label
-from raftkeeper_operator.observe.infrastructure import KubernetesNode
+from raftkeeper_operator.observe.infrastructure import KubernetesNode, KubernetesNodes
 from raftkeeper_operator.observe.node_filters import Body, tolerations_of
 from raftkeeper_operator.observe.objects import Objects, members_of
 from raftkeeper_operator.observe.observed_state import LocalNode
@@ -16,7 +16,11 @@ from raftkeeper_operator.observe.stored_state import templates_of
 
 
 def read_local_nodes(
-    cluster: ClusterContext, objects: Objects, target: Object, nodes: Mapping[str, KubernetesNode]
+    cluster: ClusterContext,
+    objects: Objects,
+    target: Object,
+    nodes: Mapping[str, KubernetesNode],
+    kube_nodes: KubernetesNodes,
 ) -> dict[str, LocalNode]:
     """Compare the nodes of the local volumes with the templates that their pods have or may get.
 
@@ -25,6 +29,7 @@ def read_local_nodes(
         objects: Its Kubernetes objects.
         target: The pod template that all pods should converge to.
         nodes: The node of each local volume, by the name of its pod.
+        kube_nodes: All nodes.
 
     Returns:
         The result by pod name. A volume that has neither a pod nor a StatefulSet is left out.
@@ -51,8 +56,18 @@ def read_local_nodes(
             pod_exclusions=node.exclusions(admitted(pod or current)),
             template_exclusions=node.exclusions(admitted(current)),
             target_exclusions=node.exclusions(wanted),
+            alternatives=_alternatives(node, wanted, kube_nodes),
         )
     return found
+
+
+def _alternatives(
+    node: KubernetesNode, pod_spec: Body, kube_nodes: KubernetesNodes
+) -> frozenset[str]:
+    if not (node.why_closed(pod_spec) or node.exclusions(pod_spec)):
+        return frozenset()  # there may be thousands of nodes, and no volume needs one
+    others = (one for one in kube_nodes.nodes if one.schedulable and one.name != node.name)
+    return frozenset(one.name for one in others if not one.exclusions(pod_spec))
 
 
 def _injected_tolerations(cluster: ClusterContext, objects: Objects) -> list[Body]:

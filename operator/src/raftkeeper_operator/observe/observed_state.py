@@ -198,6 +198,8 @@ class LocalNode:
     """The exclusions under the template that its StatefulSet has now."""
     target_exclusions: frozenset[str] = frozenset()
     """The exclusions under the template that all pods should converge to."""
+    alternatives: frozenset[str] = frozenset()
+    """The other schedulable nodes that the target allows. They are determined only if it cannot use this one."""
 
 
 @dataclass(frozen=True, slots=True)

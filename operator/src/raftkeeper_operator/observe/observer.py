@@ -245,7 +245,7 @@ class Observer:
             observation,
             state=replace(
                 state,
-                local_nodes=read_local_nodes(cluster, objects, target, local_nodes),
+                local_nodes=read_local_nodes(cluster, objects, target, local_nodes, kube_nodes),
                 unusable_credentials=credentials.problems,
                 unusable_certificates=secrets.unusable,
             ),

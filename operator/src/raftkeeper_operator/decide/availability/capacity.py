@@ -62,11 +62,15 @@ def waits_for_room(facts: Facts, slot: Slot) -> bool:
 
 def lacks_room_on_new_revision(facts: Facts, slot: Slot) -> bool:
     """Return whether the slot waits for room with scheduling requirements that have not been proven yet."""
-    revisions = facts.state.revisions
-    target = revisions.target(facts.desired.revision)
+    return lacks_room_on(facts, slot, facts.state.revisions.target(facts.desired.revision))
+
+
+def lacks_room_on(facts: Facts, slot: Slot, revision: str) -> bool:
+    """Return whether the slot waits for room on this revision, and its scheduling requirements are not proven."""
     source = facts.pod_at(slot) or facts.state.stateful_set(slot.stateful_set)
-    is_new = source is not None and source.revision == target
-    return is_new and target in revisions.other_requirements and waits_for_room(facts, slot)
+    has_revision = source is not None and source.revision == revision
+    is_unproven = revision in facts.state.revisions.other_requirements
+    return has_revision and is_unproven and waits_for_room(facts, slot)
 
 
 def is_restarting(facts: Facts, slot: Slot) -> bool:
@@ -146,7 +150,7 @@ def _could_use(facts: Facts, slot: Slot, node: str, zone: str) -> bool:
     return all(volume.node_names is None or node in volume.node_names for volume in volumes)
 
 
-def _is_taken(facts: Facts, node: str, *, ignoring: Pod | None = None) -> bool:
+def is_taken(facts: Facts, node: str, *, ignoring: Pod | None = None) -> bool:
     """Return whether the anti-affinity of a pod that will not give way keeps other voters off the node."""
     return facts.desired.requires_own_node and any(
         pod.node_name == node and pod is not ignoring and not pod.terminating
@@ -178,7 +182,7 @@ def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
         return False  # what is unknown counts as allowed
     if pod.stateful_set == facts.observer_set:
         return not nodes  # an observer may share a voter's node
-    return all(_is_taken(facts, node, ignoring=pod) for node in nodes)
+    return all(is_taken(facts, node, ignoring=pod) for node in nodes)
 
 
 def rival_for_quota(facts: Facts, pod: Pod) -> str:
@@ -216,7 +220,7 @@ def is_in_the_way(facts: Facts, pod: Pod, claimant: Slot) -> bool:
     # a pod that was scheduled after the claimant's creation shows that the node was open.
     if pod.cordoned and not _has_taken_place(facts, pod, claimant):
         return False
-    return not _is_taken(facts, pod.node_name, ignoring=pod)
+    return not is_taken(facts, pod.node_name, ignoring=pod)
 
 
 def _has_taken_place(facts: Facts, pod: Pod, claimant: Slot) -> bool:
@@ -266,7 +270,7 @@ def _compete(facts: Facts, leaving: Slot, slot: Slot) -> bool:
     if theirs is None or ours is None:
         zones = {facts.pinned_zone(leaving), facts.pinned_zone(slot)}
         return "" in zones or len(zones) == 1
-    return any(not _is_taken(facts, node) for node in theirs & ours)
+    return any(not is_taken(facts, node) for node in theirs & ours)
 
 
 # Giving way

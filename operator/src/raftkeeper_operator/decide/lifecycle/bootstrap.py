@@ -46,7 +46,7 @@ from raftkeeper_operator.decide.storage.foreign_claims import (
     refuse_foreign_claims,
     refuse_new_pods,
 )
-from raftkeeper_operator.decide.storage.local_volumes import newly_excluded
+from raftkeeper_operator.decide.storage.local_volumes import held_revision
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 
@@ -224,10 +224,8 @@ def _first_revision(facts: Facts, name: str) -> str:
     target revision, which is never a rolled-back revision.
     """
     state = facts.state
-    for slot in newly_excluded(facts, name):
-        pod = facts.pod_at(slot)
-        if pod is not None and pod.revision in state.revisions.known:
-            return pod.revision  # recreating a StatefulSet must not end the hold on its template
+    if held := held_revision(facts, name):
+        return held
     revisions = {stateful_set.revision for stateful_set in state.stateful_sets}
     revisions = revisions or {pod.revision for pod in state.pods} & set(state.revisions.known)
     return (

@@ -16,7 +16,7 @@ from raftkeeper_operator.api import labels
 from raftkeeper_operator.decide.availability.capacity import (
     has_node_after_rollback,
     is_restarting,
-    lacks_room_on_new_revision,
+    lacks_room_on,
 )
 from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
 from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
@@ -101,6 +101,21 @@ def failed_start(facts: Facts) -> tuple[str, str] | None:
     return None
 
 
+def _trial_revision(facts: Facts, name: str) -> str:
+    """Return the revision whose failure in the named StatefulSet fails the rollout.
+
+    That is the target, unless it is held behind an earlier, unproven change. Only a rollback can undo that change.
+    """
+    stateful_set = facts.state.stateful_set(name)
+    if stateful_set is None or stateful_set.revision == facts.state.revisions.good:
+        return target_revision(facts)
+    return stateful_set.revision if is_template_held(facts, name) else target_revision(facts)
+
+
+def _is_on_trial(facts: Facts, pod: Pod) -> bool:
+    return pod.revision == _trial_revision(facts, pod.stateful_set)
+
+
 def _is_outage(facts: Facts) -> bool:
     """Return whether an ensemble that has been running has no leader."""
     is_leaderless = facts.state.ensemble is None and not facts.members_unreachable
@@ -112,10 +127,9 @@ def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
 
     The progress deadline protects a slow start. It is not worth an outage, and a pod that loads its data has started.
     """
-    target = target_revision(facts)
     pods = facts.voter_pods if _is_outage(facts) else ()
     failing = (pod for pod in pods if pod.cannot_start and not pod.terminating)
-    return next((pod for pod in failing if pod.revision == target), None)
+    return next((pod for pod in failing if _is_on_trial(facts, pod)), None)
 
 
 def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
@@ -131,7 +145,8 @@ def _voters_without_room(facts: Facts) -> list[Slot]:
     return [
         slot
         for slot in dict.fromkeys(facts.occupied_slots)
-        if slot.stateful_set != facts.observer_set and lacks_room_on_new_revision(facts, slot)
+        if slot.stateful_set != facts.observer_set
+        and lacks_room_on(facts, slot, _trial_revision(facts, slot.stateful_set))
     ]
 
 
@@ -189,7 +204,7 @@ def stalled_pod(facts: Facts) -> Pod | None:
     led_since_ms = ensemble.leader_since_ms if ensemble is not None else 0
     for pod in facts.voter_pods:
         if (
-            pod.revision != target
+            not _is_on_trial(facts, pod)
             or pod.ready
             or pod.terminating
             or _is_unready_for_other_reason(facts, pod)
@@ -257,7 +272,8 @@ def incompatible_new_pod(facts: Facts) -> tuple[Pod, str] | None:
 
 
 def _abort_rollout(facts: Facts, pod: str, problem: str, reason: str, symptom: str) -> Plan:
-    failure = f"{pod} {symptom} on revision {target_revision(facts)} ({problem})"
+    revision = _trial_revision(facts, Slot.of(pod).stateful_set)
+    failure = f"{pod} {symptom} on revision {revision} ({problem})"
     revisions, why = facts.state.revisions, _why_not_roll_back(facts)
     if not why:
         return act(
@@ -352,7 +368,6 @@ def set_pod_templates(facts: Facts) -> Plan | None:
     """Set the pod template of each outdated StatefulSet to the target revision. This must precede any pod restart."""
     target = target_revision(facts)
     outdated = [p for p in facts.state.stateful_sets if p.revision != target and not p.deleting]
-    outdated = [one for one in outdated if not is_template_held(facts, one.name)]
     if not outdated:
         return None
     if facts.desired.strategy == "Paused":
@@ -371,4 +386,5 @@ def set_pod_templates(facts: Facts) -> Plan | None:
             stateful_set.name,
         )
         for stateful_set in outdated
+        if not is_template_held(facts, stateful_set.name)
     )

@@ -8,13 +8,13 @@ Invariants:
 1.  The operator does not restart a member whose successor is certain not to be allowed on the node of its local
     volume. Every rule that restarts a member asks `why_restart_strands`. ADR 44 lists the deletions that are exempt.
 2.  A StatefulSet does not get a template that excludes such a node, because any pod that is deleted would get it.
-    The exceptions are a revert, and the replacement of a volume. See `is_template_held`.
+    The exceptions are a revert, a correction, and the replacement of a volume. See `is_template_held`.
 
 Only selectors, required node affinity, taints and cordons are certain. Resources are not considered.
 """
 
 from raftkeeper_operator.api.conditions import Reason
-from raftkeeper_operator.decide.availability.capacity import pods_needed
+from raftkeeper_operator.decide.availability.capacity import is_taken, pods_needed, waits_for_room
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.storage.volumes import release_command
@@ -82,14 +82,27 @@ def newly_excluded(facts: Facts, stateful_set: str) -> list[Slot]:
     target = revisions.target(facts.desired.revision)
     if target == revisions.good and owner is not None and owner.revision != target:
         return []  # a revert may be the repair of the members that have not moved
+    slots = (slot for slot in facts.occupied_slots if slot.stateful_set == stateful_set)
+    nodes = {slot: node for slot in slots if (node := facts.state.local_nodes.get(slot.pod))}
+    for slot, node in nodes.items():
+        if waits_for_room(facts, slot) and node.template_exclusions and not node.target_exclusions:
+            return []  # the target is the correction that lets a stranded member return
+    # A template that excludes the node for the same reason protects nothing.
     return [
-        slot
-        for slot in facts.occupied_slots
-        if slot.stateful_set == stateful_set
-        and (node := facts.state.local_nodes.get(slot.pod)) is not None
-        # A template that excludes the node for the same reason protects nothing, and the target may correct it.
-        and node.target_exclusions - node.template_exclusions
+        slot for slot, node in nodes.items() if node.target_exclusions - node.template_exclusions
     ]
+
+
+def held_revision(facts: Facts, stateful_set: str) -> str:
+    """Return the revision with which a missing StatefulSet must be recreated to continue a hold, or ''."""
+    revisions = facts.state.revisions
+    target = revisions.target(facts.desired.revision)
+    in_use = {pod.revision for pod in facts.state.pods if pod.stateful_set == stateful_set}
+    is_local = any(v.local_node for v in facts.state.volumes if v.stateful_set == stateful_set)
+    if not is_local or target not in revisions.other_requirements or target in in_use:
+        return ""  # nothing was held, or members have moved, and need the target
+    # If the pods were deleted too, the last good revision is the one that has run on their nodes.
+    return min(in_use.intersection(revisions.known), default=revisions.good)
 
 
 def replaces_volume(facts: Facts, stateful_set: str) -> bool:
@@ -159,17 +172,25 @@ def _can_spare(facts: Facts, slot: Slot) -> bool:
     others = [voter for voter in ensemble.voters if voter.pod != slot.pod]
     # A member whose claim is being deleted stays healthy until its pod stops.
     is_replacing = any(v.terminating for one in others for v in facts.volumes_at(Slot.of(one.pod)))
-    return len(others) >= 2 and all(map(facts.healthy, others)) and not is_replacing
+    # A scale-down may be about to remove the others.
+    staying = [one for one in others if one.is_foreign or Slot.of(one.pod) in facts.wanted_slots]
+    return len(staying) >= 2 and all(map(facts.healthy, others)) and not is_replacing
 
 
 def advice_to_replace(facts: Facts, slot: Slot) -> str:
-    """Return the second way on, as a message suffix. It names the command only while that loses no data."""
-    if _can_spare(facts, slot):
-        command = release_command(facts, slot)
-        return f", or replace the volumes one at a time, starting with `{command}`"
-    if facts.desired.replicas < 3 and not facts.has_other_sites:
-        return ". To move, then raise replicas to 3 before you replace the volumes one at a time"
-    return ", or replace the volumes one at a time once all voters are healthy"
+    """Return the second way on, as a message suffix. It names the command only while that is safe and helps."""
+    replace = "replace the volumes one at a time"
+    is_observer = slot.stateful_set == facts.observer_set
+    if facts.desired.replicas < 3 and not (facts.has_other_sites or is_observer):
+        return f". To move, then raise replicas to 3 before you {replace}"
+    if not _can_spare(facts, slot):
+        return f", or {replace} once all voters are in place and healthy"
+    if facts.desired.paused or facts.desired.strategy == "Paused":
+        return f", or end the pause, and then {replace}"  # the new pod would get the old template
+    alternatives = facts.state.local_nodes[slot.pod].alternatives
+    if not any(is_observer or not is_taken(facts, node) for node in alternatives):
+        return f", or add a node that the spec allows, and then {replace}"  # the selector may be a typo
+    return f", or {replace}, starting with `{release_command(facts, slot)}`"
 
 
 def hibernation_warning(facts: Facts) -> str:
