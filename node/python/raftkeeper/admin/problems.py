@@ -8,6 +8,7 @@ from raftkeeper._engine import Engine, certificate_dates
 from raftkeeper.protocol.disruption import GRANT_STUCK_MS
 from raftkeeper.protocol.problems import (
     CHILD_LIST_WARNING_FRACTION,
+    COUNTER_WARNING_PERCENT,
     HAS_NO_LINK,
     HAS_STALLED_DISK,
     NOT_IN_SYNC,
@@ -23,7 +24,6 @@ from raftkeeper.server.memory import budget
 from raftkeeper.server.memory.alarm import read_alarm
 from raftkeeper.server.ports.reloading_files import watched
 from raftkeeper.server.ports.tls import LoadedTls, is_renewal_due
-from raftkeeper.server.state import sequence_counters
 from raftkeeper.wording import duration, format_size
 
 DISK_FREE_FRACTION_MIN: Final = 0.15
@@ -242,6 +242,6 @@ def _state(view: NodeView, engine: Engine) -> Iterator[Problem]:
         message = f"a child list is at about {share:.0%} of {allowed}"
         yield Problem(runbook=Runbook.CHILD_LIST_NEAR_LIMIT, message=message, path=path)
     path, counter, limit = engine.fullest_counter() or ("", 0, 1)
-    if counter * 100 >= limit * sequence_counters.WARNING_PERCENT:
+    if counter * 100 >= limit * COUNTER_WARNING_PERCENT:
         message = f"a sequence counter has used {counter * 100 // limit}% of its range"
         yield Problem(runbook=Runbook.SEQUENCE_COUNTER_NEAR_LIMIT, message=message, path=path)

@@ -10,6 +10,8 @@ from typing import Final
 
 CHILD_LIST_WARNING_FRACTION: Final = 0.75
 """The share of a limit at which a child list is reported."""
+COUNTER_WARNING_PERCENT: Final = 75
+"""The share of its limit at which a sequence counter is reported. At 100 creates per second, two months remain."""
 
 # Phrases that follow a member's name, and that both the members and the tools use.
 HAS_STALLED_DISK: Final = "has a stalled disk"

@@ -158,12 +158,11 @@ def count_creations(cversion: int, children: int, near: int = 0) -> int:
     """Return the number of children ever created under a znode, which is the znode's sequence counter.
 
     The cversion counts child creations and deletions, so the result is `(cversion + children) / 2`, with 32-bit
-    wraparound. ClickHouse Keeper also increments the cversion for other changes, so the sum can be odd. Rounding up
-    ensures that a migration does not decrease the cversion.
+    wraparound. That is true of ZooKeeper and RaftKeeper. For other servers, see `transfer.counters`.
 
     This determines only the lower 31 bits. Of the possible counters, return the one closest to `near`.
     """
-    lower = ((cversion + children + 1) & 0xFFFFFFFF) >> 1
+    lower = ((cversion + children) & 0xFFFFFFFF) >> 1
     return lower + max(0, (near - lower + (1 << 30)) >> 31 << 31)
 
 

@@ -109,6 +109,8 @@ class Outcome:
     findings: Findings
     dry_run: bool = False
     cutover: CutoverResult | None = None
+    has_exact_counters: bool = True
+    """False if the target has upper bounds of the source's sequence counters. The digests then cover the bounds."""
 
     @property
     def is_done(self) -> bool:
@@ -130,6 +132,7 @@ class Outcome:
             "path": self.root,
             "dry_run": self.dry_run,
             "done": self.is_done,
+            "exact_counters": self.has_exact_counters,
             **{name: getattr(findings, name) for name in COUNTERS},
             **{name: _named_as_json(getattr(findings, name)) for name in PATH_CATEGORIES},
             "reconciliation": findings.reconciliation and findings.reconciliation.as_json(),
@@ -156,6 +159,8 @@ class Outcome:
                 lines += [f"{len(found):>14,} {title}", *found.lines()]
         if findings.reconciliation is not None:
             lines += findings.reconciliation.lines("to copy" if self.dry_run else "copied")
+        if not self.has_exact_counters:
+            lines.append(COUNTERS_RAISED)
         return "\n".join([*lines, *self._conclusion()])
 
     def _conclusion(self) -> list[str]:
@@ -196,6 +201,10 @@ class Outcome:
 UNFINISHED: Final = (
     "the cutover finished, but the final source scan did not. Clients can keep using the "
     "target. Do not use --resume: it would revert their writes"
+)
+COUNTERS_RAISED: Final = (
+    "srvr did not identify the source as ZooKeeper or RaftKeeper, so its sequence counters cannot be read or"
+    " compared. The target gets upper bounds, and new sequential names may skip numbers"
 )
 COUNTERS: Final = {
     "created": "znodes created",

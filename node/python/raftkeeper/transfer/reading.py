@@ -33,12 +33,14 @@ MASKED: Final = ":x"
 
 @dataclass(frozen=True, slots=True)
 class Dialect:
-    """The set of optional requests that a server supports."""
+    """The optional requests that a server supports, and what its responses reveal."""
 
     reveals_types: bool = False
     """Whether the server supports GET_ACL_AND_TYPE, which is specific to this RaftKeeper implementation."""
     has_multi_read: bool = False
     """Whether the server supports multiRead in ZooKeeper's format."""
+    hides_counters: bool = False
+    """Whether a Stat does not determine the sequence counter, so that a copy needs `counters.find_safe_counters`."""
 
 
 async def detect_dialect(server: Server, timeout_s: float) -> Dialect:

@@ -13,6 +13,7 @@ from raftkeeper.protocol.paths import child_path, describe_missing_parent, paren
 from raftkeeper.protocol.system_paths import ZOOKEEPER, is_reserved
 from raftkeeper.protocol.wire import ZnodeMetadata
 from raftkeeper.transfer import import_format
+from raftkeeper.transfer.counters import find_safe_counters
 from raftkeeper.transfer.findings import Findings, PathReport
 from raftkeeper.transfer.import_format import Result
 from raftkeeper.transfer.importer import Importer, Write
@@ -96,13 +97,15 @@ class TreeCopy:
         for chunk in _chunks(sorted(paths)):
             copies = dict(zip(chunk, await target.heads(chunk), strict=True))
             changed: dict[str, ZnodeMetadata] = {}
-            for path, found in (await self._read_source(chunk)).items():
+            heads = await self._read_source(chunk)
+            safe_counters = await find_safe_counters(self._source, heads, {})
+            for path, found in heads.items():
                 if found is None:
                     continue
                 copy, head, is_behind = copies[path], found, False
                 if isinstance(copy, ZnodeMetadata):
                     head = found._replace(counter=found.counter or copy.counter)
-                    is_behind = copy.creations < head.creations
+                    is_behind = copy.creations < safe_counters.get(path, head.creations)
                 if is_behind or import_format.stamp_of(path, head.stat) != stamps[path]:
                     changed[path] = head
             results = await self._import(
@@ -117,18 +120,19 @@ class TreeCopy:
         changed = {
             path: heads[path]
             for path, is_new in visits
-            if path in heads and (is_new or not since or _is_changed(heads[path], since))
+            if path in heads and (is_new or not since or _is_changed(path, heads[path], since))
         }
         parents = [path for path, head in heads.items() if head is not None and head.stat.children]
         names = await self._source.names(parents, self._findings.unreadable)
-        if not self._source.dialect.reveals_types:
+        dialect = self._source.dialect
+        if not dialect.reveals_types and not dialect.hides_counters:
             for path, children in names.items():
                 if (head := heads[path]) and (counter := _infer_counter(head, children)) >> 30:
                     self._counters[path, head.stat.czxid] = counter
         await self._delete_trees(
             [path for path, is_new in visits if not is_new and heads.get(path, True) is None]
         )
-        results = await self._import(changed, self._options, is_first=not since)
+        results = await self._import(changed, self._options, is_first=not since, listed=names)
         unlisted = set(parents).difference(names)
         occupied = [path for path, result in results.items() if result[2] and path not in unlisted]
         await self._delete_others(occupied, names)
@@ -158,11 +162,13 @@ class TreeCopy:
         options: Callable[[str], bytes],
         *,
         is_first: bool = False,
+        listed: Mapping[str, Sequence[str]] | None = None,
     ) -> dict[str, Result]:
         """Copy these znodes to the target, and return the results by path.
 
-        Znodes that no longer exist in the source are omitted.
+        Znodes that no longer exist in the source are omitted. `listed` has the child lists that were already read.
         """
+        safe_counters = await find_safe_counters(self._source, heads, listed or {})
         wanted = [(path, head) for path, head in heads.items() if head is not None]
         if self._counters:
             wanted = [
@@ -178,11 +184,12 @@ class TreeCopy:
         for piece in wire.split_by_size([head.stat.data_length for _, head in wanted], PIECE_BYTES):
             paths = [path for path, _ in wanted[piece]]
             contents = await self._source.contents(paths, self._findings.unreadable)
-            writes = [
-                (options(path), import_format.encode_znode(path, head, contents[path]))
+            records = [
+                import_format.encode_znode(path, head, contents[path], safe_counters.get(path, 0))
                 for path, head in wanted[piece]
                 if path in contents
             ]
+            writes = [(options(record.path), record) for record in records]
             written = await self._target.write(writes)
             self._record(writes, written, is_first=is_first)
             results.update(zip((record.path for _, record in writes), written, strict=True))
@@ -273,26 +280,32 @@ def _children_to_delete(path: str, listing: bytes) -> list[str]:
 def _infer_counter(head: ZnodeMetadata, children: Iterable[str]) -> int:
     """Return the sequence counter of a znode on a server that reveals only the lower 31 bits.
 
-    ClickHouse Keeper counts in 64 bits. The upper bits are taken from a child whose number is close to a possible
-    counter. Other numbers, such as timestamps in names, are ignored.
+    The upper bits are taken from a child whose number is close to a possible counter. Other numbers, such as
+    timestamps in names, are ignored.
     """
     counter = head.creations
     for name in children:
         # Up to 10^10, sequence numbers have exactly ten digits.
-        if (digits := name[-10:]) >= "2147" and len(digits) == 10 and digits.isdecimal():
-            possible = head._replace(counter=int(digits)).creations
-            if abs(possible - int(digits)) <= RECENT_NUMBERS:
+        digits, is_negative = name[-10:], name[-12:-10] == "--"
+        if (digits >= "2147" or is_negative) and len(digits) == 10 and digits.isdecimal():
+            # A 32-bit counter continues with negative numbers from 2^31 on.
+            number = (1 << 32) - int(digits) if is_negative else int(digits)
+            possible = head._replace(counter=number).creations
+            if abs(possible - number) <= RECENT_NUMBERS:
                 counter = max(counter, possible)
     return counter
 
 
-def _is_changed(head: ZnodeMetadata | None, since: int) -> bool:
+def _is_changed(path: str, head: ZnodeMetadata | None, since: int) -> bool:
     """Return whether a znode may have changed after the zxid `since`.
 
     Comparing zxids is not enough. An ACL change updates no zxid in the Stat, and in ClickHouse
     Keeper neither does the deletion of a child.
     """
     if head is None:
+        return True
+    if path == "/":
+        # Keeper's converter resets the root's cversion, so deletions can make it equal to the number of children.
         return True
     stat = head.stat
     return max(stat.mzxid, stat.pzxid) > since or stat.aversion != 0 or stat.may_have_lost_children

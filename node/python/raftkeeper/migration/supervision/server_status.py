@@ -22,9 +22,18 @@ async def zookeeper_modes(server: Server, timeout_s: float = CONNECT_S) -> dict[
     modes = {}
     for endpoint, response in zip(endpoints, responses, strict=True):
         if mode := re.search(r"^Mode: (\S+)", response, re.MULTILINE):
-            is_zookeeper = re.match(r"Zookeeper version: (?!\S*raftkeeper)", response)
-            modes[format_address(*endpoint)] = mode[1] if is_zookeeper else "other"
+            modes[format_address(*endpoint)] = mode[1] if is_zookeeper(response) else "other"
     return modes
+
+
+def is_zookeeper(status: str) -> bool:
+    """Return whether a response to `srvr` is Apache ZooKeeper's."""
+    return re.match(r"Zookeeper version: (?!\S*raftkeeper)", status) is not None
+
+
+def is_raftkeeper_cpp(status: str) -> bool:
+    """Return whether a response to `srvr` is that of RaftKeeper 2.x."""
+    return status.startswith("RaftKeeper version")
 
 
 async def ask_server(

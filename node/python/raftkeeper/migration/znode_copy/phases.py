@@ -22,16 +22,16 @@ from raftkeeper.client.session import (
     reader_pool,
 )
 from raftkeeper.migration.supervision.preflight import CONFIRMATION
-from raftkeeper.migration.znode_copy.source_check import check_source
+from raftkeeper.migration.znode_copy.source_check import check_source, identify_source
 from raftkeeper.migration.znode_copy.source_scan import count_all, find_late, reconcile
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import is_reserved
 from raftkeeper.protocol.wire import ZnodeMetadata
-from raftkeeper.transfer.findings import CutoverResult, Findings, Outcome
+from raftkeeper.transfer.findings import COUNTERS_RAISED, CutoverResult, Findings, Outcome
 from raftkeeper.transfer.importer import Guard, Importer, connected_as_superuser
 from raftkeeper.transfer.ledger import Ledger
 from raftkeeper.transfer.preparation import check_path, check_readable, copy_ancestors
-from raftkeeper.transfer.reading import Dialect, TreeReader, detect_dialect
+from raftkeeper.transfer.reading import Dialect, TreeReader
 from raftkeeper.transfer.tree_copy import TreeCopy
 from raftkeeper.transfer.walk import CHUNK_ZNODES
 
@@ -237,9 +237,7 @@ class ZnodeCopy:
             timeout_s = RECONNECT_TIMEOUT_S if seen else FIRST_CONNECT_TIMEOUT_S
             try:
                 await self.check_source()
-                self._dialect = self._dialect or await detect_dialect(
-                    self.options.source, timeout_s
-                )
+                self._dialect = self._dialect or await self._identify_source(timeout_s)
                 if not self._can_watch:
                     self._dialect = replace(self._dialect, has_multi_read=False)
                 async with (
@@ -274,6 +272,16 @@ class ZnodeCopy:
             if notice := await check_source(self.options.source, session):
                 self._notify(notice)
         self._must_check_source = False
+
+    async def _identify_source(self, timeout_s: float) -> Dialect:
+        dialect = await identify_source(self.options.source, timeout_s)
+        if dialect.hides_counters:
+            self.outcome.has_exact_counters = False
+            self._notify(COUNTERS_RAISED)
+            # Some Keepers report a new sequential znode without its number, so a watch would miss it. A scan also
+            # checks the counters against the children's names before the cutover.
+            self._can_watch = False
+        return dialect
 
     async def _dry_run(self, readers: TreeReader, target: Session) -> None:
         """Run the preflight checks and count what would be copied."""

@@ -1,4 +1,4 @@
-"""Protects the clients of a RaftKeeper 2.x source from a side effect of the migration's reads.
+"""Identifies the source, and protects the clients of RaftKeeper 2.x from a side effect of the migration's reads.
 
 On RaftKeeper 2.x, each getACL consumes a zxid, but only on the member that serves it. That member's clients then
 see zxids that are too high, and the other members refuse their connections.
@@ -10,18 +10,38 @@ module do not consume zxids themselves.
 import asyncio
 import re
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CONNECT_S, Server, Session, connected
-from raftkeeper.migration.supervision.server_status import ask_server
+from raftkeeper.migration.supervision.server_status import (
+    ask_server,
+    is_raftkeeper_cpp,
+    is_zookeeper,
+)
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import format_address
+from raftkeeper.transfer.reading import Dialect, detect_dialect
 
 EFFECT: Final = (
     "The migration reads ACLs, which advances the zxid of that member only,"
     " so its clients could no longer fail over"
 )
+
+
+async def identify_source(server: Server, timeout_s: float) -> Dialect:
+    """Return the source's dialect. A source hides its sequence counters unless it is known to reveal them."""
+    dialect = await detect_dialect(server, timeout_s)
+    if dialect.reveals_types:
+        return dialect
+    # Znodes cannot identify a product: an old Keeper has no /keeper, and a converted one has /zookeeper.
+    for endpoint in server.endpoints():
+        status = await ask_server(server, endpoint, "srvr")
+        if is_zookeeper(status) or is_raftkeeper_cpp(status):
+            # Both store only the counter, also for converted data, and compute the cversion from it.
+            return dialect
+    return replace(dialect, hides_counters=True)
 
 
 async def check_source(server: Server, session: Session) -> str:
@@ -45,7 +65,7 @@ async def check_source(server: Server, session: Session) -> str:
                 " --skip-source-check if no clients are connected"
             )
         return ""
-    if not status.startswith("RaftKeeper version") or await _is_standalone(server, session, status):
+    if not is_raftkeeper_cpp(status) or await _is_standalone(server, session, status):
         return ""
     if len(server.endpoints()) > 1 or await _has_several_addresses(*session.endpoint):
         raise ClientError(

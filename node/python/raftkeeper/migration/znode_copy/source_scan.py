@@ -10,6 +10,7 @@ from raftkeeper.client.session import RequestSender
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import QUOTA, is_reserved, is_server_metadata
 from raftkeeper.protocol.wire import NO_NODE, OPEN_ACL, ZnodeMetadata
+from raftkeeper.transfer.counters import find_safe_counters
 from raftkeeper.transfer.findings import Findings, PathReport
 from raftkeeper.transfer.import_format import stamp_of
 from raftkeeper.transfer.importer import check_fits, read_status
@@ -29,7 +30,7 @@ Heads = list[tuple[str, ZnodeMetadata]]
 async def count_all(
     source: TreeReader, target: RequestSender, root: str, findings: Findings
 ) -> None:
-    """Count what a migration would copy. Raise ClientError if a znode is too large for the target."""
+    """Count what a migration would copy. Raise ClientError if a znode is too large or has no safe counter."""
     status = await read_status(target)
 
     def count(heads: Heads) -> None:
@@ -38,7 +39,7 @@ async def count_all(
             check_fits(path, head, status.request_bytes_max)
             findings.data_bytes += head.stat.data_length
 
-    await _scan(source, root, findings, count)
+    await _scan(source, root, findings, count, check_counters=True)
 
 
 async def reconcile(source: TreeReader, root: str, findings: Findings) -> None:
@@ -115,6 +116,8 @@ async def _scan(
     findings: Findings,
     consume: Callable[[Heads], None],
     ledger: Ledger | None = None,
+    *,
+    check_counters: bool = False,
 ) -> None:
     """Pass every znode that should be copied to `consume`, and count all znodes in `findings.reconciliation`."""
     walk, account = Walk(root, include_reserved=True), Reconciliation()
@@ -139,7 +142,10 @@ async def _scan(
             and head.stat.children
             and (path in heads or path not in ordinary)
         ]
-        for path, names in (await source.names(parents, findings.unreadable)).items():
+        listed = await source.names(parents, findings.unreadable)
+        if check_counters:
+            await find_safe_counters(source, heads, listed)
+        for path, names in listed.items():
             walk.enter(path, names, is_new=False)
         if findings.unreadable:
             heads = {path: head for path, head in heads.items() if path not in findings.unreadable}

@@ -1,12 +1,8 @@
 """Warns before a sequence counter reaches the limit at which names no longer sort in order."""
 
-from typing import Final
-
 from raftkeeper._engine import Engine
+from raftkeeper.protocol.problems import COUNTER_WARNING_PERCENT
 from raftkeeper.server.logs.logger import get_logger
-
-WARNING_PERCENT: Final = 75
-"""The share of its limit at which a counter is reported. At 100 creates per second, this leaves two months."""
 
 log = get_logger(__name__)
 
@@ -21,7 +17,7 @@ class CounterWarning:
     def check(self) -> None:
         path, counter, limit = self._engine.fullest_counter() or ("", 0, 1)
         percent = counter * 100 // limit
-        if percent < WARNING_PERCENT or (path, percent) == self._reported:
+        if percent < COUNTER_WARNING_PERCENT or (path, percent) == self._reported:
             return
         self._reported = (path, percent)
         log.warning(

@@ -150,7 +150,7 @@ def set_counter(client: EngineClient, path: str, counter: int) -> None:
 async def test_sequence_counter_beyond_31_bits_is_copied(
     source: FakeServer, target: FakeServer, counter: int, *, is_raftkeeper: bool
 ) -> None:
-    """RaftKeeper reveals the counter. From ClickHouse Keeper, only the names of the children do."""
+    """RaftKeeper reveals the counter. From a server like ZooKeeper, only the names of the children do."""
     source.is_raftkeeper, source.watches = is_raftkeeper, lambda: True
     create(source.client, "/jobs", b"")
     create(source.client, "/jobs/at-1766740000123", b"")

@@ -1,0 +1,140 @@
+"""Finds the sequence counters of a source that does not reveal them, such as ClickHouse Keeper (ADR 19).
+
+Invariant: a copied counter is never lower than the source's. Otherwise the target would assign a number twice, and
+ClickHouse would acknowledge an insert that an older part covers. A higher counter only leaves a gap in the numbers.
+
+In Keeper, the counter and the cversion start equal, also in a znode from a ZooKeeper snapshot. Creating a child
+increments both, and deleting or writing a child increments only the cversion. Nothing shows how many deletions the
+cversion includes, so none may be subtracted. Only Keeper's converter can put the counter ahead: see `RECOUNTED_MAX`.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from raftkeeper.client.errors import ClientError
+from raftkeeper.protocol import wire
+from raftkeeper.protocol.paths import child_path, parent_of
+from raftkeeper.protocol.problems import COUNTER_WARNING_PERCENT
+from raftkeeper.protocol.wire import Stat, ZnodeMetadata
+from raftkeeper.transfer.findings import PathReport
+from raftkeeper.transfer.reading import TreeReader
+
+WRAP: Final = 1 << 31
+"""The value at which a cversion, and the sequence number of a ZooKeeper client, become negative."""
+CVERSION_LIMIT: Final = WRAP * COUNTER_WARNING_PERCENT // 100
+"""The lowest cversion that is rejected. The target would start with a counter that it reports as near its limit."""
+RECOUNTED_MAX: Final = 1_000_000
+"""The most children of one znode that ZooKeeper is assumed to create and delete while it writes one snapshot.
+
+Keeper's converter replays their creations, which the snapshot may already count. That increments only the counter.
+"""
+
+_PADDED_NUMBER: Final = re.compile(r"(?<![0-9])0[0-9]{9}\Z")
+"""A sequence number below 10^9. The leading zero distinguishes it from a timestamp or a partition ID."""
+_LONG_NUMBER: Final = re.compile(r"-(-?[1-9][0-9]{9})\Z")
+_DDL_NUMBER: Final = re.compile(r"(?:cnt|query)-[0-9]{10}")
+
+
+async def find_safe_counters(
+    source: TreeReader,
+    heads: Mapping[str, ZnodeMetadata | None],
+    listed: Mapping[str, Sequence[str]],
+) -> dict[str, int]:
+    """Return a counter for each existing znode that is at least the source's, or none if the source reveals them.
+
+    Args:
+        source: The source of the copy.
+        heads: The metadata of the znodes.
+        listed: The children of those znodes that the caller has already listed.
+
+    Raises:
+        ClientError: No safe counter is known for a znode.
+    """
+    if not source.dialect.hides_counters:
+        return {}
+    stats = {path: head.stat for path, head in heads.items() if head is not None}
+    unlisted = [path for path, stat in stats.items() if stat.children and path not in listed]
+    # An unreadable znode is reported when its data is read.
+    names = {**listed, **await source.names(unlisted, PathReport())}
+    counters = {}
+    for path, stat in stats.items():
+        counters[path] = bound_counter(path, stat, names.get(path, ()))
+        if counters[path] and path.endswith("/counter"):
+            counters[path] = await _close_database_gap(source, path, stat, counters[path])
+    return counters
+
+
+def bound_counter(path: str, stat: Stat, children: Sequence[str]) -> int:
+    """Return an upper bound of a znode's sequence counter. Raise ClientError if none is known."""
+    # Creating each child has incremented the cversion, so a lower one has wrapped. A server's own znodes (czxid 0) have
+    # children that no request has created, and ZooKeeper even subtracts those.
+    cversion_min = stat.children if stat.czxid else -stat.children
+    if stat.cversion < cversion_min:
+        raise _no_safe_counter(
+            path, f"its cversion has wrapped to {stat.cversion}, expected at least {cversion_min}"
+        )
+    if stat.cversion >= CVERSION_LIMIT:
+        raise _no_safe_counter(
+            path, f"its cversion is {stat.cversion}, expected less than {CVERSION_LIMIT}"
+        )
+    creations_max = max(stat.cversion, stat.children)
+    deletions_max = creations_max - stat.children
+    bound = creations_max + min(deletions_max, RECOUNTED_MAX)
+    # The names are evidence that does not depend on the cversion.
+    for name in children:
+        if padded := _PADDED_NUMBER.search(name):
+            # A higher number is no reason to refuse, because a client may have chosen the name itself.
+            bound = max(bound, int(padded[0]) + 1)
+        elif (long := _LONG_NUMBER.search(name)) and not 0 <= int(long[1]) < WRAP - 1:
+            # After 2^32 changes, the cversion looks valid again. Older Keepers then assign negative numbers.
+            raise _no_safe_counter(
+                path,
+                f"its child {name!r} shows that the cversion {stat.cversion} has wrapped,"
+                f" expected a number from 0 to {stat.cversion}",
+            )
+    return bound
+
+
+async def _close_database_gap(source: TreeReader, path: str, stat: Stat, bound: int) -> int:
+    """Return the exact counter if `path` numbers the log of a ClickHouse Replicated database, and otherwise `bound`.
+
+    Such a database measures lag by subtracting entry numbers. After a gap of `logs_to_keep`, it treats a replica that
+    missed one query as lost, and replaces that replica's changed unreplicated tables with empty ones.
+
+    For each query, it takes a lock and creates `counter/cnt-N`. One transaction then replaces that with `log/query-N`.
+    """
+    database = parent_of(path)
+    setting = child_path(database, "logs_to_keep")
+    contents = await source.contents([setting], PathReport())
+    logs_to_keep = wire.parse_data(contents[setting]) if contents else b""
+    if not logs_to_keep.isdigit():
+        return bound
+    number = 0
+    # Read in the order in which a number moves, so that a running query is not missed.
+    for parent in (path, child_path(database, "log")):
+        names = (await source.names([parent], PathReport())).get(parent, [])
+        newest = max(filter(_DDL_NUMBER.fullmatch, names), default="")
+        if not newest:
+            continue
+        number = int(newest[-10:])
+        (head,) = await source.heads([child_path(parent, newest)])
+        if isinstance(head, ZnodeMetadata) and head.stat.czxid >= stat.pzxid:
+            # Taking a later number would have advanced the pzxid.
+            return number + 1
+    # An interrupted query has taken a number and left no entry, so only the bound is certain.
+    if bound - number > int(logs_to_keep):
+        raise ClientError(
+            f"no safe sequence counter is known for {path!r}: the log of this Replicated database would jump from"
+            f" {number} to {bound}, expected a step of at most {int(logs_to_keep)} (logs_to_keep). Run any DDL query"
+            " in the database, then rerun with --resume"
+        )
+    return bound
+
+
+def _no_safe_counter(path: str, reason: str) -> ClientError:
+    return ClientError(
+        f"no safe sequence counter is known for {path!r}: {reason}. Keep using the source. If it is ZooKeeper or"
+        " RaftKeeper 2.x, let it respond to srvr. Otherwise recreate the znode as the runbook page"
+        " sequence-counter-near-limit describes. Then rerun with --resume"
+    )
