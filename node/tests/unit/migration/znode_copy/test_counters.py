@@ -86,6 +86,17 @@ async def test_counter_exceeds_the_sequence_numbers_of_the_children(
     assert take_number(target, "/a") == expected
 
 
+async def test_ancestor_of_a_subtree_gets_a_safe_counter(
+    source: FakeServer, target: FakeServer
+) -> None:
+    create(source.client, "/a/b", b"")
+    create(source.client, "/a/n-0000000032", b"")
+    source.commands[b"srvr"] = KEEPER
+    options = MigrationOptions(source.server, target.server, "/a/b", cutover=True)
+    assert (await ZnodeCopy(options, lambda _: None).run()).is_done
+    assert take_number(target, "/a") > 32
+
+
 async def test_negative_counter_of_zookeeper_is_exact(
     source: FakeServer, target: FakeServer
 ) -> None:
