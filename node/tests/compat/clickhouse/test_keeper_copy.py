@@ -1,0 +1,215 @@
+"""Tests a znode copy from a real ClickHouse Keeper, and that ClickHouse accepts the gaps in its sequence numbers.
+
+Embedded engines cannot fetch parts from each other, so a second replica is checked by the fetches that it queues.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+from kazoo.exceptions import NoNodeError
+from tests.compat.clickhouse.engine import Engine
+from tests.compat.clickhouse.keeper_snapshot import (
+    imitate_conversion,
+    list_persistent,
+    set_cversions,
+    take_numbers,
+)
+from tests.compat.clickhouse.server import QueryError
+from tests.integration.migration_process import DEADLINE_S, MigrationProcess
+
+from harness.cluster import Keeper, Node
+from harness.kazoo_client import kazoo_client
+from harness.polling import wait_until
+
+pytestmark = [
+    pytest.mark.compat,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(not Engine.runs_here(), reason="requires Linux on x86-64"),
+]
+both_origins = pytest.mark.parametrize("is_converted", [False, True], ids=["plain", "converted"])
+
+TABLE = (
+    "CREATE TABLE d.t (n UInt64, v UInt64) ENGINE = ReplicatedMergeTree('/test/t', '{replica}')"
+    " PARTITION BY n % 2 ORDER BY n"
+)
+DATABASE = "CREATE DATABASE r ENGINE = Replicated('/test/r', 'one', '{replica}') SETTINGS logs_to_keep = 10"
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[Node]:
+    with Node(tmp_path / "node") as running:
+        yield running
+
+
+@contextmanager
+def replica(directory: Path, server: Keeper | Node) -> Iterator[Engine]:
+    """Run the ClickHouse replica that is named after its directory. Afterward, end its registrations."""
+    # Embedded engines all have the same server UUID, so under one path they would end each other's sessions.
+    settings = f"<sessions_path>/clickhouse/sessions/{directory.name}</sessions_path>"
+    engine = Engine(directory, [server.port], settings)
+    engine.replica = directory.name
+    engine.environment["CHDB_AS_SERVER"] = "1"
+    with engine:
+        engine.query("SET distributed_ddl_task_timeout = 0, async_insert = 0, mutations_sync = 1")
+        wait_for(engine, "SELECT count() FROM system.replicas WHERE is_readonly", [0])
+        yield engine
+    # The engine exits without closing its session, whose expiry would change the tree later.
+    with kazoo_client(server.address) as client:
+        for path in ("/test/t/replicas/{}/is_active", "/test/r/replicas/one|{}/active"):
+            with suppress(NoNodeError):
+                client.delete(path.format(directory.name))
+
+
+def numbers(engine: Engine, query: str) -> list[int]:
+    return [int(value) for (value,) in engine.query(query)]
+
+
+def wait_for(engine: Engine, query: str, expected: list[int]) -> None:
+    wait_until(lambda: numbers(engine, query) == expected, query, retry_on=(QueryError,))
+
+
+def create_table(engine: Engine) -> None:
+    engine.query("CREATE DATABASE d")
+    engine.query(TABLE)
+
+
+def insert(engine: Engine, rows: range) -> None:
+    for row in rows:
+        engine.query(f"INSERT INTO d.t (n) VALUES ({row})")
+
+
+def start_copy(keeper: Keeper, node: Node) -> MigrationProcess:
+    # The login check needs srvr, which the embedded Keeper disables.
+    return MigrationProcess(keeper.address, node.address, "--znode-copy", "--accept", "login")
+
+
+def copy(keeper: Keeper, node: Node) -> None:
+    with start_copy(keeper, node) as migration:
+        assert migration.follow().cut_over()["done"]
+
+
+def compare_next_numbers(keeper: Keeper, node: Node) -> dict[str, int]:
+    """Check that no parent assigns a lower number on the target than on the source, and return the gaps."""
+    with kazoo_client(keeper.address) as source, kazoo_client(node.address) as target:
+        parents = list_persistent(source)
+        expected, found = take_numbers(source, parents), take_numbers(target, parents)
+    gaps = {path: found[path] - expected[path] for path in parents}
+    assert {path: gap for path, gap in gaps.items() if gap < 0} == {}
+    return gaps
+
+
+@both_origins
+def test_every_insert_is_readable_after_a_copy(
+    keeper: Keeper, node: Node, tmp_path: Path, *, is_converted: bool
+) -> None:
+    with replica(tmp_path / "first", keeper) as first:
+        create_table(first)
+        insert(first, range(40))
+    if is_converted:
+        imitate_conversion(keeper)
+    with start_copy(keeper, node) as migration:
+        migration.follow()
+        with replica(tmp_path / "first", keeper) as first:
+            insert(first, range(40, 50))
+            first.query("OPTIMIZE TABLE d.t FINAL")
+        assert migration.cut_over()["done"]
+    assert compare_next_numbers(keeper, node)["/test/t/block_numbers/0"] > 0
+    with replica(tmp_path / "first", node) as first:
+        insert(first, range(50, 70))
+        assert numbers(first, "SELECT n FROM d.t ORDER BY n") == list(range(70))
+        first.query("OPTIMIZE TABLE d.t FINAL")
+    with replica(tmp_path / "first", node) as first:
+        assert numbers(first, "SELECT n FROM d.t ORDER BY n") == list(range(70))
+
+
+def test_replicas_of_a_table_accept_large_gaps(keeper: Keeper, node: Node, tmp_path: Path) -> None:
+    with replica(tmp_path / "lagging", keeper) as lagging:
+        create_table(lagging)
+    with replica(tmp_path / "first", keeper) as first:
+        create_table(first)
+        insert(first, range(4))
+        first.query("ALTER TABLE d.t UPDATE v = v + 1 WHERE 1")
+    names = (
+        "log",
+        "mutations",
+        "block_numbers/0",
+        "replicas/first/queue",
+        "replicas/lagging/queue",
+    )
+    parents = [f"/test/t/{name}" for name in names]
+    set_cversions(keeper, dict.fromkeys(parents, 1_500_000_000))
+    copy(keeper, node)
+    gaps = compare_next_numbers(keeper, node)
+    assert all(gaps[path] > 1_000_000_000 for path in parents)
+
+    with replica(tmp_path / "first", node) as first:
+        first.query(
+            "ALTER TABLE d.t MODIFY SETTING cleanup_delay_period = 1, max_cleanup_delay_period = 1,"
+            " cleanup_delay_period_random_add = 0"
+        )
+        insert(first, range(4, 8))
+        first.query("ALTER TABLE d.t UPDATE v = v + 1 WHERE 1")
+        first.query("OPTIMIZE TABLE d.t FINAL")
+        first.query("ALTER TABLE d.t ADD COLUMN extra UInt8")
+        assert numbers(first, "SELECT v FROM d.t ORDER BY n") == [2] * 4 + [1] * 4
+        parts = first.query("SELECT name FROM system.parts WHERE table = 't' AND active")
+        assert len(parts) == 2
+
+        def check_follows(other: Engine) -> None:
+            queued = "SELECT new_part_name FROM system.replication_queue"
+            wait_until(lambda: all(part in other.query(queued) for part in parts))
+            wait_for(other, "SELECT count() FROM system.mutations", [2])
+            wait_for(other, "SELECT count(extra) FROM d.t", [0])
+
+        with kazoo_client(node.address) as client:
+            assert client.get("/test/t/replicas/lagging/is_lost")[0] == b"0"
+        with replica(tmp_path / "lagging", node) as lagging:
+            check_follows(lagging)
+        with replica(tmp_path / "new", node) as new:
+            new.query("CREATE DATABASE d")
+            new.query(TABLE.replace("v UInt64", "v UInt64, extra UInt8"))
+            check_follows(new)
+
+
+@both_origins
+def test_lagging_replica_of_a_database_keeps_its_rows(
+    keeper: Keeper, node: Node, tmp_path: Path, *, is_converted: bool
+) -> None:
+    """After a gap above `logs_to_keep`, the replica would be recovered, with an empty table."""
+    with replica(tmp_path / "first", keeper) as first:
+        first.query(DATABASE)
+        first.query("CREATE TABLE r.own (n UInt64) ENGINE = MergeTree ORDER BY n")
+    if is_converted:
+        imitate_conversion(keeper)
+    with replica(tmp_path / "first", keeper) as first:
+        for number in range(20):
+            first.query(f"CREATE VIEW r.view{number} AS SELECT 1")
+    with replica(tmp_path / "lagging", keeper) as lagging:
+        lagging.query(DATABASE)
+        lagging.query("SYSTEM SYNC DATABASE REPLICA r")
+        lagging.query("INSERT INTO r.own VALUES (1)")
+    copy(keeper, node)
+    gaps = compare_next_numbers(keeper, node)
+
+    with replica(tmp_path / "first", node) as first:
+        first.query("ALTER TABLE r.own ADD COLUMN extra UInt8 DEFAULT 7")
+    with replica(tmp_path / "lagging", node) as lagging:
+        wait_for(lagging, "SELECT count() FROM r.own WHERE extra = 0", [0])
+        assert numbers(lagging, "SELECT extra FROM r.own") == [7]
+    with replica(tmp_path / "new", node) as new:
+        new.query(DATABASE)
+        wait_for(new, "SELECT count() FROM system.tables WHERE database = 'r'", [21])
+    assert gaps["/test/r/counter"] == 0
+
+
+def test_wrapped_cversion_is_refused(keeper: Keeper, node: Node) -> None:
+    with kazoo_client(keeper.address) as client:
+        client.create("/test")
+    set_cversions(keeper, {"/test": (1 << 31) - 1})
+    with kazoo_client(keeper.address) as client:
+        client.create("/test/child")
+    with start_copy(keeper, node) as migration:
+        assert migration.process.wait(DEADLINE_S) == 1
+        assert "'/test': its cversion has wrapped" in migration.stderr()
