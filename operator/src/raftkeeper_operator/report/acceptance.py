@@ -10,7 +10,7 @@ from raftkeeper_operator.api.conditions import REMOVE_RESTORE, ConditionType, Re
 from raftkeeper_operator.api.names import CLIENT_TLS_PORT
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.lifecycle.apply_objects import apply_object
+from raftkeeper_operator.decide.lifecycle.apply_objects import plan_for_object
 from raftkeeper_operator.decide.storage.foreign_claims import conflicting_claims, describe_conflict
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.job_pod import ignored_job_overrides
@@ -69,7 +69,7 @@ def _why_not_applied(observation: Observation) -> str:
     """Describe the supporting objects that the operator keeps failing to create or update, or return ''."""
     state = observation.state
     facts = Facts(state)
-    plans = [apply_object(resource) for resource in state.drifted if not resource.unwanted]
+    plans = [plan_for_object(resource) for resource in state.drifted if not resource.unwanted]
     errors = [
         f"{plan.message}, and cannot be applied: {backoff.message}"
         for plan in plans

@@ -48,7 +48,7 @@ def apply_objects(facts: Facts) -> Plan | None:
     return facts.first_possible(_differences(facts))
 
 
-def apply_object(resource: DriftedObject) -> Plan:
+def plan_for_object(resource: DriftedObject) -> Plan:
     """Return the plan that creates, updates or deletes one supporting object."""
     return act(
         ApplyObject(resource.kind, resource.name, resource.unwanted),
@@ -59,7 +59,7 @@ def apply_object(resource: DriftedObject) -> Plan:
 
 
 def _differences(facts: Facts) -> Iterator[Plan]:
-    yield from map(apply_object, facts.state.drifted)
+    yield from map(plan_for_object, facts.state.drifted)
     for stateful_set in facts.state.stateful_sets:
         if is_template_held(facts, stateful_set.name):
             continue  # the update would also change the zone constraints of the template
