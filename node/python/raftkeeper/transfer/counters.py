@@ -30,9 +30,10 @@ RECOUNTED_MAX: Final = 1_000_000
 Keeper's converter replays their creations, which the snapshot may already count. That increments only the counter.
 """
 
-_PADDED_NUMBER: Final = re.compile(r"(?<![0-9])0[0-9]{9}\Z")
-"""A sequence number below 10^9. The leading zero distinguishes it from a timestamp or a partition ID."""
-_LONG_NUMBER: Final = re.compile(r"-(-?[1-9][0-9]{9})\Z")
+_PADDED_NUMBER: Final = re.compile(r"(?<![0-9])(?<!-[0-9a-f]{4}-[0-9a-f]{2})0[0-9]{9}\Z")
+"""A sequence number below 10^9, but not the end of a UUID. The leading zero distinguishes it from a timestamp."""
+_LONG_NUMBER: Final = re.compile(r"[A-Za-z_]-(-?[1-9][0-9]{9})\Z")
+"""A number after a word, as in `log-N`. A ClickHouse partition ID, such as `202601-3000000000`, has no word."""
 _DDL_NUMBER: Final = re.compile(r"(?:cnt|query)-[0-9]{10}")
 
 
@@ -123,11 +124,13 @@ async def _close_database_gap(source: TreeReader, path: str, stat: Stat, bound: 
             # Taking a later number would have advanced the pzxid.
             return number + 1
     # An interrupted query has taken a number and left no entry, so only the bound is certain.
-    if bound - number > int(logs_to_keep):
+    # The gap counts as lag, so most of `logs_to_keep` must remain for the queries that a replica really misses.
+    step_max = int(logs_to_keep) // 10
+    if bound - number > step_max:
         raise ClientError(
             f"no safe sequence counter is known for {path!r}: the log of this Replicated database would jump from"
-            f" {number} to {bound}, expected a step of at most {int(logs_to_keep)} (logs_to_keep). Run any DDL query"
-            " in the database, then rerun with --resume"
+            f" {number} to {bound}, expected a step of at most {step_max} (a tenth of logs_to_keep). Run any DDL"
+            " query in the database, then rerun with --resume"
         )
     return bound
 

@@ -74,6 +74,9 @@ async def test_revealed_counter_is_exact(
         ("at-1766740000", 19),
         ("at-1766740000123", 19),
         ("4000000000", 19),
+        ("202601-3000000000", 19),
+        ("202601--2000000000", 19),
+        ("5f0c7a1e-3b2d-4c6f-9a8b-ea0987654321", 19),
         ("all_17_5550123456789", 19),
     ],
 )
@@ -214,7 +217,7 @@ async def test_interrupted_query_leaves_a_harmless_gap(
 async def test_gap_that_would_lose_database_replicas_is_refused(
     source: FakeServer, target: FakeServer
 ) -> None:
-    create_database(source, b"10")
+    create_database(source, b"100")
     take_number(source, "/a/counter")
     with pytest.raises(ClientError, match=r"'/a/counter'.* from 19 to 84"):
         await migrate(source, target)
