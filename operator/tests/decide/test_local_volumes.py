@@ -27,10 +27,13 @@ from tests.decide.test_observers import with_observer
 from tests.decide.test_recovery import decide, fenced, lost, ordered
 from tests.decide.test_restored_volumes import emptied, isolated
 
+from raftkeeper_operator.decide.availability.local_volumes import (
+    explain_held_rollout,
+    is_template_held,
+)
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.forced_recovery.survivors import recovery_options
 from raftkeeper_operator.decide.plan import CreateStatefulSet, SetPodTemplate
-from raftkeeper_operator.decide.storage.local_volumes import explain_held_rollout, is_template_held
 from raftkeeper_operator.observe.observed_state import LocalNode, ObservedState, Revisions
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 

@@ -51,6 +51,7 @@ from raftkeeper_operator.decide.availability.leadership import (
     move_leader,
     update_member_zones,
 )
+from raftkeeper_operator.decide.availability.local_volumes import explain_held_rollout
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_pod_not_running,
     retry_unscheduled,
@@ -118,7 +119,6 @@ from raftkeeper_operator.decide.rollouts.target_template import (
 )
 from raftkeeper_operator.decide.storage.first_apply import delete_unbound_volumes, restart_bootstrap
 from raftkeeper_operator.decide.storage.foreign_claims import adopt_claims_of_members
-from raftkeeper_operator.decide.storage.local_volumes import explain_held_rollout
 from raftkeeper_operator.decide.storage.volume_expansion import expand_volumes, replace_unbound
 from raftkeeper_operator.decide.storage.volumes import retire_volumes, wipe_removed
 from raftkeeper_operator.observe.observed_state import ObservedState

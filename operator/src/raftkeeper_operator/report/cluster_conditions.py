@@ -17,6 +17,10 @@ from raftkeeper_operator.decide.availability.disruptions import (
     reconcile_budget,
     why_voter_cannot_rejoin,
 )
+from raftkeeper_operator.decide.availability.local_volumes import (
+    explain_held_rollout,
+    hibernation_warning,
+)
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_overdue_pod,
     pod_not_running,
@@ -45,10 +49,6 @@ from raftkeeper_operator.decide.rollouts.target_template import (
     target_revision,
 )
 from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
-from raftkeeper_operator.decide.storage.local_volumes import (
-    explain_held_rollout,
-    hibernation_warning,
-)
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp

@@ -15,13 +15,13 @@ from raftkeeper_operator.decide.availability.capacity import (
     lacks_room_on_new_revision,
     waits_for_room,
 )
-from raftkeeper_operator.decide.facts import ANTI_AFFINITY_HINT, Facts, Slot
-from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
-from raftkeeper_operator.decide.storage.local_volumes import (
+from raftkeeper_operator.decide.availability.local_volumes import (
     advice_to_replace,
     node_of_local_volume,
     why_restart_strands,
 )
+from raftkeeper_operator.decide.facts import ANTI_AFFINITY_HINT, Facts, Slot
+from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
 from raftkeeper_operator.decide.storage.volumes import release_command
 from raftkeeper_operator.observe.observed_state import Pod
 

@@ -38,6 +38,7 @@ from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS
 from raftkeeper_operator.api.labels import UNFINISHED, UNKNOWN_ENSEMBLE
+from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
 from raftkeeper_operator.decide.availability.quorum import why_unavailable, why_volume_lost
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
@@ -48,7 +49,6 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
-from raftkeeper_operator.decide.storage.local_volumes import why_restart_strands
 from raftkeeper_operator.observe.observed_state import Pod, RecoveryOrder
 
 RECHECK_MS = 1_000

@@ -22,6 +22,7 @@ from raftkeeper_operator.decide.availability.address_change import (
     moved_nodes,
     why_addresses_are_pending,
 )
+from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
 from raftkeeper_operator.decide.availability.quorum import (
     known_voters,
     logged_voters,
@@ -31,7 +32,6 @@ from raftkeeper_operator.decide.availability.quorum import (
 )
 from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
-from raftkeeper_operator.decide.storage.local_volumes import why_restart_strands
 from raftkeeper_operator.observe.ensemble import NodeStatus
 from raftkeeper_operator.observe.observed_state import Pod
 

@@ -6,6 +6,7 @@ Changing these objects never disrupts a member, so the rules have no health prec
 from collections.abc import Iterator
 from typing import Final
 
+from raftkeeper_operator.decide.availability.local_volumes import is_template_held
 from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.availability.sites import why_sites_differ
 from raftkeeper_operator.decide.facts import Facts
@@ -17,7 +18,6 @@ from raftkeeper_operator.decide.plan import (
     UpdateStatefulSet,
     act,
 )
-from raftkeeper_operator.decide.storage.local_volumes import is_template_held
 from raftkeeper_operator.observe.observed_state import DriftedObject
 
 POD_PREREQUISITES: Final = frozenset(

@@ -25,6 +25,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS, REMOVE_RESTORE
+from raftkeeper_operator.decide.availability.local_volumes import held_revision
 from raftkeeper_operator.decide.availability.sites import must_join, wait_for_sites
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.forced_recovery.recovery import retained_epoch
@@ -46,7 +47,6 @@ from raftkeeper_operator.decide.storage.foreign_claims import (
     refuse_foreign_claims,
     refuse_new_pods,
 )
-from raftkeeper_operator.decide.storage.local_volumes import held_revision
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 

@@ -5,10 +5,10 @@
 
 from collections.abc import Iterator
 
+from raftkeeper_operator.decide.availability.local_volumes import hibernation_warning
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, ScaleStatefulSet, act, wait
 from raftkeeper_operator.decide.storage.foreign_claims import conflicts_last, refuse_new_pods
-from raftkeeper_operator.decide.storage.local_volumes import hibernation_warning
 
 
 def hibernate(facts: Facts) -> Plan | None:

@@ -14,6 +14,7 @@ only while the other observers are healthy.
 
 from collections.abc import Iterator
 
+from raftkeeper_operator.decide.availability.local_volumes import is_observer_held
 from raftkeeper_operator.decide.availability.rejoining import why_cannot_rejoin
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
@@ -21,7 +22,6 @@ from raftkeeper_operator.decide.membership.learners import why_disk_unusable
 from raftkeeper_operator.decide.membership.scale import drain_and_remove, grow
 from raftkeeper_operator.decide.plan import EvictPod, Plan, RemoveMember, act, wait
 from raftkeeper_operator.decide.rollouts.target_template import healthy_ms, target_revision
-from raftkeeper_operator.decide.storage.local_volumes import is_observer_held
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 

@@ -29,6 +29,7 @@ from raftkeeper_operator.decide.availability.capacity import (
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
+from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
 from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
 from raftkeeper_operator.decide.availability.rejoining import stop_ruling, why_cannot_rejoin
 from raftkeeper_operator.decide.availability.sites import is_forming
@@ -44,7 +45,6 @@ from raftkeeper_operator.decide.rollouts.target_template import (
     incompatible_new_pod,
     target_revision,
 )
-from raftkeeper_operator.decide.storage.local_volumes import why_restart_strands
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 

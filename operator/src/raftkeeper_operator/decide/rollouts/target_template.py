@@ -18,6 +18,12 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_restarting,
     lacks_room_on,
 )
+from raftkeeper_operator.decide.availability.local_volumes import (
+    is_template_held,
+    newly_excluded,
+    node_of_local_volume,
+    replaces_volume,
+)
 from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
 from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
 from raftkeeper_operator.decide.availability.version_skew import (
@@ -36,12 +42,6 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.decide.rollouts.upgrade_queue import wait_in_upgrade_queue
-from raftkeeper_operator.decide.storage.local_volumes import (
-    is_template_held,
-    newly_excluded,
-    node_of_local_volume,
-    replaces_volume,
-)
 from raftkeeper_operator.observe.observed_state import Pod
 
 ROLLOUT_RESTART_IGNORED = "RolloutRestartIgnored"
