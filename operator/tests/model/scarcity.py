@@ -274,7 +274,8 @@ class ScarceRun(Run):
             self.note_stall(f"Stalled before the deadline: {self.stall[1]}")
         if not isinstance(plan.action, RejectRevision) or not self.acted:
             return
-        if world.desired.revision in kube.bad_revisions:
+        templates = {world.desired.revision, *(one.revision for one in kube.stateful_sets.values())}
+        if templates & kube.bad_revisions:
             return
         good, pods = world.revisions.good, kube.pods.values()
         if not world.ensemble.serves() and not any(p.running and p.revision == good for p in pods):
