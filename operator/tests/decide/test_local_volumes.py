@@ -183,7 +183,9 @@ def test_recreated_stateful_set_keeps_the_hold_unless_a_member_has_moved() -> No
 def test_zone_constraint_that_excludes_a_local_volume_is_held() -> None:
     state = change_stateful_set(healthy_cluster(), "x", current=False)
     assert decide(local(state)).name == "UpdateStatefulSet"
-    assert decide(local(state, target_exclusions=SELECTOR)).reason == "HeldByLocalVolume"
+    held = local(state, target_exclusions=SELECTOR)
+    for one in (held, want(held, replicas=5), change_stateful_set(held, "x", restarted_at="now")):
+        assert decide(one).reason == "HeldByLocalVolume"
 
 
 # The status

@@ -18,6 +18,7 @@ from raftkeeper_operator.decide.availability.capacity import (
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
+from raftkeeper_operator.decide.availability.local_volumes import is_template_held
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_lack_of_room,
     wait_for_claimant,
@@ -139,6 +140,8 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
     if conflict := refuse_new_pods(facts, stateful_set.name, slot.ordinal + 1):
         return conflict
     if not stateful_set.current and not stateful_set.deleting:
+        if is_template_held(facts, stateful_set.name):
+            return None  # `explain_held_rollout` reports it
         # Update the pod template before scaling up. The old template may still mount volumes that only the first
         # pod needed for bootstrap.
         return act(

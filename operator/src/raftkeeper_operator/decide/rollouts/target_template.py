@@ -353,7 +353,10 @@ def handle_rollout_restart(facts: Facts) -> Plan | None:
             stateful_set.name,
         )
         for stateful_set in facts.state.stateful_sets
-        if stateful_set.restarted_at and not stateful_set.deleting
+        if stateful_set.restarted_at
+        and not stateful_set.deleting
+        # Setting the template again would apply zone constraints that are held.
+        and not is_template_held(facts, stateful_set.name)
     )
 
 
