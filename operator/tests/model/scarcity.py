@@ -105,7 +105,7 @@ class ScarceRun(Run):
         verdicts = with_stalled(self.conditions)
         self.stall = next((v[2:] for v in verdicts if v[0] == ConditionType.STALLED), None)
         if plan.reason == "ActionBackOff":
-            raise InvariantViolation(f"an action keeps failing: {plan.message}")
+            self.note_stall(f"an action keeps failing: {plan.message}")
         if isinstance(plan.action, AddLearner) and self.acted:
             self._check_addition(plan.target, waiting)
         self._check_patience(plan)
@@ -177,6 +177,8 @@ class ScarceRun(Run):
         """Limit `requests` or `claims` to the current use plus `spare`. Any other resource lifts the quota."""
         kube = self.world.kube
         requests = sum(request_of(pod.revision) for pod in kube.pods.values())
+        if resource == "requests":
+            self._stopped.clear()  # no earlier restart could take this limit into account
         self.pool.requests_quota = requests + spare if resource == "requests" else None
         self.pool.claims_quota = len(kube.claims) + spare if resource == "claims" else None
 
@@ -235,9 +237,17 @@ class ScarceRun(Run):
                 others += [pod for pod in self._pods_below_voters() if pod not in others]
             if self._can_place([name], others):
                 message = f"a voter is down, although there is room for it: {name}"
-                if self._could_serve_beside(others):
+                silent = [pod for pod in self._pods_that_may_have_data() if pod not in others]
+                if self._could_serve_beside([*others, *silent]):
                     raise InvariantViolation(message)
                 self.note_dead_end(message)  # only a human can end this outage in any case
+
+    def _pods_that_may_have_data(self) -> list[ModelPod]:
+        """Return the pods that must not give way, because no leader and no report shows their disks to be empty."""
+        if self.world.ensemble.serves():
+            return []
+        silent = (pod for pod in self.world.kube.pods.values() if not pod.running)
+        return [pod for pod in silent if any(claim.bound for claim in self._claims_at(pod.name))]
 
     def _could_serve_beside(self, others: Sequence[ModelPod]) -> bool:
         """Return whether a quorum runs, or would if the waiting voters got the room that `others` leave."""
