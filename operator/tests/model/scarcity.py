@@ -237,17 +237,26 @@ class ScarceRun(Run):
                 others += [pod for pod in self._pods_below_voters() if pod not in others]
             if self._can_place([name], others):
                 message = f"a voter is down, although there is room for it: {name}"
-                silent = [pod for pod in self._pods_that_may_have_data() if pod not in others]
-                if self._could_serve_beside([*others, *silent]):
+                if self._could_serve_beside(others) and not self._has_unknown_disk():
                     raise InvariantViolation(message)
                 self.note_dead_end(message)  # only a human can end this outage in any case
 
-    def _pods_that_may_have_data(self) -> list[ModelPod]:
-        """Return the pods that must not give way, because no leader and no report shows their disks to be empty."""
-        if self.world.ensemble.serves():
-            return []
-        silent = (pod for pod in self.world.kube.pods.values() if not pod.running)
-        return [pod for pod in silent if any(claim.bound for claim in self._claims_at(pod.name))]
+    def _has_unknown_disk(self) -> bool:
+        """Return whether neither a leader nor its own node can show that a new pod's disk is empty.
+
+        The operator then scales away neither that pod nor those below it (`capacity.py`, invariant 1).
+        """
+        world = self.world
+        if world.ensemble.serves():
+            return False
+        known = {member.pod for member in world.ensemble.members}
+        known |= {pod.name for pod in world.kube.pods.values() if pod.running}
+        expected = {
+            Slot(stateful_set.name, ordinal).pod
+            for stateful_set in world.kube.stateful_sets.values()
+            for ordinal in range(stateful_set.replicas)
+        }
+        return any(claim.bound for pod in expected - known for claim in self._claims_at(pod))
 
     def _could_serve_beside(self, others: Sequence[ModelPod]) -> bool:
         """Return whether a quorum runs, or would if the waiting voters got the room that `others` leave."""
