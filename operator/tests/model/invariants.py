@@ -36,7 +36,8 @@ def _waiting_for_surplus_pods(world: "World") -> set[int]:
     kube, pool = world.kube, world.kube.pool
     if pool is None:
         return set()
-    wanted = {slot.pod for slot in world.spec_facts().all_wanted_slots}
+    # An observer is left out, because it gives way to a voter (ADR 44).
+    wanted = {slot.pod for slot in world.spec_facts().wanted_slots}
     kept = [pod for pod in kube.pods.values() if pod.name in wanted]
 
     def would_fit(pod: ModelPod | None) -> bool:
