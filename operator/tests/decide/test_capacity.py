@@ -44,6 +44,7 @@ from raftkeeper_operator.decide.availability.capacity import (
 from raftkeeper_operator.decide.availability.disruptions import reconcile_budget
 from raftkeeper_operator.decide.availability.pods_not_running import explain_lack_of_room
 from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.lifecycle.hibernation import wake
 from raftkeeper_operator.decide.plan import (
     Action,
     DeleteEmptyVolume,
@@ -57,6 +58,7 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
     Crash,
     ObservedState,
+    RecoveryOrder,
     Rejection,
     Revisions,
     RollbackPlacement,
@@ -698,6 +700,46 @@ def test_sole_voter_restarts_beside_a_refused_pod_only_if_that_may_make_room(
     plan = roll_out(Facts(replace(state, revisions=revisions)))
     assert plan is not None
     assert plan.reason == reason
+
+
+def with_sleeper(state: ObservedState) -> ObservedState:
+    """Add the StatefulSet x-b, which has no replicas, and a volume that is not retired yet."""
+    emptied = replace(state.stateful_sets[0], name="x-b", replicas=0, creation_error="")
+    state = replace(state, stateful_sets=(*state.stateful_sets, emptied))
+    return add_volume(state, make_volume("x-b-0", 4))
+
+
+def wakes(state: ObservedState) -> bool:
+    return wake(Facts(state)) is not None
+
+
+def test_emptied_stateful_set_wakes_only_once_the_voters_have_their_places() -> None:
+    state = leaderless(with_sleeper(placed(1)))
+    assert not wakes(change_pod(state, "x-0", terminating=True))
+    assert not wakes(drop_pod(state, "x-0"))
+    assert not wakes(change_stateful_set(drop_pod(state, "x-0"), "x", creation_error="quota"))
+    assert not wakes(displace(state, "x-0", "n0"))
+    assert wakes(break_pod(state, "x-0"))
+
+
+def test_voter_wakes_although_another_has_no_node() -> None:
+    state = change_stateful_set(drop_pod(placed(), "x-2"), "x", replicas=2)
+    assert wakes(leaderless(displace(state, "x-0", "n0")))
+
+
+def test_learner_wakes_under_a_leader_although_a_voter_has_no_node() -> None:
+    state = with_sleeper(displace(placed(), "x-0", "n0"))
+    assert wakes(add_member(state, make_member(4, "x-b-0", role="learner")))
+
+
+def test_every_copy_wakes_if_a_forced_recovery_may_need_it() -> None:
+    state = outage(with_sleeper(displace(placed(), "x-2", "n2")))
+    assert not wakes(state)
+    assert wakes(change_volume(state, "data-x-1", lost=True))
+    assert state.bootstrap is not None
+    assert wakes(replace(state, bootstrap=replace(state.bootstrap, is_isolated=True)))
+    ordered = replace(state.bootstrap, order=RecoveryOrder(1, "x-0"))
+    assert wakes(replace(state, bootstrap=ordered))
 
 
 def test_retained_volume_is_not_adopted_while_the_other_volume_terminates() -> None:

@@ -17,6 +17,7 @@ FIXED_SEEDS = (
     9110192,  # an outage, in which a voter's only other node is taken
     9110767,  # a sole voter's restart beside a refused pod
     9111694,  # a retained data volume beside a terminating log volume
+    12600065,  # an outage before the volume of an emptied StatefulSet is retired
 )
 
 

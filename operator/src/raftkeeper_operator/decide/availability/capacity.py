@@ -25,7 +25,7 @@ Invariants:
 from collections.abc import Iterator
 from typing import Final
 
-from raftkeeper_operator.decide.availability.quorum import known_voters
+from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     DeleteEmptyVolume,
@@ -248,6 +248,21 @@ def why_held(facts: Facts, slot: Slot) -> str:
         if claimant in facts.wanted_slots or _compete(facts, claimant, slot):
             return f"{claimant.pod} must run first"
     return ""
+
+
+def stays_asleep(facts: Facts, stateful_set: str) -> bool:
+    """Return whether a StatefulSet without a known voter must wait for a claimant before it wakes (invariant 3).
+
+    Without a leader, the volumes of a StatefulSet that was just emptied look like those of hibernated members.
+    Their pods could take the claimant's place, and could then not give way (invariant 1).
+    """
+    if facts.state.ensemble is not None:
+        return False  # the membership is certain, so only members are woken
+    voters = known_voters(facts)
+    if facts.is_isolated or facts.is_recovering or any(why_lost(facts, one) for one in voters):
+        return False  # a forced recovery must see every copy of the data
+    has_voter = any(slot.stateful_set == stateful_set for slot in _voter_slots(facts))
+    return not has_voter and bool(claimants(facts))
 
 
 def _claimants_ahead_of(facts: Facts, slot: Slot) -> list[Slot]:

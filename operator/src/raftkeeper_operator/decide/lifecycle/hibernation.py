@@ -5,6 +5,7 @@
 
 from collections.abc import Iterator
 
+from raftkeeper_operator.decide.availability.capacity import stays_asleep
 from raftkeeper_operator.decide.availability.local_volumes import hibernation_warning
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, ScaleStatefulSet, act, wait
@@ -44,7 +45,8 @@ def _missing_pods(facts: Facts) -> Iterator[Plan]:
         name = stateful_set.name
         ordinals = [slot.ordinal for slot in facts.occupied_slots if slot.stateful_set == name]
         count = max(ordinals, default=-1) + 1
-        if stateful_set.replicas < count and not stateful_set.deleting:
+        lacks_pods = stateful_set.replicas < count and not stateful_set.deleting
+        if lacks_pods and not stays_asleep(facts, name):
             yield refuse_new_pods(facts, name, count) or act(
                 ScaleStatefulSet(name, count, stateful_set.resource_version),
                 "Waking",
