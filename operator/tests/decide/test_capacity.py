@@ -714,7 +714,7 @@ def wakes(state: ObservedState) -> bool:
 
 
 def test_emptied_stateful_set_wakes_only_once_the_voters_have_their_places() -> None:
-    state = leaderless(with_sleeper(placed(1)))
+    state = leaderless(with_sleeper(placed(1)), NOW)
     assert not wakes(change_pod(state, "x-0", terminating=True))
     assert not wakes(drop_pod(state, "x-0"))
     assert not wakes(change_stateful_set(drop_pod(state, "x-0"), "x", creation_error="quota"))
@@ -724,7 +724,11 @@ def test_emptied_stateful_set_wakes_only_once_the_voters_have_their_places() -> 
 
 def test_voter_wakes_although_another_has_no_node() -> None:
     state = change_stateful_set(drop_pod(placed(), "x-2"), "x", replicas=2)
-    assert wakes(leaderless(displace(state, "x-0", "n0")))
+    assert wakes(leaderless(displace(state, "x-0", "n0"), NOW))
+
+
+def test_every_volume_wakes_in_a_long_outage_because_the_status_may_omit_voters() -> None:
+    assert wakes(leaderless(with_sleeper(displace(placed(1), "x-0", "n0")), LONG_AGO))
 
 
 def test_learner_wakes_under_a_leader_although_a_voter_has_no_node() -> None:
@@ -733,9 +737,12 @@ def test_learner_wakes_under_a_leader_although_a_voter_has_no_node() -> None:
 
 
 def test_every_copy_wakes_if_a_forced_recovery_may_need_it() -> None:
-    state = outage(with_sleeper(displace(placed(), "x-2", "n2")))
+    state = outage(with_sleeper(displace(placed(), "x-2", "n2")), NOW)
     assert not wakes(state)
-    assert wakes(change_volume(state, "data-x-1", lost=True))
+    lost = break_pod(state, "x-0")
+    for claim in ("data-x-0", "data-x-1"):
+        lost = change_volume(lost, claim, lost=True)
+    assert wakes(lost)
     assert state.bootstrap is not None
     assert wakes(replace(state, bootstrap=replace(state.bootstrap, is_isolated=True)))
     ordered = replace(state.bootstrap, order=RecoveryOrder(1, "x-0"))

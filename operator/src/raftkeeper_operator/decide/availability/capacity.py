@@ -25,7 +25,7 @@ Invariants:
 from collections.abc import Iterator
 from typing import Final
 
-from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
+from raftkeeper_operator.decide.availability.quorum import known_voters, needs_recovery
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     DeleteEmptyVolume,
@@ -258,8 +258,9 @@ def stays_asleep(facts: Facts, stateful_set: str) -> bool:
     """
     if facts.state.ensemble is not None:
         return False  # the membership is certain, so only members are woken
-    voters = known_voters(facts)
-    if facts.is_isolated or facts.is_recovering or any(why_lost(facts, one) for one in voters):
+    if facts.leaderless_too_long:
+        return False  # the claimant has had its turn, and an outdated status may omit voters
+    if facts.is_isolated or facts.is_recovering or needs_recovery(facts):
         return False  # a forced recovery must see every copy of the data
     has_voter = any(slot.stateful_set == stateful_set for slot in _voter_slots(facts))
     return not has_voter and bool(claimants(facts))
