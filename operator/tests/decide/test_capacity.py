@@ -351,8 +351,8 @@ def test_only_a_learner_is_advised_to_release_a_node_that_another_pod_has_taken(
 
     assert "Release it from node n0" in advice(state)
     assert "Make room" in advice(displace(state, "x-3", "free"))
-    assert "Make room" in advice(leaderless(state))
-    assert "Make room" in advice(displace(state, "x-2", "n0"), "x-2")
+    assert "to Preferred, because" in advice(leaderless(state))
+    assert "to Preferred, because" in advice(displace(state, "x-2", "n0"), "x-2")
 
 
 def test_lost_volume_that_will_be_replaced_stalls_nothing() -> None:
@@ -700,6 +700,12 @@ def test_sole_voter_restarts_beside_a_refused_pod_only_if_that_may_make_room(
     plan = roll_out(Facts(replace(state, revisions=revisions)))
     assert plan is not None
     assert plan.reason == reason
+
+
+def test_voter_is_not_told_to_make_room_on_the_node_of_another_voter() -> None:
+    assert "Make room on node n2" in decide(displace(placed(), "x-2", "n2")).message
+    message = decide(displace(placed(), "x-2", "n1")).message
+    assert "to Preferred, because another member runs on node n1" in message
 
 
 def with_sleeper(state: ObservedState) -> ObservedState:

@@ -430,6 +430,8 @@ class ScarceRun(Run):
                 self._follow_deletion(message)
         elif found := re.search(r"node (\w+) is cordoned\. Stop any drain", message):
             self.pool.nodes[found[1]].cordoned = False
+        elif "Set placement.nodeAntiAffinity to Preferred" in message:
+            self.change(revision=SHARING_REVISION)
         elif "add a node that the spec allows" in message:
             label = NEW_POOL if self.world.desired.revision == NEW_POOL_REVISION else ""
             for zone in "abcd":

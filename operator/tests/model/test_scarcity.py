@@ -18,6 +18,7 @@ FIXED_SEEDS = (
     9110767,  # a sole voter's restart beside a refused pod
     9111694,  # a retained data volume beside a terminating log volume
     12600065,  # an outage before the volume of an emptied StatefulSet is retired
+    12600987,  # two voters that must be apart, but have their local volumes on one node
 )
 
 

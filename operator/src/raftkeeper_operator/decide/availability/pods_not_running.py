@@ -12,6 +12,7 @@ from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.availability.capacity import (
     claimants,
     is_held_by_cordon,
+    is_taken,
     lacks_room_on_new_revision,
     waits_for_room,
 )
@@ -163,6 +164,12 @@ def _how_to_find_a_node(facts: Facts, slot: Slot) -> str:
     if local is not None and local.target_exclusions:
         allow = f"allow node {node}, which has its volume, in the spec, and uncordon that node"
         return allow + advice_to_replace(facts, slot)
+    if is_taken(facts, node, ignoring=facts.pod_at(slot)):
+        # Two members have their volumes on one node, so no room there would help.
+        return (
+            "set placement.nodeAntiAffinity to Preferred, because another member runs on node "
+            f"{node}, which has its volume"
+        )
     return f"make room on node {node}, which has its volume, and uncordon that node"
 
 
@@ -175,8 +182,8 @@ def _is_displaced_learner(facts: Facts, slot: Slot, node: str) -> bool:
     members = facts.settled.at(slot.pod) if facts.settled is not None else ()
     if not members or any(member.votes for member in members):
         return False
-    is_taken = any(pod.node_name == node and pod.name != slot.pod for pod in facts.voter_pods)
-    return is_taken and facts.desired.requires_own_node
+    is_occupied = any(pod.node_name == node and pod.name != slot.pod for pod in facts.voter_pods)
+    return is_occupied and facts.desired.requires_own_node
 
 
 def is_overdue(facts: Facts, slot: Slot) -> bool:
