@@ -242,7 +242,7 @@ class ScarceRun(Run):
                 self.note_dead_end(message)  # only a human can end this outage in any case
 
     def _has_unknown_disk(self) -> bool:
-        """Return whether neither a leader nor its own node can show that a new pod's disk is empty.
+        """Return whether neither a leader nor its own node can show that a surplus pod's disk is unused.
 
         The operator then scales away neither that pod nor those below it (`capacity.py`, invariant 1).
         """
@@ -250,7 +250,9 @@ class ScarceRun(Run):
         if world.ensemble.serves():
             return False
         known = {member.pod for member in world.ensemble.members}
-        known |= {pod.name for pod in world.kube.pods.values() if pod.running}
+        # Only a leader can confirm that a member with data has been removed.
+        running = (pod for pod in world.kube.pods.values() if pod.running)
+        known |= {pod.name for pod in running if not world.member_of(pod)}
         expected = {
             Slot(stateful_set.name, ordinal).pod
             for stateful_set in world.kube.stateful_sets.values()
