@@ -250,8 +250,9 @@ class ScarceRun(Run):
         if world.ensemble.serves():
             return False
         known = {member.pod for member in world.ensemble.members}
-        # Only a leader can confirm that a member with data has been removed.
-        running = (pod for pod in world.kube.pods.values() if pod.running)
+        # Only a leader can confirm that a member has been removed, while either of its volumes has data.
+        pods = world.kube.pods.values()
+        running = (pod for pod in pods if pod.running and world.is_operational(pod))
         known |= {pod.name for pod in running if not world.member_of(pod)}
         expected = {
             Slot(stateful_set.name, ordinal).pod
