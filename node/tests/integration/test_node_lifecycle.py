@@ -147,7 +147,8 @@ def test_node_recovers_from_older_data_if_the_newest_snapshot_is_corrupt(
             client.handshake(timeout_ms=30_000)
             for number in range(snapshots):
                 client.create(f"/n{number}", b"kept")
-                node.four_letter("csnp")
+                # csnp is refused while the previous snapshot purges the log, which follows its event.
+                wait_until(lambda: node.four_letter("csnp").strip().isdigit())
                 wait_until(lambda: len(node.events("snapshot.taken")) > number)  # noqa: B023
         node.kill()
         # Cut off the last byte of the newest snapshot. The node then detects the corruption only after it has
