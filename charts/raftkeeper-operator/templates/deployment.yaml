@@ -17,9 +17,9 @@ spec:
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- /* The cluster autoscaler does not remove a node with an emptyDir volume unless it is listed here. */}}
+      {{- $evictable := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "temporary" }}
+      annotations: {{- toYaml (merge (dict) (.Values.podAnnotations | default dict) $evictable) | nindent 8 }}
     spec:
       serviceAccountName: {{ .Release.Name }}
       enableServiceLinks: false

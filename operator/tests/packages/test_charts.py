@@ -345,6 +345,17 @@ def test_operator_chart_pods_meet_the_restricted_security_standard() -> None:
 
 
 @needs_helm
+@pytest.mark.parametrize("settings", [(), ("podAnnotations.team=a",)])
+def test_operators_pod_does_not_block_the_cluster_autoscaler(settings: tuple[str, ...]) -> None:
+    objects = render("raftkeeper-operator", *settings)
+    pod = next(one for one in objects if one["kind"] == "Deployment")["spec"]["template"]
+    annotations = pod["metadata"]["annotations"]
+    evictable = annotations.pop("cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes")
+    assert evictable.split(",") == [v["name"] for v in pod["spec"]["volumes"] if "emptyDir" in v]
+    assert annotations == ({"team": "a"} if settings else {})
+
+
+@needs_helm
 def test_cluster_failpoints_are_disabled_by_default() -> None:
     variable = "RAFTKEEPER_OPERATOR_CLUSTER_FAILPOINTS"
 
