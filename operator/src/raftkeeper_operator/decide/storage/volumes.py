@@ -181,7 +181,7 @@ def _explain_other_ensemble(
         volumes = _of_other_ensemble(facts, ensemble, other)
         if volumes and _why_not_reusable(facts, other, volumes) == why:
             names += [volume.name for volume in volumes]
-    command = f"kubectl delete pvc {' '.join(names)} -n {facts.state.namespace}"
+    command = _delete_command(facts, "pvc", *names)
     return wait(
         "VolumeRetained",
         f"new member {slot.pod} cannot use volume {first.name}: {why}. It may have the last "
@@ -221,7 +221,12 @@ def release_command(facts: Facts, slot: Slot) -> str:
     objects = [f"pvc/{volume.name}" for volume in facts.volumes_at(slot)]
     if facts.pod_at(slot) is not None:
         objects.append(f"pod/{slot.pod}")
-    return f"kubectl delete {' '.join(objects)} -n {facts.state.namespace}"
+    return _delete_command(facts, *objects)
+
+
+def _delete_command(facts: Facts, *objects: str) -> str:
+    # kubectl would wait until the objects are gone. A pod holds its claims, and a StatefulSet recreates both.
+    return f"kubectl delete {' '.join(objects)} -n {facts.state.namespace} --wait=false"
 
 
 def _explain_retained(facts: Facts, slot: Slot, volume: Volume) -> Plan:
