@@ -40,6 +40,7 @@ from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 SELECTOR = frozenset({"the node selector or affinity"})
 CORDONED: dict[str, Any] = {"why_closed": "is cordoned"}
 EXCLUDED: dict[str, Any] = {"template_exclusions": SELECTOR, "target_exclusions": SELECTOR}
+EXCLUDED_BY_TARGET: dict[str, Any] = {"target_exclusions": SELECTOR}
 SET_TEMPLATE = SetPodTemplate("x", "v2", "rv-x")
 
 obstacles = pytest.mark.parametrize("obstacle", [CORDONED, EXCLUDED], ids=["cordoned", "excluded"])
@@ -162,6 +163,27 @@ def test_template_is_released_only_when_a_volume_is_replaced() -> None:
         assert decide(state).action == SET_TEMPLATE
 
 
+@pytest.mark.parametrize("alternatives", [(), ("node-x-0",)], ids=["none", "taken"])
+def test_template_is_not_released_without_a_node_for_the_replacement(
+    alternatives: tuple[str, ...],
+) -> None:
+    state = moving(requires_own_node=True)
+    state = local(state, target_exclusions=SELECTOR, alternatives=frozenset(alternatives))
+    assert is_template_held(Facts(change_volume(state, "data-x-1", terminating=True)), "x")
+
+
+def test_zone_whose_only_volume_is_lost_gets_no_template_that_allows_no_node() -> None:
+    def is_held(**others: Any) -> bool:
+        state = local(moving(zones=("a", "b", "c")), alternatives=frozenset(), **EXCLUDED_BY_TARGET)
+        state = local(state, "x-c-0", **others)
+        nodes = {pod: node for pod, node in state.local_nodes.items() if pod != "x-a-0"}
+        return is_template_held(Facts(replace(state, local_nodes=nodes)), "x-a")
+
+    assert is_held(alternatives=frozenset(), **EXCLUDED_BY_TARGET)
+    assert not is_held(**EXCLUDED_BY_TARGET)
+    assert not is_held(alternatives=frozenset())
+
+
 def test_replacement_in_one_zone_does_not_release_the_others() -> None:
     state = change_volume(moving(zones=("a", "b", "c")), "data-x-b-0", terminating=True)
     assert [zone for zone in "abc" if is_template_held(Facts(state), f"x-{zone}")] == ["a", "c"]
@@ -193,7 +215,8 @@ def test_zone_constraint_that_excludes_a_local_volume_is_held() -> None:
 
 def test_status_names_the_node_and_both_ways_on() -> None:
     message = advice(moving())
-    for text in ("node node-x-0", "Allow that node too", "kubectl delete pvc/data-x-0 pod/x-0"):
+    command = "`kubectl delete pvc/data-x-0 pod/x-0 -n ns --wait=false`"
+    for text in ("node node-x-0", "Allow that node too", command):
         assert text in message
     _, conditions = evaluate_cluster(moving(), decide(moving()))
     assert ("Upgraded", "False", "Blocked", message) in conditions

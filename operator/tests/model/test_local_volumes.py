@@ -80,3 +80,17 @@ def test_hold_does_not_keep_a_bad_image_in_place() -> None:
     run.change(revision=NEW_POOL_REVISION)
     assert not run.settle()
     assert all(pod.ready_since_ms for pod in run.world.kube.pods.values())
+
+
+@pytest.mark.parametrize("zones", [(), ZONES])
+def test_lost_node_does_not_release_a_selector_that_allows_no_node(zones: tuple[str, ...]) -> None:
+    run = start(zones=zones)
+    kube = run.world.kube
+    run.change(revision=NEW_POOL_REVISION)
+    assert not run.settle()
+    lost = run.pool.nodes[next(iter(kube.pods.values())).node]
+    kube.remove_node(lost.name, run.world.now_ms)
+    run.pool.add_node(lost.zone, ROOMY)
+    run.work(100)
+    assert {one.revision for one in kube.stateful_sets.values()} == {"v1"}
+    assert len(run.world.ensemble.up) == 3

@@ -8,7 +8,8 @@ Invariants:
 1.  The operator does not restart a member whose successor is certain not to be allowed on the node of its local
     volume. Every rule that restarts a member asks `why_restart_strands`. ADR 44 lists the deletions that are exempt.
 2.  A StatefulSet does not get a template that excludes such a node, because any pod that is deleted would get it.
-    The exceptions are a revert, a correction, and the replacement of a volume. See `is_template_held`.
+    The exceptions are a revert, a correction, and the replacement of a volume on a node that the template allows. See
+    `is_template_held`.
 
 Only selectors, required node affinity, taints and cordons are certain. Resources are not considered.
 """
@@ -73,7 +74,31 @@ def is_template_held(facts: Facts, stateful_set: str) -> bool:
         # Observers follow the voters. A hold of their own would keep the voters' revision from being recorded.
         others = (one.name for one in facts.state.stateful_sets if one.name != stateful_set)
         return any(is_template_held(facts, name) for name in others)
-    return bool(newly_excluded(facts, stateful_set)) and not replaces_volume(facts, stateful_set)
+    if _excludes_every_node(facts):
+        # The selector may be a typo. A StatefulSet whose only volume is lost would get no replacement with it.
+        return True
+    excluded = newly_excluded(facts, stateful_set)
+    if not excluded:
+        return False
+    # Without a node for the replacement, the new template would only strand the other members.
+    has_node = any(_has_other_node(facts, slot) for slot in excluded)
+    return not (has_node and replaces_volume(facts, stateful_set))
+
+
+def _excludes_every_node(facts: Facts) -> bool:
+    """Return whether the target newly excludes a voter's node, and no node is known that it would allow."""
+    slots = [slot for slot in facts.occupied_slots if slot.stateful_set != facts.observer_set]
+    nodes = filter(None, (facts.state.local_nodes.get(slot.pod) for slot in slots))
+    if any(node.alternatives or not node.target_exclusions for node in nodes):
+        return False
+    return any(newly_excluded(facts, name) for name in {slot.stateful_set for slot in slots})
+
+
+def _has_other_node(facts: Facts, slot: Slot) -> bool:
+    """Return whether the target allows the slot's pod on a free node, other than that of its volume."""
+    alternatives = facts.state.local_nodes[slot.pod].alternatives
+    is_observer = slot.stateful_set == facts.observer_set
+    return any(is_observer or not is_taken(facts, node) for node in alternatives)
 
 
 def newly_excluded(facts: Facts, stateful_set: str) -> list[Slot]:
@@ -187,8 +212,7 @@ def advice_to_replace(facts: Facts, slot: Slot) -> str:
         return f", or {replace} once all voters are in place and healthy"
     if facts.desired.paused or facts.desired.strategy == "Paused":
         return f", or end the pause, and then {replace}"  # the new pod would get the old template
-    alternatives = facts.state.local_nodes[slot.pod].alternatives
-    if not any(is_observer or not is_taken(facts, node) for node in alternatives):
+    if not _has_other_node(facts, slot):
         return f", or add a node that the spec allows, and then {replace}"  # the selector may be a typo
     return f", or {replace}, starting with `{release_command(facts, slot)}`"
 
