@@ -310,8 +310,10 @@ explore: engine ## Visit every state of small ensembles of Raft cores
 	$(BIN)/python -P -m harness.explorer $(NAME) $(ARGS)
 
 .PHONY: scarcity
+scarcity: SEEDS = 1000
 scarcity: engine ## Run the operator's model with late and too few nodes
-#: NAME=pools, pairs or seeds; SEEDS=10000, at about a second each
+#: NAME=outages, pools, pairs or seeds; SEEDS=1000 fixed seeds,
+#: or new ones with ARGS=--first=N, at about a second each
 	cd operator && PYTHONPATH=. $(abspath $(BIN))/python -P -m tests.model.scenarios \
 	  $(if $(SEED),--only seeds --first $(SEED) --seeds 1,$(if $(NAME),--only $(NAME)) --seeds $(SEEDS)) $(ARGS)
 

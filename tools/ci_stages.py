@@ -141,8 +141,8 @@ LONG = (
     ),
     Stage(
         "scarcity",
-        "The operator's model: node pools, pairs and 1,000 new seeds",
-        (f"{WHEEL} scarcity SEEDS=1000 ARGS=--first={FIRST_SEED}",),
+        "The operator's model: outages, node pools, pairs and fixed seeds",
+        (f"{WHEEL} scarcity",),
         BASIC,
     ),
     Stage(
@@ -203,6 +203,12 @@ ARTIFACTS = (
     ),
 )
 OTHERS = (
+    Stage(
+        "scarcity-new",
+        "1,000 seeds of the operator's model, which change every day",
+        (f"{WHEEL} scarcity NAME=seeds ARGS=--first={FIRST_SEED}",),
+        BASIC,
+    ),
     Stage(
         "coverage",
         "Coverage reports",

@@ -1,12 +1,16 @@
-"""Runs the model with a limited pool of nodes: node-pool upgrades, pairs of spec changes, and random seeds."""
+"""Runs the model with a limited pool of nodes: outages, node-pool upgrades, pairs of spec changes, and seeds.
+
+By default, the seeds are fixed, so the result depends only on the commit (docs/internals/releasing.md).
+"""
 
 import argparse
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from tests.model.changes_in_outages import FailedChange, Repair, changes_in_outages
 from tests.model.ensemble import InvariantViolation
 from tests.model.node_pools import PoolUpgrade, pool_upgrades
 from tests.model.pairs import Pair, pairs
@@ -15,8 +19,8 @@ from tests.model.scarcity import Stall, play_scarce_seed
 
 from raftkeeper_operator.decide import rules
 
-STALLED_PERCENT_MAX = 1
-"""The share of the seeds that may stall. About 0.3% do, after several overlapping events."""
+FIRST_FIXED_SEED = 13_000_000
+FIXED_SEEDS = 1_000
 
 
 @dataclass(frozen=True)
@@ -27,31 +31,50 @@ class Seed:
         play_scarce_seed(decide, self.number)
 
 
-Scenario: TypeAlias = PoolUpgrade | Pair | Seed
+@dataclass(frozen=True)
+class AcceptedFailure:
+    """How a seed fails, and why the operator is not changed for it."""
+
+    error: str
+    """The start of the violation, as `describe` words it."""
+    reason: str
 
 
-def judge(results: Iterable[tuple[Scenario, InvariantViolation | None]]) -> bool:
-    """Print each violation, and return whether the run passes. Only the stalls of a few seeds are tolerated."""
-    seeds = passed = failed = 0
-    stalls = []
+ACCEPTED_FAILURES: Mapping[int, AcceptedFailure] = {}
+"""The seeds that must keep failing in a known way. They run with the fixed seeds, whatever their numbers."""
+
+Scenario: TypeAlias = FailedChange | Repair | PoolUpgrade | Pair | Seed
+
+
+def describe(violation: InvariantViolation) -> str:
+    """Return the first line of a violation, which says whether it is only a stall."""
+    summary = str(violation).splitlines()[0]
+    return f"stall: {summary}" if isinstance(violation, Stall) else summary
+
+
+def judge(
+    results: Iterable[tuple[Scenario, InvariantViolation | None]],
+    accepted_failures: Mapping[int, AcceptedFailure],
+) -> bool:
+    """Print each violation, and return whether every scenario has passed, or failed in its accepted way."""
+    passed = accepted = failed = 0
     for scenario, violation in results:
-        seeds += isinstance(scenario, Seed)
-        if violation is None:
+        expected = accepted_failures.get(scenario.number) if isinstance(scenario, Seed) else None
+        outcome = describe(violation) if violation else "it passes"
+        if expected is None and violation is None:
             passed += 1
-            continue
-        summary = str(violation).splitlines()[0]
-        if isinstance(scenario, Seed) and isinstance(violation, Stall):
-            print(f"{scenario} stalled: {summary}", flush=True)
-            stalls.append(f"{scenario}: {violation}")
+        elif expected is not None and outcome.startswith(expected.error):
+            print(f"{scenario} fails as accepted: {expected.reason}", flush=True)
+            accepted += 1
         else:
-            # Only the first failure comes with its last events.
-            print(f"{scenario} failed: {summary if failed else violation}", flush=True)
+            expectation = f"; expected {expected.error!r} (ACCEPTED_FAILURES)" if expected else ""
+            print(f"{scenario} failed: {outcome}{expectation}", flush=True)
+            if violation and not failed:
+                # Only the first failure comes with its last events.
+                print(str(violation).partition("\n")[2], flush=True)
             failed += 1
-    stalls_max = seeds * STALLED_PERCENT_MAX // 100
-    if len(stalls) > stalls_max:
-        print(f"Too many seeds stalled. The first was {stalls[0]}")
-    print(f"{passed} passed, {len(stalls)} stalled (at most {stalls_max} may), {failed} failed")
-    return not failed and len(stalls) <= stalls_max
+    print(f"{passed} passed, {accepted} failed as accepted, {failed} failed")
+    return not failed
 
 
 def _violation(scenario: Scenario) -> InvariantViolation | None:
@@ -63,25 +86,31 @@ def _violation(scenario: Scenario) -> InvariantViolation | None:
 
 
 def _scenarios(options: argparse.Namespace) -> Iterator[Scenario]:
+    if options.only in {None, "outages"}:
+        yield from changes_in_outages()
     if options.only in {None, "pools"}:
         yield from pool_upgrades()
     if options.only in {None, "pairs"}:
         yield from pairs()
     if options.only in {None, "seeds"}:
-        yield from map(Seed, range(options.first, options.first + options.seeds))
+        first = FIRST_FIXED_SEED if options.first is None else options.first
+        listed = ACCEPTED_FAILURES if options.first is None else ()
+        yield from map(Seed, sorted({*range(first, first + options.seeds), *listed}))
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=("pools", "pairs", "seeds"))
-    parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--seeds", type=int, default=1_000, help="the number of seeds")
+    parser.add_argument("--only", choices=("outages", "pools", "pairs", "seeds"))
+    parser.add_argument("--first", type=int, help="the first seed (default: the fixed seeds)")
+    parser.add_argument("--seeds", type=int, default=FIXED_SEEDS, help="the number of seeds")
     parser.add_argument("--jobs", type=int, help="the number of processes (default: one per CPU)")
     options = parser.parse_args()
     scenarios = list(_scenarios(options))
+    # A seed that is asked for by its number shows its failure.
+    accepted_failures = ACCEPTED_FAILURES if options.first is None else {}
     with ProcessPoolExecutor(options.jobs) as processes:
         results = zip(scenarios, processes.map(_violation, scenarios), strict=True)
-        return 0 if judge(results) else 1
+        return 0 if judge(results, accepted_failures) else 1
 
 
 if __name__ == "__main__":

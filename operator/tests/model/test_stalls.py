@@ -1,4 +1,4 @@
-"""Tests of what `make scarcity` tolerates (docs/internals/releasing.md)."""
+"""Tests of how `make scarcity` judges its scenarios (docs/internals/releasing.md)."""
 
 import itertools
 
@@ -8,7 +8,7 @@ from tests.model.ensemble import InvariantViolation
 from tests.model.node_pools import pool_upgrades
 from tests.model.pairs import pairs
 from tests.model.scarcity import ScarceRun, Stall, explained, stalls_deferred, start
-from tests.model.scenarios import Scenario, Seed, judge
+from tests.model.scenarios import AcceptedFailure, Scenario, Seed, judge
 from tests.model.test_scarcity import lose_place
 
 from raftkeeper_operator.decide.plan import ApplyObject, DeletePod, act, wait
@@ -29,33 +29,46 @@ def violation_of(run: ScarceRun) -> tuple[type, str]:
     return caught.type, str(caught.value).splitlines()[0]
 
 
-@pytest.mark.parametrize(
-    ("seeds", "stalls", "passes"), [(1_000, 10, True), (1_000, 11, False), (1, 1, False)]
-)
-def test_one_percent_of_the_seeds_may_stall(
-    seeds: int, stalls: int, passes: bool, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize("kind", [Stall, InvariantViolation])
+@pytest.mark.parametrize("scenario", [Seed(0), next(iter(pairs())), next(iter(pool_upgrades()))])
+def test_no_share_of_failures_is_tolerated(
+    scenario: Scenario, kind: type[InvariantViolation]
 ) -> None:
-    results = [(Seed(at), Stall("it waits") if at < stalls else None) for at in range(seeds)]
-    assert judge(results) == passes
-    assert f"{Seed(stalls - 1)} stalled: it waits" in capsys.readouterr().out
+    passing = [(Seed(at), None) for at in range(1, 1_000)]
+    assert judge(passing, {})
+    assert not judge([(scenario, kind("wrong")), *passing], {})
 
 
 @pytest.mark.parametrize(
-    ("scenario", "kind"),
+    ("seed", "violation", "passes"),
     [
-        (Seed(0), InvariantViolation),
-        (next(iter(pairs())), Stall),
-        (next(iter(pool_upgrades())), Stall),
+        (7, Stall("it waits for x-0"), True),
+        (7, InvariantViolation("it waits for x-0"), False),
+        (7, Stall("it loops"), False),
+        (7, None, False),
+        (8, Stall("it waits for x-0"), False),
     ],
 )
-def test_nothing_else_is_tolerated(scenario: Scenario, kind: type[InvariantViolation]) -> None:
-    assert not judge([(scenario, kind("wrong")), *((Seed(at), None) for at in range(1_000))])
+def test_listed_seed_must_keep_failing_in_the_same_way(
+    seed: int, violation: InvariantViolation | None, passes: bool
+) -> None:
+    accepted = {7: AcceptedFailure("stall: it waits", "it is harmless")}
+    assert judge([(Seed(seed), violation)], accepted) == passes
 
 
 def test_endless_wait_is_a_stall() -> None:
     run = start(replicas=1)
     run.decide = lambda _: WAITING
     assert violation_of(run)[0] is Stall
+
+
+def test_outage_is_not_a_stall() -> None:
+    run = start(replicas=1)
+    run.world.kube.cut_off_revisions.add("v1")
+    run.world.tick()
+    kind, message = violation_of(run)
+    assert kind is InvariantViolation
+    assert message.startswith("an outage lasts")
 
 
 def test_stall_does_not_hide_a_later_violation() -> None:
