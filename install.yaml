@@ -2722,6 +2722,11 @@ spec:
               revision:
                 type: string
                 description: Desired pod template revision.
+              repairRevision:
+                type: string
+                description: Desired revision, if it was requested during the present outage. Without
+                  a leader, only such a change is applied to the voters that are running. An earlier one
+                  may be the cause.
               operatorRevision:
                 type: string
                 description: Hash of the operator version and default settings that were last fully rolled
@@ -3471,6 +3476,8 @@ spec:
         app.kubernetes.io/instance: raftkeeper-operator
         app.kubernetes.io/version: "0.1.0"
         app.kubernetes.io/managed-by: kubectl
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: temporary
     spec:
       serviceAccountName: raftkeeper-operator
       enableServiceLinks: false

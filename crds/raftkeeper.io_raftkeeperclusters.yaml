@@ -2139,6 +2139,11 @@ spec:
               revision:
                 type: string
                 description: Desired pod template revision.
+              repairRevision:
+                type: string
+                description: Desired revision, if it was requested during the present outage. Without
+                  a leader, only such a change is applied to the voters that are running. An earlier one
+                  may be the cause.
               operatorRevision:
                 type: string
                 description: Hash of the operator version and default settings that were last fully rolled

@@ -101,6 +101,7 @@ def make_pod(name: str, node: NodeStatus | None, **changes: Any) -> Pod:
         "running": True,
         "ready": True,
         "ready_since_ms": LONG_AGO,
+        "has_been_ready": True,
         "node": node,
     }
     return Pod(**(values | changes))
@@ -342,6 +343,11 @@ def leaderless(state: ObservedState, since_ms: int = LONG_AGO) -> ObservedState:
     """Return the state without a leader."""
     previous = replace(state.previous, leaderless_since_ms=since_ms)
     return replace(state, ensemble=None, previous=previous)
+
+
+def as_repair(state: ObservedState) -> ObservedState:
+    """Record that the spec's revision was requested during the outage."""
+    return replace(state, previous=replace(state.previous, repair_revision=state.desired.revision))
 
 
 def with_request(

@@ -10,6 +10,7 @@ from tests.decide.states import (
     add_member,
     add_pod,
     add_volume,
+    as_repair,
     break_pod,
     change_ensemble,
     change_pod,
@@ -520,7 +521,7 @@ def test_repair_is_kept_if_the_only_running_pod_is_on_a_dead_node() -> None:
 
 
 def test_restarting_container_keeps_its_node_while_another_voter_terminates() -> None:
-    state = with_dead_node(change_pod(on_new_revision(), "x-2", revision="v1"))
+    state = as_repair(with_dead_node(change_pod(on_new_revision(), "x-2", revision="v1")))
     assert decide(state).action is None
     assert decide(change_pod(state, "x-2", cannot_start=True)).action == DeletePod("x-2", "uid-x-2")
 
@@ -536,13 +537,15 @@ def test_restarting_container_does_not_get_an_untried_image() -> None:
         assert decide(waiting).action is None
         assert decide(change_pod(waiting, "x-1", cannot_start=True)).action == restart
     proven = replace(missing, revisions=replace(state.revisions, good="v2"))
-    for no_trial in (proven, change_stateful_set(missing, "x", creation_error="quota")):
-        assert decide(outage(no_trial)).action == restart
+    assert decide(outage(proven)).action == restart
+    refused = outage(change_stateful_set(missing, "x", creation_error="quota"))
+    assert decide(refused).action is None
+    assert decide(as_repair(refused)).action == restart
 
 
 def with_sole_survivor(*losses: str) -> ObservedState:
-    """Return an outage in which x-0 is outdated and has a local volume. `losses` are those of x-1 and x-2."""
-    state = outage(on_new_revision())
+    """Return an outage in which x-0 lacks the repair, and has a local volume. `losses` are those of x-1 and x-2."""
+    state = as_repair(outage(on_new_revision()))
     state = change_pod(state, "x-0", ready=False)
     state = change_volume(state, "data-x-0", node_names=frozenset({"n0"}))
     for name, loss in zip(("x-1", "x-2"), losses, strict=True):
@@ -599,7 +602,7 @@ def test_outdated_observer_without_a_node_returns_the_quota_of_a_voter() -> None
 
 
 def test_outage_restarts_no_voter_until_a_missing_pod_has_tried_the_new_requirements() -> None:
-    state = change_pod(outage(drop_pod(on_new_revision(), "x-2")), "x-0", ready=False)
+    state = as_repair(change_pod(outage(drop_pod(on_new_revision(), "x-2")), "x-0", ready=False))
     assert decide(state).action is None
     same_requirements = replace(state.revisions, other_requirements=frozenset())
     assert decide(replace(state, revisions=same_requirements)).name == "DeletePod"
@@ -632,7 +635,7 @@ def test_voters_that_must_share_a_node_are_not_rolled_back_to_separate_ones() ->
 
 def test_outage_restarts_no_voter_into_a_revision_that_has_no_room() -> None:
     state = replace(outage(on_new_revision(**PENDING)), rollback_placement=on_nodes())
-    state = change_pod(state, "x-0", ready=False)
+    state = as_repair(change_pod(state, "x-0", ready=False))
     assert decide(state).action is None
     restart = DeletePod("x-1", "uid-x-1")
     assert decide(change_pod(state, "x-1", cannot_start=True)).action == restart
@@ -640,7 +643,8 @@ def test_outage_restarts_no_voter_into_a_revision_that_has_no_room() -> None:
 
 
 def test_outage_does_not_hand_a_local_volume_to_a_drain() -> None:
-    state = change_pod(outage(on_new_revision(running=True)), "x-1", cordoned=True, node_name="n9")
+    state = as_repair(outage(on_new_revision(running=True)))
+    state = change_pod(state, "x-1", cordoned=True, node_name="n9")
     assert decide(state).action == DeletePod("x-1", "uid-x-1")
     state = change_volume(state, "data-x-1", node_names=frozenset({"n9"}))
     assert decide(state).action is None

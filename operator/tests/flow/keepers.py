@@ -81,6 +81,8 @@ class Keepers:
     cluster_id: str = "c" * 32
     recovery_epoch: int = 0
     grant: dict[str, Any] | None = None
+    is_partitioned: bool = False
+    """Whether no node reaches another."""
     domain: str = "cluster.local"
     """The fake DNS domain. Addresses in any other domain do not resolve."""
 
@@ -97,7 +99,7 @@ class Keepers:
         alive = [row for row in voters if self.running(row) and self._resolves(row.address)]
         if len(voters) > 1:
             alive = [row for row in alive if not self._is_isolated(row)]
-        if len(alive) * 2 <= len(voters):
+        if len(alive) * 2 <= len(voters) or self.is_partitioned:
             self.leader_id = 0
         elif self.leader_id not in {row.id for row in alive}:
             self.leader_id, self.term = alive[0].id, self.term + 1

@@ -135,6 +135,25 @@ def _may_lose_its_node(world: "World", pod: ModelPod) -> bool:
     return is_replaced or gives_way or world.is_isolated
 
 
+def check_no_spread(world: "World", pod: ModelPod) -> None:
+    """Check that an outage gives an earlier, unproven change to no voter that has a node and can start (ADR 50)."""
+    kube = world.kube
+    stateful_set = kube.stateful_sets.get(pod.stateful_set)
+    if world.ensemble.serves() or not world.is_change_first or stateful_set is None:
+        return
+    if world.is_isolated or world.is_recovering:
+        return  # the administrator has asked for the restart of every pod
+    if stateful_set.revision in {pod.revision, world.revisions.good}:
+        return
+    voters = (member for member in world.ensemble.members if member.votes)
+    has_data = any(voter.pod == pod.name and is_intact(world, voter) for voter in voters)
+    has_node = bool(pod.node or pod.runnable_since_ms)
+    if has_data and has_node and pod.revision not in kube.bad_revisions:
+        raise InvariantViolation(
+            f"an outage spreads revision {stateful_set.revision} to {pod.name}"
+        )
+
+
 def check_commitment(world: "World", pod: ModelPod) -> None:
     """Check that a pod is not stopped while its vote may be needed to commit its own removal."""
     ensemble, member = world.ensemble, world.member_of(pod)

@@ -19,6 +19,10 @@ from tests.model.scheduler import (
 OBSERVER_SET = "x-observer"
 OBSERVER_ZONE = "d"
 """The zone for observers that have no zone constraint."""
+UNMOUNTABLE_REVISION = "unmountable"
+"""A revision with a volume that never mounts. Its pods get a node, and stay in ContainerCreating."""
+CUT_OFF_REVISION = "cut-off"
+"""A revision whose pods run and answer the operator, but reach no peer, as with a wrong `dnsConfig`."""
 
 
 @dataclass
@@ -111,6 +115,7 @@ class ModelPod:
     """Whether the pod has left the phase Pending. A crash does not return it there."""
     ready_since_ms: int = 0
     unready_since_ms: int = 0
+    has_been_ready: bool = False
     terminating: bool = False
     draining: bool = False
     scheduled_ms: int = 0
@@ -155,6 +160,8 @@ class ModelKubernetes:
     bad_revisions: set[str] = field(default_factory=set)
     oversized_revisions: set[str] = field(default_factory=set)
     """Revisions that request more resources than any node has."""
+    cut_off_revisions: set[str] = field(default_factory=lambda: {CUT_OFF_REVISION})
+    """Revisions whose pods reach no peer. A change outside the cluster can add one that used to work."""
     full_zones: set[str] = field(default_factory=set)
     """Zones whose nodes accept no more pods. Running pods stay."""
     slow_pods: set[str] = field(default_factory=set)
@@ -292,6 +299,15 @@ class ModelKubernetes:
             if claim.node == name and self.pool.binding == "node":
                 claim.lost_since_ms = now_ms
 
+    def power_off(self, name: str, now_ms: int) -> None:
+        """Stop a node of the pool without warning. Its pods remain, and still seem to run."""
+        assert self.pool is not None
+        self.pool.nodes[name].is_dead = True
+        for pod in self.pods.values():
+            if pod.node == name:
+                self.crash(pod, now_ms)
+                pod.runnable_since_ms = 0
+
     def is_on_dead_node(self, pod: ModelPod) -> bool:
         node = self.pool.nodes.get(pod.node) if self.pool is not None else None
         return node is not None and node.is_dead
@@ -314,12 +330,17 @@ class ModelKubernetes:
         """Return whether the claim is unbound and its storage class does not exist."""
         return not claim.bound and claim.storage_class not in self.classes
 
+    @property
+    def faulty_revisions(self) -> set[str]:
+        """The revisions whose pods get a node, but never become ready."""
+        return {*self.bad_revisions, *self.cut_off_revisions, UNMOUNTABLE_REVISION}
+
     def other_requirements(self, good: str) -> frozenset[str]:
         """Return the revisions whose scheduling requirements differ from those of `good`, the last healthy revision."""
         oversized = self.oversized_revisions
         if self.pool is not None and good:
             special = {LARGE_REVISION, PRIORITY_REVISION, SHARING_REVISION}
-            special |= {NEW_POOL_REVISION, BOTH_POOLS_REVISION}
+            special |= {NEW_POOL_REVISION, BOTH_POOLS_REVISION, UNMOUNTABLE_REVISION}
             ordinary = {one.revision for one in (*self.stateful_sets.values(), *self.pods.values())}
             return frozenset((special | ordinary if good in special else special) - {good})
         return frozenset(oversized if good and good not in oversized else ())
@@ -352,7 +373,8 @@ class ModelKubernetes:
             if claim is not None:
                 claim.bound, claim.zone = True, pod.zone
         pod.scheduled_ms = pod.scheduled_ms or now_ms
-        if pod.name in self.slow_pods:
+        is_unmountable = pod.revision == UNMOUNTABLE_REVISION
+        if pod.name in self.slow_pods or is_unmountable or self.is_on_dead_node(pod):
             pod.runnable_since_ms = 0
             return
         if not pod.runnable_since_ms:

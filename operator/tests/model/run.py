@@ -460,7 +460,7 @@ class Run:
 
     def can_start(self, revision: str) -> bool:
         """Return whether pods with this revision can start."""
-        wrong = self.world.kube.bad_revisions | self.world.kube.oversized_revisions
+        wrong = self.world.kube.faulty_revisions | self.world.kube.oversized_revisions
         return revision not in wrong and is_compatible(revision, self.world.level_in_use)
 
     def check_converged(self) -> None:

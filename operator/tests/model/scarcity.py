@@ -6,7 +6,7 @@
 
 Room that comes within `progressDeadline` is in time, so the operator must not give up before then.
 
-`make scarcity SEEDS=1000` runs a range of seeds, and `make scarcity SEED=7` prints the last events of one that fails.
+`make scarcity NAME=seeds` runs the fixed seeds, and `make scarcity SEED=7` prints the last events of one that fails.
 """
 
 import itertools
@@ -20,7 +20,7 @@ from typing import Any
 from tests.model.autoscaler import Autoscaler
 from tests.model.ensemble import InvariantViolation
 from tests.model.invariants import is_intact
-from tests.model.kubernetes import ModelClaim, ModelPod
+from tests.model.kubernetes import CUT_OFF_REVISION, UNMOUNTABLE_REVISION, ModelClaim, ModelPod
 from tests.model.run import CONVERGENCE_STEPS_MAX, Decide, Run
 from tests.model.scheduler import (
     BOTH_POOLS_REVISION,
@@ -53,6 +53,8 @@ LOOP_STEPS = 100
 """A run that does not end is in a loop if the operator has still acted in this many last steps."""
 MOVES_SHARE = 0.3
 """The share of the seeds with local volumes that end with a move to another pool."""
+TRIALS_SHARE = 0.4
+"""The share of the other seeds that end with the rollout of a revision that may be faulty."""
 
 CHANGES: tuple[dict[str, Any], ...] = (
     *({"replicas": count} for count in (1, 3, 3, 5, 5, 5, 7)),
@@ -75,10 +77,12 @@ FAULTS = (
     *("change", "change", "change", "add node", "remove node", "cordon node", "quota"),
     *("lose volume", "crash", "late", "stale"),
 )
+ROLLOUT_FAULTS = (*RESTARTS, "crash", "crash", "reboot", "reboot", "lose volume", "late", "stale")
+"""The events during the rollout of a revision that may be faulty."""
 
 
 class Stall(InvariantViolation):
-    """A violation of progress alone. Every other violation is one of safety (docs/internals/releasing.md)."""
+    """A violation of progress alone, in an ensemble that serves. A seed continues after it, with all checks."""
 
 
 class ScarceRun(Run):
@@ -146,12 +150,14 @@ class ScarceRun(Run):
         self.deferred_stalls.append(message)
 
     def note_dead_end(self, message: str) -> None:
-        """Note that the operator will not continue. That is only a stall if it has left no voter down."""
+        """Note that the operator will not continue. That is a stall only with a leader, and no voter left down."""
         ensemble = self.world.ensemble
         for member in ensemble.members:
             is_left_down = member.id in self._stopped - ensemble.up
             if member.votes and is_left_down and is_intact(self.world, member):
                 raise InvariantViolation(f"{message}; the operator has taken {member.pod} down")
+        if ensemble.members and not ensemble.serves():
+            raise InvariantViolation(f"an outage lasts: {message}")
         self.note_stall(message)
 
     # Random events
@@ -168,6 +174,8 @@ class ScarceRun(Run):
                 self._remove_node(nodes[number % len(nodes)].name)
             case "cordon node" if nodes:
                 nodes[number % len(nodes)].cordoned ^= True
+            case "reboot" if nodes:
+                self._reboot(nodes[number % len(nodes)].name, steps=number // 8 % 60)
             case "quota":
                 self.set_quota(("requests", "claims", "")[number % 3], number // 3 % 3)
             case _:
@@ -181,6 +189,13 @@ class ScarceRun(Run):
             self._stopped.clear()  # no earlier restart could take this limit into account
         self.pool.requests_quota = requests + spare if resource == "requests" else None
         self.pool.claims_quota = len(kube.claims) + spare if resource == "claims" else None
+
+    def _reboot(self, name: str, steps: int) -> None:
+        """Turn a node off for a number of reconciles."""
+        self.world.kube.power_off(name, self.world.now_ms)
+        self.world._run_nodes()
+        self.work(steps)
+        self.pool.nodes[name].is_dead = False
 
     def _remove_node(self, name: str) -> None:
         """Delete a node, unless that would lose a majority of the disks, which only a forced recovery can repair."""
@@ -236,40 +251,7 @@ class ScarceRun(Run):
                 # A StatefulSet cannot leave out an ordinal, so the pods below a voter always use the quota.
                 others += [pod for pod in self._pods_below_voters() if pod not in others]
             if self._can_place([name], others):
-                message = f"a voter is down, although there is room for it: {name}"
-                if self._could_serve_beside(others) and not self._has_unknown_disk():
-                    raise InvariantViolation(message)
-                self.note_dead_end(message)  # only a human can end this outage in any case
-
-    def _has_unknown_disk(self) -> bool:
-        """Return whether neither a leader nor its own node can show that a surplus pod's disk is unused.
-
-        The operator then scales away neither that pod nor those below it (`capacity.py`, invariant 1).
-        """
-        world = self.world
-        if world.ensemble.serves():
-            return False
-        known = {member.pod for member in world.ensemble.members}
-        # Only a leader can confirm that a member has been removed, while either of its volumes has data.
-        pods = world.kube.pods.values()
-        running = (pod for pod in pods if pod.running and world.is_operational(pod))
-        known |= {pod.name for pod in running if not world.member_of(pod)}
-        expected = {
-            Slot(stateful_set.name, ordinal).pod
-            for stateful_set in world.kube.stateful_sets.values()
-            for ordinal in range(stateful_set.replicas)
-        }
-        return any(claim.bound for pod in expected - known for claim in self._claims_at(pod))
-
-    def _could_serve_beside(self, others: Sequence[ModelPod]) -> bool:
-        """Return whether a quorum runs, or would if the waiting voters got the room that `others` leave."""
-        ensemble = self.world.ensemble
-        voters = {member.id for member in ensemble.members if member.votes}
-        lacking = max(0, quorum(len(voters)) - len(voters & ensemble.up))
-        return any(
-            self._can_place(names, [pod for pod in others if pod.name not in names])
-            for names in itertools.combinations(self._waiting_voters(), lacking)
-        )
+                raise InvariantViolation(f"a voter is down, although there is room for it: {name}")
 
     def _pods_below_voters(self) -> list[ModelPod]:
         voters = [Slot.of(member.pod) for member in self.world.ensemble.members if member.votes]
@@ -297,7 +279,7 @@ class ScarceRun(Run):
         if not isinstance(plan.action, RejectRevision) or not self.acted:
             return
         templates = {world.desired.revision, *(one.revision for one in kube.stateful_sets.values())}
-        if templates & kube.bad_revisions:
+        if templates & kube.faulty_revisions:
             return
         good, pods = world.revisions.good, kube.pods.values()
         if not world.ensemble.serves() and not any(p.running and p.revision == good for p in pods):
@@ -523,6 +505,17 @@ def play_scarce_seed(decide: Decide, seed: int) -> None:
         run.settle_with_help()
         if run.pool.binding == "node" and rng.random() < MOVES_SHARE and not run.deferred_stalls:
             _move_local_volumes(run, rng)
+        elif rng.random() < TRIALS_SHARE and not run.deferred_stalls:
+            _try_revision(run, rng)
+
+
+def _try_revision(run: ScarceRun, rng: random.Random) -> None:
+    """Roll out a faulty revision, or one that must not be blamed, while members fail, and then follow the status."""
+    revision = rng.choice(["bad", UNMOUNTABLE_REVISION, CUT_OFF_REVISION, CUT_OFF_REVISION, "v4"])
+    run.change(revision=revision)
+    for _ in range(rng.randrange(20)):
+        run.move(rng.choice(ROLLOUT_FAULTS), rng.randrange(1_000))
+    run.settle_with_help()
 
 
 def _move_local_volumes(run: ScarceRun, rng: random.Random) -> None:

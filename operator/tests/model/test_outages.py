@@ -1,13 +1,16 @@
-"""Model-based tests of spec changes that meet an outage, with the default `progressDeadline` (ADR 44)."""
+"""Model-based tests of spec changes that meet an outage, with the default `progressDeadline` (ADR 44 and 50)."""
 
 from collections.abc import Callable
 from typing import Any
 
 import pytest
+from tests.model.changes_in_outages import FailedChange, Repair
+from tests.model.kubernetes import CUT_OFF_REVISION, UNMOUNTABLE_REVISION
 from tests.model.scarcity import ROOMY, ZONES, ScarceRun, start
 from tests.model.scheduler import LARGE_REVISION, PRIORITY_REVISION, ModelNode
 
 from raftkeeper_operator.decide.facts import quorum
+from raftkeeper_operator.decide.rules import decide
 
 DEADLINE_MS = 600_000
 SOON_MS = 120_000
@@ -123,3 +126,21 @@ def test_last_local_volumes_stay_protected_when_the_other_nodes_are_deleted(
     for name in list(world.kube.pods):
         world.drain(name)
     assert occupied_nodes() == survivors
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        FailedChange(CUT_OFF_REVISION, "container"),
+        FailedChange(CUT_OFF_REVISION, "dead node"),
+        FailedChange(CUT_OFF_REVISION, "pod", is_production=True),
+        FailedChange(UNMOUNTABLE_REVISION, "reboot"),
+        FailedChange("bad", "reboot", on_failure="Pause"),
+        Repair("old revision"),
+        Repair("old revision", is_change_first=True),
+        Repair("network"),
+    ],
+    ids=str,
+)
+def test_sample_of_the_changes_in_outages(scenario: FailedChange | Repair) -> None:
+    scenario.play(decide)

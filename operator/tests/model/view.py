@@ -184,6 +184,7 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         ready=bool(pod.ready_since_ms),
         ready_since_ms=pod.ready_since_ms,
         unready_since_ms=pod.unready_since_ms,
+        has_been_ready=pod.has_been_ready,
         terminating=pod.terminating,
         unschedulable=why if not pod.running else "",
         start_blocker="" if pod.runnable_since_ms else "it is not scheduled yet",

@@ -15,6 +15,7 @@ from tests.model.invariants import (
     check_deletion,
     check_drain,
     check_empty_deletion,
+    check_no_spread,
     check_observer_removal,
     check_observer_restart,
     check_removal,
@@ -42,6 +43,7 @@ from raftkeeper_operator.decide.availability.version_skew import level_in_use
 from raftkeeper_operator.decide.backoff import key_of
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.forced_recovery.recovery_requests import answer_to_request
+from raftkeeper_operator.decide.rollouts.change_order import repair_revision
 from raftkeeper_operator.decide.rollouts.finalization import soaking_since_ms
 from raftkeeper_operator.manifests.supporting_objects import UNHEALTHY_POD_EVICTION_POLICY
 from raftkeeper_operator.observe.desired_state import DesiredState
@@ -107,6 +109,10 @@ class World:
         """Lost disks, by claim name. They may be restored later."""
         self.revisions = Revisions()
         self.previous = PreviousStatus()
+        self.was_leader_reported = False
+        """Whether the last status had a leader."""
+        self.is_change_first = False
+        """Whether the status has had a leader at any time since the spec got its revision."""
         self.taken_down: set[str] = set()
         """Pods that the operator stopped and that are not ready again yet."""
         self.restarted_at: dict[str, int] = {}
@@ -196,7 +202,7 @@ class World:
 
     def is_operational(self, pod: ModelPod) -> bool:
         """Return whether the pod's node can take part in an ensemble."""
-        if pod.is_isolated:
+        if pod.is_isolated or pod.revision in self.kube.cut_off_revisions:
             return False
         corruption = corruption_reason(self.claim_of(pod), self.log_of(pod))
         return not corruption and is_compatible(pod.revision, self.level_in_use)
@@ -302,6 +308,7 @@ class World:
         serves = leads and mine and not pod.draining and self.is_operational(pod)
         if serves and not pod.ready_since_ms:
             pod.ready_since_ms, pod.unready_since_ms = self.now_ms, 0
+            pod.has_been_ready = True
         elif not serves and (pod.ready_since_ms or not pod.unready_since_ms):
             pod.ready_since_ms, pod.unready_since_ms = 0, self.now_ms
 
@@ -392,10 +399,14 @@ class World:
             self.answered.add(state.recovery_request)
         if answer and self.consent == state.recovery_request:
             self.consent = ""
+        self.was_leader_reported = ensemble is not None
+        self.is_change_first |= self.was_leader_reported
         same = old.plan_reason == decided.reason
         self.previous = PreviousStatus(
             cluster_id=facts.cluster_id,
             leaderless_since_ms=0 if ensemble else since,
+            leaderless_revision="" if ensemble else state.desired.revision,
+            repair_revision=repair_revision(facts),
             members=ensemble.members if ensemble else old.members,
             order=facts.order,
             is_isolated=self.offer.phase == "Isolated",
@@ -551,6 +562,7 @@ class World:
             check_commitment(self, pod)
             check_observer_restart(self, pod)
             check_way_back(self, pod)
+            check_no_spread(self, pod)
         self.kube.stop(pod)
         # The administrator has consented to the outage of a forced recovery.
         if not serving or self.is_isolated or self.is_recovering:
@@ -643,7 +655,7 @@ class World:
                 self._write_record(record)
             case acts.RejectRevision(revision, _, seen):
                 self._check_record(seen)
-                wrong = kube.bad_revisions | kube.oversized_revisions | self._too_demanding()
+                wrong = kube.faulty_revisions | kube.oversized_revisions | self._too_demanding()
                 if fresh and revision not in wrong and is_compatible(revision, self.level_in_use):
                     raise InvariantViolation(f"revision {revision} is rejected although it works")
                 self._write_record(replace(self.revisions, rejected=revision))
@@ -663,7 +675,7 @@ class World:
         pods = (self.kube.pods.get(name) for name in names if not name.startswith(OBSERVER_SET))
         pool, templates = self.kube.pool, {one.revision for one in self.kube.stateful_sets.values()}
         is_held = pool and pool.binding == "node" and self.desired.revision == NEW_POOL_REVISION
-        if is_held and templates & self.kube.bad_revisions:
+        if is_held and templates & self.kube.faulty_revisions:
             return frozenset({NEW_POOL_REVISION})  # its hold keeps the bad template in place
         if pool is None or all(pod is not None and pod.node for pod in pods):
             return frozenset()
@@ -784,4 +796,6 @@ class World:
 def want(world: World, **changes: Any) -> None:
     """Update the cluster's spec."""
     world.generation += 1
+    if changes.get("revision", world.desired.revision) != world.desired.revision:
+        world.is_change_first = world.was_leader_reported
     world.desired = replace(world.desired, **changes)

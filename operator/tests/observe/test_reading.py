@@ -29,6 +29,24 @@ def container(**states: Any) -> dict[str, Any]:
     return {"name": "raftkeeper", **states}
 
 
+@pytest.mark.parametrize(
+    ("ready", "changed", "has_been_ready"),
+    [("False", "05:00", False), ("False", "05:01", True), ("True", "05:00", True)],
+)
+def test_pod_has_been_ready_if_that_condition_changed_after_its_start(
+    ready: str, changed: str, has_been_ready: bool
+) -> None:
+    """The pod has waited five minutes for a node."""
+    condition = {
+        "type": "Ready",
+        "status": ready,
+        "lastTransitionTime": f"2026-01-01T00:{changed}Z",
+    }
+    body = pod(startTime="2026-01-01T00:05:00Z", conditions=[condition])
+    assert read_pod(body, {}, None).has_been_ready == has_been_ready
+    assert not read_pod(pod(), {}, None).has_been_ready
+
+
 def test_stateful_set_and_ordinal_are_parsed_from_the_pod_name() -> None:
     parsed = read_pod(pod(), {"node1": "zone-1"}, None)
     assert (parsed.stateful_set, parsed.ordinal, parsed.zone) == ("zoo-a", 2, "zone-1")

@@ -216,6 +216,11 @@ class ClusterStatus(ApiModel):
     image: str | None = None
     revision: str | None = None
     """Desired pod template revision."""
+    repair_revision: str | None = None
+    """Desired revision, if it was requested during the present outage.
+
+    Without a leader, only such a change is applied to the voters that are running. An earlier one may be the cause.
+    """
     operator_revision: str | None = None
     """Hash of the operator version and default settings that were last fully rolled out to this cluster.
 

@@ -524,6 +524,11 @@ class Facts:
         why = serving[0].status_error or "no response"
         return f"{len(serving)} of {len(pods)} pods are ready, but the operator cannot reach them: {why}"
 
+    @property
+    def is_leaderless(self) -> bool:
+        """Whether there is no leader. One that only the operator cannot reach still counts as a leader."""
+        return self.state.ensemble is None and not self.members_unreachable
+
     def backoff(self, plan: Plan) -> Backoff | None:
         """Return the backoff of the plan's action, or None if the action may be attempted."""
         if plan.action is None:

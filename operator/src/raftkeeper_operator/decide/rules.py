@@ -106,10 +106,10 @@ from raftkeeper_operator.decide.membership.scale import (
 )
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollouts.finalization import finalize_when_due
+from raftkeeper_operator.decide.rollouts.outage_advice import explain_change_in_outage
 from raftkeeper_operator.decide.rollouts.rebalance import rebalance_clients
 from raftkeeper_operator.decide.rollouts.rollout import roll_out
 from raftkeeper_operator.decide.rollouts.target_template import (
-    explain_outage_without_room,
     explain_rollback,
     handle_rollout_restart,
     record_good_revision,
@@ -165,7 +165,7 @@ RULES: tuple[Rule, ...] = (
     adopt_volumes,
     explain_restore,
     force_recovery,
-    explain_outage_without_room,
+    explain_change_in_outage,
     explain_leaderless,
     # Update addresses early, because the remaining rules match members to pods by address.
     update_addresses_of_sole_voter,

@@ -85,6 +85,8 @@ class Pod:
     """Time at which the pod became ready, or 0 if it is not ready."""
     unready_since_ms: int = 0
     """Time at which the pod was created or became unready, or 0 if it is ready."""
+    has_been_ready: bool = False
+    """Whether the pod is ready, or has been at any time."""
     terminating: bool = False
     unschedulable: str = ""
     """The scheduler's message if the pod is unschedulable, otherwise ''."""
@@ -118,6 +120,11 @@ class Pod:
     """Digest of the scheduling constraints that an observer's pod was created with, or '' for a voter's pod."""
     secret_mounts: frozenset[str] = frozenset()
     """The Secrets that the pod mounts, in the form of `StatefulSet.secret_mounts`."""
+
+    @property
+    def is_on_failed_node(self) -> bool:
+        """Whether the pod only seems to run, because no kubelet reports that its containers have stopped."""
+        return self.running and bool(self.start_blocker)
 
     @property
     def work(self) -> str:
@@ -370,6 +377,10 @@ class PreviousStatus:
     """The ensemble's ID. Once set, it prevents a second bootstrap."""
     leaderless_since_ms: int = 0
     """Time at which the ensemble was first seen without a leader, or 0 if the last reconcile found a leader."""
+    leaderless_revision: str = ""
+    """The spec's revision at the last reconcile if that found no leader, otherwise ''."""
+    repair_revision: str = ""
+    """The revision that was requested during the outage that the last reconcile saw, or '' if there is none."""
     was_asleep: bool = False
     """Whether the cluster was hibernated, or was waking and had no leader yet."""
     members: tuple[Member, ...] = ()

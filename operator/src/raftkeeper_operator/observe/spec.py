@@ -114,6 +114,8 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
     return PreviousStatus(
         cluster_id=str(status.get("clusterId") or ""),
         leaderless_since_ms=milliseconds(ready.get("lastTransitionTime")) if leaderless else 0,
+        leaderless_revision="" if status.get("leader") else str(status.get("revision") or ""),
+        repair_revision=str(status.get("repairRevision") or ""),
         was_asleep=ready.get("reason") in {"Hibernated", "Waking"},
         members=tuple(_read_member(row, names) for row in status.get("members") or []),
         order=_read_order(status.get("recovery") or {}, names),

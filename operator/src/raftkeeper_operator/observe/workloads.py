@@ -109,6 +109,7 @@ def read_pod(
         ready=is_ready,
         ready_since_ms=changed_ms if is_ready else 0,
         unready_since_ms=0 if is_ready else changed_ms,
+        has_been_ready=_has_been_ready(body),
         terminating=is_deleting(body),
         unschedulable=why_unschedulable(body),
         unschedulable_ms=last_scheduling_attempt_ms(body),
@@ -126,6 +127,18 @@ def read_pod(
         placement=annotation(body, labels.PLACEMENT),
         secret_mounts=_secret_mounts(body),
     )
+
+
+def _has_been_ready(body: Mapping[str, Any]) -> bool:
+    """Return whether the pod is ready, or its Ready condition has changed since the kubelet first set it.
+
+    The kubelet's first status has that condition, and a `startTime` that is no earlier. The pod's creation time would
+    not do, because the pod may have waited for a node.
+    """
+    ready = condition(body, "Ready")
+    started_ms = milliseconds(get_field(body, "status", "startTime"))
+    has_changed = bool(started_ms) and milliseconds(ready.get("lastTransitionTime")) > started_ms
+    return ready.get("status") == "True" or has_changed
 
 
 def _is_running(body: Mapping[str, Any]) -> bool:

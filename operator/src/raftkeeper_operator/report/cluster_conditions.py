@@ -41,8 +41,8 @@ from raftkeeper_operator.decide.facts import Facts, names, quorum
 from raftkeeper_operator.decide.forced_recovery.recovery import explain_stalled_recovery
 from raftkeeper_operator.decide.forced_recovery.restored_volumes import explain_restore
 from raftkeeper_operator.decide.plan import Plan
+from raftkeeper_operator.decide.rollouts.outage_advice import advice_on_change
 from raftkeeper_operator.decide.rollouts.target_template import (
-    advice_to_revert,
     failed_start,
     incompatible_new_pod,
     rejection_reason,
@@ -167,7 +167,7 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     if not facts.known_cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
     lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
-    lines += advice_to_revert(facts)
+    lines += advice_on_change(facts)
     if facts.is_waking and not needs_recovery(facts):
         return no(C.READY, R.WAKING, lines)
     if needs_recovery(facts) or facts.leaderless_too_long:

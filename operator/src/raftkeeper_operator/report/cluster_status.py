@@ -23,6 +23,7 @@ from raftkeeper_operator.decide.forced_recovery.recovery_requests import (
 )
 from raftkeeper_operator.decide.forced_recovery.survivors import recovery_options
 from raftkeeper_operator.decide.plan import Plan, TransferLeadership
+from raftkeeper_operator.decide.rollouts.change_order import repair_revision
 from raftkeeper_operator.decide.rollouts.finalization import describe_rollback, soaking_since_ms
 from raftkeeper_operator.decide.rollouts.target_template import target_revision
 from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out
@@ -85,6 +86,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "soakingSince": timestamp(since_ms) if (since_ms := soaking_since_ms(facts)) else None,
         "image": cluster.image,
         "revision": state.desired.revision,
+        "repairRevision": repair_revision(facts),
         "operatorRevision": before.get("operatorRevision")
         if pending
         else cluster.operator.revision,

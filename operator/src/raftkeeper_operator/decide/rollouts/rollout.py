@@ -40,6 +40,7 @@ from raftkeeper_operator.decide.availability.version_skew import (
 from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts, quorum
 from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
+from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
 from raftkeeper_operator.decide.rollouts.target_template import (
     healthy_ms,
     incompatible_new_pod,
@@ -87,99 +88,121 @@ def roll_out(facts: Facts) -> Plan | None:
     if ensemble is None:
         return _without_leader(facts, outdated, target)
     if facts.terminating is not None:
-        return _wait_until_gone(facts.terminating)
+        return wait("PodTerminating", f"{facts.terminating.name} is stopping")
     if (skewed := incompatible_new_pod(facts)) is not None:
         pod, why = skewed
         return wait("VersionSkew", f"rollout is blocked by {pod.name}: {why}", target=pod.name)
     return _with_leader(facts, ensemble, outdated, target)
 
 
-def _wait_until_gone(pod: Pod) -> Plan:
-    return wait("PodTerminating", f"{pod.name} is stopping")
-
-
-def _awaits_trial(facts: Facts, pod: Pod) -> str:
-    """Return the voter that must first show that the target starts, if `pod` may only be restarting its container.
-
-    Such a pod is back within seconds on its old revision. On an untried one, it may never be.
-    """
-    target = target_revision(facts)
-    is_untried = facts.state.revisions.good not in {"", target}
-    if not is_untried or pod.running or pod.cannot_start or not pod.node_name:
-        return ""
-    for slot in facts.occupied_slots:
-        if slot.stateful_set == facts.observer_set:
-            continue
-        other = facts.pod_at(slot)
-        # A pod that Kubernetes refuses, or one on a dead node, tries nothing.
-        is_about_to_try = is_restarting(facts, slot) and not facts.creation_error(slot)
-        has_failed = other is not None and other.revision == target and other.cannot_start
-        if is_about_to_try or has_failed:
-            return slot.pod
-    return ""
-
-
 # Rollout while the ensemble has no leader
 
 
 def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
-    """Advance a rollout while the ensemble has no leader.
+    """Advance a rollout while the ensemble has no leader, or report what holds it back."""
+    plan = _replace_without_leader(facts, outdated, target)
+    if plan is not None and plan.action is not None:
+        return plan
+    return _explain_hold(facts, outdated) or plan
 
-    Pods that are not running are replaced unless a new pod is starting. Running pods are replaced only if no pod
-    is ready and there has been no leader for `LEADERLESS_TIMEOUT_MS`, and never if other sites may have one.
-    Isolated pods serve nobody, and no leader is to be expected, so they are replaced at once.
 
-    A pod on a dead node stays terminating until someone intervenes. A pod that is not running does not wait for it,
-    unless it must keep its node, because replacing it takes nothing from the quorum.
+def _replace_without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
+    """Return the plan that replaces the next pod, or waits for the previous one.
+
+    `_why_kept` decides which pods may get the target at all. Of these, the ones that are not running are replaced
+    unless a new pod is starting. Running pods are replaced only if no pod is ready and there has been no leader for
+    `LEADERLESS_TIMEOUT_MS`. Isolated pods serve nobody, and no leader is to be expected, so they are replaced at once.
     """
+    replaceable = [pod for pod in outdated if not _why_kept(facts, pod)]
     for pod in facts.voter_pods:
         within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
         # A pod without a node is not starting, and may be waiting for an outdated pod to be replaced.
         is_starting = not (pod.running or pod.unschedulable or pod.terminating)
         if pod.revision == target and is_starting and within_deadline:
             return wait("WaitingForPod", f"{pod.name} is starting", target=pod.name)
-    replaceable = [
-        pod
-        for pod in outdated
-        if not (_must_keep_its_node(facts, pod) or _awaits_trial(facts, pod))
-    ]
     for pod in replaceable:
+        # A pod on a dead node stays terminating until someone intervenes. This pod need not wait for it, because
+        # replacing it takes nothing from the quorum.
         if not pod.running and not pod.terminating:
             return _replace_broken(pod, "it is not running")
+    none_ready = not any(pod.ready for pod in facts.state.pods)
+    is_lasting = none_ready and facts.leaderless_too_long
+    for pod in replaceable:
+        # The same goes for a pod that has never served, if the target is known to work.
+        if is_lasting and target == facts.state.revisions.good and _has_never_served(pod):
+            return _replace_broken(pod, "there is no leader, and it has never been ready")
     if facts.terminating is not None:
-        return _wait_until_gone(facts.terminating)
+        return wait(
+            "PodTerminating", f"the rollout waits until {facts.terminating.name} has stopped"
+        )
     if facts.is_isolated:
         # A recovery from moved volumes waits for this (`address_change.why_addresses_are_pending`).
         return _replace_broken(outdated[0], "it is isolated, and serves no clients")
-    none_ready = not any(pod.ready for pod in facts.state.pods)
-    if replaceable and none_ready and facts.leaderless_too_long and not facts.has_other_sites:
+    if replaceable and is_lasting:
         return _replace_broken(replaceable[0], "there is no leader and no pod is ready")
     return None
 
 
-def _must_keep_its_node(facts: Facts, pod: Pod) -> bool:
-    """Return whether the pod's successor would probably find no node, so that a restart would prolong an outage."""
+def _has_never_served(pod: Pod) -> bool:
+    return not pod.has_been_ready and not pod.terminating
+
+
+def _explain_hold(facts: Facts, outdated: list[Pod]) -> Plan | None:
+    """Report the first reason for which outdated pods keep their revision, or return None if none does."""
+    reasons = {pod.name: _why_kept(facts, pod) for pod in outdated if not pod.terminating}
+    why = next(filter(None, reasons.values()), "")
+    if not why:
+        return None
+    names = [name for name, reason in reasons.items() if reason == why]
+    message = f"the rollout is on hold for {', '.join(names)}: {why}"
+    return wait("RolloutHeld", message, target=names[0])
+
+
+def _why_kept(facts: Facts, pod: Pod) -> str:
+    """Return why an outdated pod keeps its revision while there is no leader, or '' if it may get the target."""
+    if pod.running and facts.has_other_sites:
+        return "other sites may have a leader. If they have none, delete one pod at a time"
     if not pod.node_name:
-        return False
-    if is_held_by_cordon(facts, pod) or _restart_risks_last_copy(facts, pod):
-        return True
+        return ""  # it is of no use as it is, and has no node to lose
+    if is_held_by_cordon(facts, pod):
+        return f"node {pod.node_name} is cordoned, and no other is free. Uncordon it"
+    if _restart_risks_last_copy(facts, pod):
+        return "the last copies of the data keep their nodes until a majority of the voters is back"
     if pod.cannot_start:
-        return False  # its node is of no use to it, and the new template may be the repair
-    slots = [slot for slot in facts.occupied_slots if slot.stateful_set != facts.observer_set]
-    is_recreating = facts.terminating or any(slot in facts.missing_slots for slot in slots)
-    if is_recreating and target_revision(facts) in facts.state.revisions.other_requirements:
-        # Another voter has yet to show that the new requirements fit. This pod may only be restarting its container,
-        # and a rollback needs one that runs on the old revision.
-        return True
-    for slot in slots:
+        return ""  # its node is of no use to it, and the new template may be the repair
+    if voter := _voter_that_needs_room_first(facts):
+        return f"{voter} must first get a node with the new scheduling requirements"
+    if precedes_outage(facts, target_revision(facts)):
+        # This comes last, so that the command is named only if it would apply the change.
+        return (
+            "the change came before the outage. If it is the cause, revert it. If it is the "
+            f"repair, apply it with `kubectl raftkeeper restart {facts.state.name}`"
+        )
+    return ""
+
+
+def _voter_that_needs_room_first(facts: Facts) -> str:
+    """Return the name of a voter's pod that has yet to show that new scheduling requirements fit, or ''.
+
+    Even a repair may not fit. It would then cost every voter its node, and a rollback needs one on the old revision.
+    """
+    if target_revision(facts) not in facts.state.revisions.other_requirements:
+        return ""
+    if facts.terminating is not None:
+        return facts.terminating.name
+    for slot in facts.occupied_slots:
+        if slot.stateful_set == facts.observer_set:
+            continue
+        if slot in facts.missing_slots:
+            return slot.pod
         if not lacks_room_on_new_revision(facts, slot):
             continue
         # If the spec no longer keeps the voters apart, it is the outdated pods that keep this one off their nodes.
         other = facts.pod_at(slot)
         is_repelled = other is not None and ANTI_AFFINITY in other.unschedulable
         if facts.desired.requires_own_node or not is_repelled:
-            return True
-    return False
+            return slot.pod
+    return ""
 
 
 def _restart_risks_last_copy(facts: Facts, pod: Pod) -> bool:
@@ -199,8 +222,8 @@ def _restart_risks_last_copy(facts: Facts, pod: Pod) -> bool:
 def _too_few_remain(facts: Facts) -> bool:
     """Return whether so many voters have lost their data or their node that no restart can restore the quorum."""
     voters = known_voters(facts)
-    # A pod on a failed node still seems to run. One that has yet to start may only need the new template.
-    on_failed_nodes = {pod.name for pod in facts.voter_pods if pod.running and pod.start_blocker}
+    # A pod that has yet to start does not count, because it may only need the new template.
+    on_failed_nodes = {pod.name for pod in facts.voter_pods if pod.is_on_failed_node}
     gone = [voter for voter in voters if voter.pod in on_failed_nodes or why_lost(facts, voter)]
     return bool(gone) and len(voters) - len(gone) < quorum(len(voters))
 
@@ -258,6 +281,27 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
     if facts.healthy(member) and (held := hold_until_finalizable(facts, ensemble, pod)):
         return held
     return _restart(facts, ensemble, pod, member, target)
+
+
+def _awaits_trial(facts: Facts, pod: Pod) -> str:
+    """Return the voter that must first show that the target starts, if `pod` may only be restarting its container.
+
+    Such a pod is back within seconds on its old revision. On an untried one, it may never be.
+    """
+    target = target_revision(facts)
+    is_untried = facts.state.revisions.good not in {"", target}
+    if not is_untried or pod.running or pod.cannot_start or not pod.node_name:
+        return ""
+    for slot in facts.occupied_slots:
+        if slot.stateful_set == facts.observer_set:
+            continue
+        other = facts.pod_at(slot)
+        # A pod that Kubernetes refuses, or one on a dead node, tries nothing.
+        is_about_to_try = is_restarting(facts, slot) and not facts.creation_error(slot)
+        has_failed = other is not None and other.revision == target and other.cannot_start
+        if is_about_to_try or has_failed:
+            return slot.pod
+    return ""
 
 
 def _is_broken(ensemble: Ensemble, pod: Pod) -> bool:

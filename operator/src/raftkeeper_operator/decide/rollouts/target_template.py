@@ -8,11 +8,12 @@ A rollback drops the user's change until the spec changes again. Invariants:
 1.  A lack of room leads to a rollback only after `progressDeadline`, even in an outage. The change may be the repair,
     and only the scheduler knows which revision would get a node (ADR 44).
 2.  No rollback sends a voter to nodes that are gone.
+3.  Without a leader, a running pod of a larger ensemble is blamed only for a change that came first, and only if
+    nothing else explains the outage (ADR 50).
 """
 
-from dataclasses import replace
-
 from raftkeeper_operator.api import labels
+from raftkeeper_operator.decide.availability.address_change import has_reported
 from raftkeeper_operator.decide.availability.capacity import (
     has_node_after_rollback,
     is_restarting,
@@ -25,13 +26,13 @@ from raftkeeper_operator.decide.availability.local_volumes import (
     replaces_volume,
 )
 from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
-from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
+from raftkeeper_operator.decide.availability.quorum import known_voters, needs_recovery, why_lost
 from raftkeeper_operator.decide.availability.version_skew import (
     incompatible_pod,
     level_in_use,
     reject_incompatible_version,
 )
-from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import (
     Plan,
@@ -41,6 +42,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
 from raftkeeper_operator.decide.rollouts.upgrade_queue import wait_in_upgrade_queue
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -91,7 +93,8 @@ def failed_start(facts: Facts) -> tuple[str, str] | None:
     """Return the name of a pod that shows that the new revision cannot start, and its problem."""
     if facts.state.revisions.good == target_revision(facts):
         return None
-    if (pod := _pod_that_prolongs_outage(facts) or stalled_pod(facts)) is not None:
+    pod = _pod_that_prolongs_outage(facts) or stalled_pod(facts) or _pod_that_never_joined(facts)
+    if pod is not None:
         crash = pod.last_crash.cause if pod.last_crash else ""
         problem = pod.problem or facts.obstacle(pod) or crash or (pod.node and pod.node.reason)
         return pod.name, problem or "it did not become ready"
@@ -118,8 +121,7 @@ def _is_on_trial(facts: Facts, pod: Pod) -> bool:
 
 def _is_outage(facts: Facts) -> bool:
     """Return whether an ensemble that has been running has no leader."""
-    is_leaderless = facts.state.ensemble is None and not facts.members_unreachable
-    return is_leaderless and bool(facts.state.revisions.good)
+    return facts.is_leaderless and bool(facts.state.revisions.good)
 
 
 def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
@@ -130,6 +132,50 @@ def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
     pods = facts.voter_pods if _is_outage(facts) else ()
     failing = (pod for pod in pods if pod.cannot_start and not pod.terminating)
     return next((pod for pod in failing if _is_on_trial(facts, pod)), None)
+
+
+def _pod_that_never_joined(facts: Facts) -> Pod | None:
+    """Return a voter's pod that has never been ready on a change that came before the outage (invariant 3).
+
+    No pod is ready without a leader, so that counts only once a majority has had the whole deadline to elect one. It
+    proves nothing that another pod has been ready on the revision, because its peers may have dialed it.
+    """
+    if not _is_outage(facts) or facts.is_isolated or facts.is_recovering:
+        return None
+    needed = quorum(len(known_voters(facts)))
+    pods = _pods_with_data(facts)
+    if len(pods) < needed:
+        return None  # the voters that are down, or have lost their data, explain the outage
+    majority_since_ms = sorted(map(_running_since_ms, pods))[needed - 1]
+    for pod in pods:
+        if pod.has_been_ready:
+            continue  # the revision has worked here, so this is more likely a partition
+        if not (_is_on_trial(facts, pod) and precedes_outage(facts, pod.revision)):
+            continue
+        # The pod's own crashes do not extend its deadline, because the revision may be their cause.
+        since_ms = max(majority_since_ms, pod.created_ms, pod.runnable_since_ms, pod.progressed_ms)
+        if facts.state.now_ms - since_ms >= facts.desired.progress_deadline_ms:
+            return pod
+    return None
+
+
+def _pods_with_data(facts: Facts) -> list[Pod]:
+    """Return the pods of the voters that respond, and have loaded an intact log."""
+    found = []
+    for voter in known_voters(facts):
+        pod = facts.pod_of(voter)
+        if pod is None or pod.node is None or pod.terminating:
+            continue
+        is_intact = not why_lost(facts, voter) and not pod.node.is_truncated
+        if is_intact and has_reported(facts, Slot.of(pod.name)):
+            found.append(pod)
+    return found
+
+
+def _running_since_ms(pod: Pod) -> int:
+    """Return the time since which the pod's node could have taken part in an election."""
+    crashed_ms = pod.last_crash.at_ms if pod.last_crash else 0
+    return max(pod.created_ms, pod.runnable_since_ms, pod.progressed_ms, crashed_ms)
 
 
 def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
@@ -186,13 +232,6 @@ def advice_to_revert(facts: Facts) -> str:
     return f"{advice}, which the operator does not roll back"
 
 
-def explain_outage_without_room(facts: Facts) -> Plan | None:
-    """Report why there is no leader, and name the revert, if a change leaves voters without room (invariant 1)."""
-    advice = advice_to_revert(facts)
-    plan = explain_leaderless(facts) if advice else None
-    return replace(plan, message=plan.message + advice) if plan else None
-
-
 def stalled_pod(facts: Facts) -> Pod | None:
     """Return a voter's pod that runs the new revision but is not ready, and has stopped making progress."""
     target = target_revision(facts)
@@ -227,8 +266,9 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
     -   Its node is waiting to be added, is a learner, is draining, or has been removed.
     -   Its disk is corrupt and it has no member.
     -   It is running, but the ensemble has no leader. This does not apply to the only voter, unless it is isolated or
-        a forced recovery is in progress.
+        a forced recovery is in progress. `_pod_that_never_joined` decides whether the template is the cause.
     -   It has no node. `_voter_that_does_not_fit` decides whether that is due to the template.
+    -   Its Kubernetes node has failed, or is setting it up again although it has been ready before, as after a reboot.
     -   Kubernetes cannot run it, although the new template did not change the scheduling
       requirements, or although it is not a member's pod, for which there was room before.
     """
@@ -241,7 +281,9 @@ def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
             return True
     if node is not None and node.corruption and ensemble is not None and not ensemble.at(pod.name):
         return True
-    if pod.unschedulable:
+    if pod.unschedulable or pod.is_on_failed_node:
+        return True
+    if facts.obstacle(pod) and pod.has_been_ready:
         return True
     if facts.obstacle(pod) and pod.revision not in state.revisions.other_requirements:
         return True

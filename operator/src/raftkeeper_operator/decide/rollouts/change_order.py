@@ -1,0 +1,30 @@
+"""The record of which came first, a change of the pod template or an outage (ADR 50).
+
+A change that came first may be the cause of the outage. A change that was made during the outage is the user's repair.
+The pods cannot tell the two apart, because any of them may have been deleted since. `status.repairRevision` therefore
+names the revision that was requested during the present outage.
+
+Invariants:
+
+1.  A revision is a repair only if the operator has reported the outage, and has seen no leader since.
+2.  If the record is missing, the change came first. That costs the user one command, while a wrong guess in the other
+    direction gives a faulty template to every voter.
+"""
+
+from raftkeeper_operator.decide.facts import Facts
+
+
+def repair_revision(facts: Facts) -> str:
+    """Return the spec's revision if it was requested during the present outage, or ''. The status records this."""
+    if not facts.is_leaderless:
+        return ""  # any later outage comes after this revision
+    previous, revision = facts.state.previous, facts.desired.revision
+    is_recorded = previous.repair_revision == revision
+    # If the last status had a leader, the operator has seen neither event, and cannot know their order.
+    is_new_in_outage = previous.leaderless_revision not in {"", revision}
+    return revision if is_recorded or is_new_in_outage else ""
+
+
+def precedes_outage(facts: Facts, revision: str) -> bool:
+    """Return whether a revision may have caused the present outage, because it is unproven and is not the repair."""
+    return revision not in {facts.state.revisions.good, repair_revision(facts)}
