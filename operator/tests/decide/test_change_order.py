@@ -73,8 +73,8 @@ def recorded(state: ObservedState, **previous: Any) -> str:
 
 
 def test_change_is_a_repair_if_the_status_has_shown_the_outage_without_it() -> None:
-    assert recorded(changed_before_outage(), leaderless_revision="v1") == "v2"
-    assert recorded(changed_before_outage(), leaderless_revision="v2") == ""
+    assert recorded(changed_before_outage(), outage_revision="v1") == "v2"
+    assert recorded(changed_before_outage(), outage_revision="v2") == ""
 
 
 def test_change_came_first_if_the_record_is_missing_or_of_another_revision() -> None:
@@ -83,7 +83,7 @@ def test_change_came_first_if_the_record_is_missing_or_of_another_revision() -> 
 
 
 def test_repair_is_remembered_until_there_is_a_leader() -> None:
-    previous = {"leaderless_revision": "v2", "repair_revision": "v2"}
+    previous = {"outage_revision": "v2", "repair_revision": "v2"}
     assert recorded(changed_before_outage(), **previous) == "v2"
     serving = want(placed(), revision="v2")
     unreachable = replace(leaderless(serving), pods=(replace(serving.pods[0], node=None),))
@@ -200,18 +200,17 @@ def test_forced_recovery_is_not_blamed_on_the_revision(recovery: dict[str, Any])
     assert failed_start(Facts(state)) is None
 
 
-def test_only_a_rollback_passes_a_dead_node_to_replace_a_pod_that_has_never_served() -> None:
-    def with_target(revision: str) -> ObservedState:
-        state = change_pod(never_ready(), "x-1", terminating=True)
-        return as_repair(
-            change_stateful_set(want(state, revision=revision), "x", revision=revision)
-        )
-
-    assert decide(with_target("v1")).action == DeletePod("x-2", "uid-x-2")
-    assert decide(change_pod(with_target("v1"), "x-2", has_been_ready=True)).action is None
-    assert decide(change_pod(with_target("v1"), "x-2", terminating=True)).action is None
-    assert decide(leaderless(with_target("v1"), NOW)).action is None
-    assert decide(with_target("v3")).action is None
+@pytest.mark.parametrize("is_evicted", [False, True])
+@pytest.mark.parametrize("other_requirements", [(), ("v2",)])
+def test_pod_on_a_failed_node_is_neither_stopped_nor_waited_for(
+    is_evicted: bool, other_requirements: tuple[str, ...]
+) -> None:
+    failed = {"node": None, "start_blocker": "its node is not ready", "terminating": is_evicted}
+    state = change_pod(changed_before_outage(), "x-0", **failed)
+    revisions = replace(state.revisions, other_requirements=frozenset(other_requirements))
+    assert decide(as_repair(replace(state, revisions=revisions))).action == DeletePod(
+        "x-1", "uid-x-1"
+    )
 
 
 # The status

@@ -40,7 +40,6 @@ from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 SELECTOR = frozenset({"the node selector or affinity"})
 CORDONED: dict[str, Any] = {"why_closed": "is cordoned"}
 EXCLUDED: dict[str, Any] = {"template_exclusions": SELECTOR, "target_exclusions": SELECTOR}
-EXCLUDED_BY_TARGET: dict[str, Any] = {"target_exclusions": SELECTOR}
 SET_TEMPLATE = SetPodTemplate("x", "v2", "rv-x")
 
 obstacles = pytest.mark.parametrize("obstacle", [CORDONED, EXCLUDED], ids=["cordoned", "excluded"])
@@ -169,19 +168,20 @@ def test_template_is_not_released_without_a_node_for_the_replacement(
 ) -> None:
     state = moving(requires_own_node=True)
     state = local(state, target_exclusions=SELECTOR, alternatives=frozenset(alternatives))
-    assert is_template_held(Facts(change_volume(state, "data-x-1", terminating=True)), "x")
+    state = change_volume(break_pod(state, "x-1"), "data-x-1", terminating=True)
+    assert is_template_held(Facts(state), "x")
+    assert "add a node that the spec allows" in advice(break_pod(state, "x-2"))
 
 
 def test_zone_whose_only_volume_is_lost_gets_no_template_that_allows_no_node() -> None:
     def is_held(**others: Any) -> bool:
-        state = local(moving(zones=("a", "b", "c")), alternatives=frozenset(), **EXCLUDED_BY_TARGET)
-        state = local(state, "x-c-0", **others)
+        state = local(moving(zones=("a", "b", "c")), alternatives=frozenset(), **others)
         nodes = {pod: node for pod, node in state.local_nodes.items() if pod != "x-a-0"}
         return is_template_held(Facts(replace(state, local_nodes=nodes)), "x-a")
 
-    assert is_held(alternatives=frozenset(), **EXCLUDED_BY_TARGET)
-    assert not is_held(**EXCLUDED_BY_TARGET)
-    assert not is_held(alternatives=frozenset())
+    assert is_held(target_exclusions=SELECTOR, target_allows_no_node=True)
+    assert not is_held(target_exclusions=SELECTOR)
+    assert not is_held(**EXCLUDED, target_allows_no_node=True)
 
 
 def test_replacement_in_one_zone_does_not_release_the_others() -> None:

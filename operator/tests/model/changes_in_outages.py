@@ -56,8 +56,7 @@ class FailedChange:
                 _expect_leader(run, SOON_MS)
             else:
                 _expect_leader(run, DEADLINE_MS + SOON_MS)
-            for node in run.pool.nodes.values():
-                node.is_dead = False
+            _power_on(run)
             if self.on_failure == "Pause":
                 run.change(revision=world.revisions.good)
             run.settle_with_help()
@@ -75,8 +74,7 @@ class FailedChange:
         run.world._run_nodes()
         if self.failure == "reboot":
             _pass_time(run, REBOOT_MS)
-            for pod in pods:
-                run.pool.nodes[pod.node].is_dead = False
+            _power_on(run)
         elif self.failure == "dead node":
             _pass_time(run, EVICTION_MS)
             for pod in pods:
@@ -90,6 +88,7 @@ class Repair:
 
     cause: Cause
     is_change_first: bool = False
+    has_dead_node: bool = False
     is_production: bool = False
 
     def play(self, decide: Decide) -> None:
@@ -103,6 +102,8 @@ class Repair:
             world.kube.cut_off_revisions |= {"v1"}
             if self.cause == "network":
                 world.kube.cut_off_revisions |= {"v2", "v3"}
+            if self.has_dead_node:
+                world.kube.power_off(_voter_pods(run)[0].node, world.now_ms)
             world.tick()
             _pass_time(run, SOON_MS)
             if self.is_change_first:
@@ -114,6 +115,7 @@ class Repair:
             if world.revisions.rejected:
                 raise InvariantViolation("the repair was rolled back")
             _expect_leader(run, SOON_MS)
+            _power_on(run)
             if not run.settle():
                 raise InvariantViolation(f"the repair needs a human: {run.stall}")
 
@@ -125,8 +127,8 @@ def changes_in_outages() -> Iterator[FailedChange | Repair]:
     for revision, failure, is_production in itertools.product(faults, get_args(Failure), both):
         yield FailedChange(revision, failure, "Rollback", is_production)
         yield FailedChange(revision, failure, "Pause", is_production)
-    for cause, is_change_first, is_production in itertools.product(get_args(Cause), both, both):
-        yield Repair(cause, is_change_first, is_production)
+    for how in itertools.product(get_args(Cause), both, both, both):
+        yield Repair(*how)
 
 
 def _start(decide: Decide, is_production: bool, on_failure: str = "Rollback") -> ScarceRun:
@@ -142,6 +144,11 @@ def _start(decide: Decide, is_production: bool, on_failure: str = "Rollback") ->
 
 def _voter_pods(run: ScarceRun) -> list[ModelPod]:
     return [pod for _, pod in sorted(run.world.kube.pods.items()) if not pod.is_observer]
+
+
+def _power_on(run: ScarceRun) -> None:
+    for node in run.pool.nodes.values():
+        node.is_dead = False
 
 
 def _pass_time(run: ScarceRun, limit_ms: int, until: Callable[[], bool] = lambda: False) -> None:

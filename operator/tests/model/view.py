@@ -104,6 +104,7 @@ def _local_nodes(world: "World") -> dict[str, LocalNode]:
             template_exclusions=_exclusions(node, current.revision, current.allowed_zones),
             target_exclusions=_exclusions(node, target, zones),
             alternatives=frozenset(n.name for n in others if not _exclusions(n, target, zones)),
+            target_allows_no_node=not any(n.is_selected_by(target) for n in pool.nodes.values()),
         )
     return found
 
@@ -187,7 +188,7 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         has_been_ready=pod.has_been_ready,
         terminating=pod.terminating,
         unschedulable=why if not pod.running else "",
-        start_blocker="" if pod.runnable_since_ms else "it is not scheduled yet",
+        start_blocker=_start_blocker(world, pod),
         scheduled_ms=pod.scheduled_ms,
         runnable_since_ms=pod.runnable_since_ms,
         problem="ImagePullBackOff" if bad else "",
@@ -199,6 +200,12 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         placement=",".join(pod.allowed_zones),
         node=_observe_node(world, pod) if pod.running and not world.unreachable_ticks else None,
     )
+
+
+def _start_blocker(world: "World", pod: ModelPod) -> str:
+    if world.kube.is_on_dead_node(pod):
+        return f"its node {pod.node} is not ready"
+    return "" if pod.runnable_since_ms else "it is not scheduled yet"
 
 
 def _observe_node(world: "World", pod: ModelPod) -> NodeStatus:

@@ -109,10 +109,10 @@ class World:
         """Lost disks, by claim name. They may be restored later."""
         self.revisions = Revisions()
         self.previous = PreviousStatus()
-        self.was_leader_reported = False
-        """Whether the last status had a leader."""
+        self.was_outage_reported = False
+        """Whether the last status had no leader, although the cluster was not hibernated."""
         self.is_change_first = False
-        """Whether the status has had a leader at any time since the spec got its revision."""
+        """Whether the spec got its revision before the status showed an outage, or it has had a leader since."""
         self.taken_down: set[str] = set()
         """Pods that the operator stopped and that are not ready again yet."""
         self.restarted_at: dict[str, int] = {}
@@ -399,13 +399,13 @@ class World:
             self.answered.add(state.recovery_request)
         if answer and self.consent == state.recovery_request:
             self.consent = ""
-        self.was_leader_reported = ensemble is not None
-        self.is_change_first |= self.was_leader_reported
+        self.was_outage_reported = ensemble is None and not state.desired.hibernate
+        self.is_change_first |= ensemble is not None
         same = old.plan_reason == decided.reason
         self.previous = PreviousStatus(
             cluster_id=facts.cluster_id,
             leaderless_since_ms=0 if ensemble else since,
-            leaderless_revision="" if ensemble else state.desired.revision,
+            outage_revision=state.desired.revision if self.was_outage_reported else "",
             repair_revision=repair_revision(facts),
             members=ensemble.members if ensemble else old.members,
             order=facts.order,
@@ -797,5 +797,5 @@ def want(world: World, **changes: Any) -> None:
     """Update the cluster's spec."""
     world.generation += 1
     if changes.get("revision", world.desired.revision) != world.desired.revision:
-        world.is_change_first = world.was_leader_reported
+        world.is_change_first = not world.was_outage_reported
     world.desired = replace(world.desired, **changes)

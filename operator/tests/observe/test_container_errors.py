@@ -58,3 +58,14 @@ def test_pod_cannot_start_once_the_kubelet_has_failed_or_it_has_crashed_twice(
 ) -> None:
     body = {"status": {"containerStatuses": [{"name": "raftkeeper", **status}]}}
     assert read_pod(body, {}, None).cannot_start is cannot_start
+
+
+@pytest.mark.parametrize(("unready_since", "cannot_start"), [("01:00", True), ("01:01", False)])
+def test_second_exit_does_not_count_if_the_pod_was_ready_in_between(
+    unready_since: str, cannot_start: bool
+) -> None:
+    run = {"terminated": {"exitCode": 255, "startedAt": "2026-01-01T01:00:00Z"}}
+    ready = {"type": "Ready", "lastTransitionTime": f"2026-01-01T{unready_since}:00Z"}
+    container = {"name": "raftkeeper", "state": run, "lastState": EXITED}
+    body = {"status": {"conditions": [ready], "containerStatuses": [container]}}
+    assert read_pod(body, {}, None).cannot_start is cannot_start

@@ -100,3 +100,15 @@ async def test_nothing_is_held_if_the_nodes_cannot_be_listed(world: World) -> No
         lambda _method, path: ApiError(403, "Forbidden", "no") if path.endswith("/nodes") else None
     )
     await world.run_until("the cluster is down while it restarts")
+
+
+@pytest.mark.parametrize(("pool", "allows_no_node"), [("new", False), ("nwe", True)])
+async def test_target_allows_no_node_only_if_it_excludes_all(
+    world: World, pool: str, allows_no_node: bool
+) -> None:
+    await start_with_local_volume(world)
+    world.api.objects.get(("nodes", "", "node2"))["metadata"]["labels"]["pool"] = "new"
+    world.want(podTemplate={"spec": {"nodeSelector": {"pool": pool}}})
+    observation = await world.start("")._observer.observe(*KEY)
+    assert observation is not None
+    assert observation.state.local_nodes["zoo-0"].target_allows_no_node == allows_no_node

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from raftkeeper_operator.observe.fields import get_field, parse_json_object
+from raftkeeper_operator.observe.fields import condition, get_field, milliseconds, parse_json_object
 
 MESSAGE_LENGTH_MAX = 500
 """Length to which container error messages are truncated, because they may include a full command line."""
@@ -29,14 +29,19 @@ def pod_error(pod: Mapping[str, Any]) -> str:
 def cannot_start(pod: Mapping[str, Any]) -> bool:
     """Return whether the kubelet has failed to pull or create a container, or a container keeps crashing.
 
-    A single exit does not count, because every container has one after a reboot of its node.
+    A single exit does not count, because every container has one after a reboot of its node. Neither does the end of
+    a run in which the pod was ready, because the exit before it may be months old.
     """
+    unready_since_ms = milliseconds(condition(pod, "Ready").get("lastTransitionTime"))
     for kind in ("initContainerStatuses", "containerStatuses"):
         for status in get_field(pod, "status", kind) or []:
             if str(get_field(status, "state", "waiting", "reason") or "") not in STARTING:
                 return True
             states = ("state", "lastState")
-            if all(get_field(status, state, "terminated", "exitCode") for state in states):
+            exit_codes = (get_field(status, state, "terminated", "exitCode") for state in states)
+            started_ms = milliseconds(get_field(status, "state", "terminated", "startedAt"))
+            was_ready = unready_since_ms > started_ms
+            if all(exit_codes) and not was_ready:
                 return True
     return False
 

@@ -40,6 +40,10 @@ def read_local_nodes(
         spec = template["spec"]
         return {**spec, "tolerations": [*tolerations_of(spec), *injected]}
 
+    # The zone of a StatefulSet is left out, so that this holds for the StatefulSets that have lost their volumes too.
+    unpinned = admitted(target)
+    candidates = (*nodes.values(), *kube_nodes.nodes)
+    allows_no_node = bool(nodes) and all(node.exclusions(unpinned) for node in candidates)
     found = {}
     for name, node in nodes.items():
         pod = objects.get(PODS, name)
@@ -57,6 +61,7 @@ def read_local_nodes(
             template_exclusions=node.exclusions(admitted(current)),
             target_exclusions=node.exclusions(wanted),
             alternatives=_alternatives(node, wanted, kube_nodes),
+            target_allows_no_node=allows_no_node,
         )
     return found
 

@@ -207,6 +207,8 @@ class LocalNode:
     """The exclusions under the template that all pods should converge to."""
     alternatives: frozenset[str] = frozenset()
     """The other schedulable nodes that the target allows. They are determined only if it cannot use this one."""
+    target_allows_no_node: bool = False
+    """Whether the target excludes every node in every zone, as with a misspelled selector."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -377,8 +379,8 @@ class PreviousStatus:
     """The ensemble's ID. Once set, it prevents a second bootstrap."""
     leaderless_since_ms: int = 0
     """Time at which the ensemble was first seen without a leader, or 0 if the last reconcile found a leader."""
-    leaderless_revision: str = ""
-    """The spec's revision at the last reconcile if that found no leader, otherwise ''."""
+    outage_revision: str = ""
+    """The spec's revision at the last reconcile, or '' if that found a leader or a hibernated cluster."""
     repair_revision: str = ""
     """The revision that was requested during the outage that the last reconcile saw, or '' if there is none."""
     was_asleep: bool = False

@@ -110,11 +110,13 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
     status = get_field(body, "status") or {}
     ready = condition(body, "Ready")
     leaderless = ready.get("status") != "True" and ready.get("reason") in LEADERLESS_REASONS
+    # Ready cannot tell, because it is Unknown while the spec is invalid.
+    is_outage = not status.get("leader") and ready.get("reason") != "Hibernated"
     answer = _last_answer(body, REQUEST_NAME)
     return PreviousStatus(
         cluster_id=str(status.get("clusterId") or ""),
         leaderless_since_ms=milliseconds(ready.get("lastTransitionTime")) if leaderless else 0,
-        leaderless_revision="" if status.get("leader") else str(status.get("revision") or ""),
+        outage_revision=str(status.get("revision") or "") if is_outage else "",
         repair_revision=str(status.get("repairRevision") or ""),
         was_asleep=ready.get("reason") in {"Hibernated", "Waking"},
         members=tuple(_read_member(row, names) for row in status.get("members") or []),

@@ -86,12 +86,11 @@ def is_template_held(facts: Facts, stateful_set: str) -> bool:
 
 
 def _excludes_every_node(facts: Facts) -> bool:
-    """Return whether the target newly excludes a voter's node, and no node is known that it would allow."""
-    slots = [slot for slot in facts.occupied_slots if slot.stateful_set != facts.observer_set]
-    nodes = filter(None, (facts.state.local_nodes.get(slot.pod) for slot in slots))
-    if any(node.alternatives or not node.target_exclusions for node in nodes):
+    """Return whether the target newly excludes a voter's node, and allows no other in any zone."""
+    if not any(node.target_allows_no_node for node in facts.state.local_nodes.values()):
         return False
-    return any(newly_excluded(facts, name) for name in {slot.stateful_set for slot in slots})
+    voters = (one for one in facts.state.stateful_sets if one.name != facts.observer_set)
+    return any(newly_excluded(facts, stateful_set.name) for stateful_set in voters)
 
 
 def _has_other_node(facts: Facts, slot: Slot) -> bool:
@@ -208,12 +207,16 @@ def advice_to_replace(facts: Facts, slot: Slot) -> str:
     is_observer = slot.stateful_set == facts.observer_set
     if facts.desired.replicas < 3 and not (facts.has_other_sites or is_observer):
         return f". To move, then raise replicas to 3 before you {replace}"
+    if not _has_other_node(facts, slot):
+        replace = (
+            f"add a node that the spec allows, and then {replace}"  # the selector may be a typo
+        )
     if not _can_spare(facts, slot):
         return f", or {replace} once all voters are in place and healthy"
     if facts.desired.paused or facts.desired.strategy == "Paused":
         return f", or end the pause, and then {replace}"  # the new pod would get the old template
     if not _has_other_node(facts, slot):
-        return f", or add a node that the spec allows, and then {replace}"  # the selector may be a typo
+        return f", or {replace}"
     return f", or {replace}, starting with `{release_command(facts, slot)}`"
 
 

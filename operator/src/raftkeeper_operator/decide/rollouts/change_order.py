@@ -6,7 +6,8 @@ names the revision that was requested during the present outage.
 
 Invariants:
 
-1.  A revision is a repair only if the operator has reported the outage, and has seen no leader since.
+1.  A revision is a repair only if the operator has reported the outage, and has seen no leader since. Hibernation is
+    no outage: the members wake on the revision that they had, and the rollout follows.
 2.  If the record is missing, the change came first. That costs the user one command, while a wrong guess in the other
     direction gives a faulty template to every voter.
 """
@@ -21,7 +22,7 @@ def repair_revision(facts: Facts) -> str:
     previous, revision = facts.state.previous, facts.desired.revision
     is_recorded = previous.repair_revision == revision
     # If the last status had a leader, the operator has seen neither event, and cannot know their order.
-    is_new_in_outage = previous.leaderless_revision not in {"", revision}
+    is_new_in_outage = previous.outage_revision not in {"", revision}
     return revision if is_recorded or is_new_in_outage else ""
 
 

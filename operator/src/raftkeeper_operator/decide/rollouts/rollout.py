@@ -100,6 +100,8 @@ def roll_out(facts: Facts) -> Plan | None:
 
 def _without_leader(facts: Facts, outdated: list[Pod], target: str) -> Plan | None:
     """Advance a rollout while the ensemble has no leader, or report what holds it back."""
+    # A pod on a failed node would not stop, so deleting it brings nothing back.
+    outdated = [pod for pod in outdated if not pod.is_on_failed_node]
     plan = _replace_without_leader(facts, outdated, target)
     if plan is not None and plan.action is not None:
         return plan
@@ -121,30 +123,24 @@ def _replace_without_leader(facts: Facts, outdated: list[Pod], target: str) -> P
         if pod.revision == target and is_starting and within_deadline:
             return wait("WaitingForPod", f"{pod.name} is starting", target=pod.name)
     for pod in replaceable:
-        # A pod on a dead node stays terminating until someone intervenes. This pod need not wait for it, because
-        # replacing it takes nothing from the quorum.
+        # This need not wait for another pod to stop, because it takes nothing from the quorum.
         if not pod.running and not pod.terminating:
             return _replace_broken(pod, "it is not running")
-    none_ready = not any(pod.ready for pod in facts.state.pods)
-    is_lasting = none_ready and facts.leaderless_too_long
-    for pod in replaceable:
-        # The same goes for a pod that has never served, if the target is known to work.
-        if is_lasting and target == facts.state.revisions.good and _has_never_served(pod):
-            return _replace_broken(pod, "there is no leader, and it has never been ready")
-    if facts.terminating is not None:
-        return wait(
-            "PodTerminating", f"the rollout waits until {facts.terminating.name} has stopped"
-        )
-    if facts.is_isolated:
+    if stopping := _stopping_pod(facts):
+        return wait("PodTerminating", f"the rollout waits until {stopping.name} has stopped")
+    if facts.is_isolated and outdated:
         # A recovery from moved volumes waits for this (`address_change.why_addresses_are_pending`).
         return _replace_broken(outdated[0], "it is isolated, and serves no clients")
-    if replaceable and is_lasting:
+    none_ready = not any(pod.ready for pod in facts.state.pods)
+    if replaceable and none_ready and facts.leaderless_too_long:
         return _replace_broken(replaceable[0], "there is no leader and no pod is ready")
     return None
 
 
-def _has_never_served(pod: Pod) -> bool:
-    return not pod.has_been_ready and not pod.terminating
+def _stopping_pod(facts: Facts) -> Pod | None:
+    """Return a voter's pod that is about to be recreated. One on a failed node stays terminating for good."""
+    stopping = (pod for pod in facts.voter_pods if pod.terminating)
+    return next((pod for pod in stopping if not pod.is_on_failed_node), None)
 
 
 def _explain_hold(facts: Facts, outdated: list[Pod]) -> Plan | None:
@@ -188,8 +184,8 @@ def _voter_that_needs_room_first(facts: Facts) -> str:
     """
     if target_revision(facts) not in facts.state.revisions.other_requirements:
         return ""
-    if facts.terminating is not None:
-        return facts.terminating.name
+    if stopping := _stopping_pod(facts):
+        return stopping.name
     for slot in facts.occupied_slots:
         if slot.stateful_set == facts.observer_set:
             continue
