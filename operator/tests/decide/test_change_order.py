@@ -91,6 +91,12 @@ def test_repair_is_remembered_until_there_is_a_leader() -> None:
         assert recorded(state, **previous) == ""
 
 
+def test_new_addresses_are_the_repair_once_the_old_ones_have_elected_no_leader() -> None:
+    moved = changed_before_outage(address_suffix=".x-members.ns.svc.new.test:2888")
+    assert recorded(moved) == "v2"
+    assert recorded(leaderless(moved, NOW)) == ""
+
+
 # Which pods get the change
 
 

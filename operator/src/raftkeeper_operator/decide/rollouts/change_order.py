@@ -10,8 +10,12 @@ Invariants:
     no outage: the members wake on the revision that they had, and the rollout follows.
 2.  If the record is missing, the change came first. That costs the user one command, while a wrong guess in the other
     direction gives a faulty template to every voter.
+
+Moved volumes are the exception to both. Only the spec's revision has their new addresses, and a forced recovery waits
+for it.
 """
 
+from raftkeeper_operator.decide.availability.address_change import moved_nodes
 from raftkeeper_operator.decide.facts import Facts
 
 
@@ -20,6 +24,10 @@ def repair_revision(facts: Facts) -> str:
     if not facts.is_leaderless:
         return ""  # any later outage comes after this revision
     previous, revision = facts.state.previous, facts.desired.revision
+    if facts.leaderless_too_long and moved_nodes(facts):
+        return (
+            revision  # a mere election does not count, because the new addresses may be a mistake
+        )
     is_recorded = previous.repair_revision == revision
     # If the last status had a leader, the operator has seen neither event, and cannot know their order.
     is_new_in_outage = previous.outage_revision not in {"", revision}
