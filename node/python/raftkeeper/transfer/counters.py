@@ -2,6 +2,7 @@
 
 Invariant: a copied counter is never lower than the source's. Otherwise the target would assign a number twice, and
 ClickHouse would acknowledge an insert that an older part covers. A higher counter only leaves a gap in the numbers.
+For the znodes in which a gap does harm, see `clickhouse_logs`.
 
 In Keeper, the counter and the cversion start equal, also in a znode from a ZooKeeper snapshot. Creating a child
 increments both, and deleting or writing a child increments only the cversion. Nothing shows how many deletions the
@@ -13,11 +14,10 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from raftkeeper.client.errors import ClientError
-from raftkeeper.protocol import wire
-from raftkeeper.protocol.paths import child_path, parent_of
 from raftkeeper.protocol.problems import COUNTER_WARNING_PERCENT
 from raftkeeper.protocol.wire import Stat, ZnodeMetadata
-from raftkeeper.transfer.findings import PathReport
+from raftkeeper.transfer.clickhouse_logs import find_log_counters
+from raftkeeper.transfer.findings import Findings, PathReport
 from raftkeeper.transfer.reading import TreeReader
 
 WRAP: Final = 1 << 31
@@ -34,13 +34,13 @@ _PADDED_NUMBER: Final = re.compile(r"(?<![0-9])(?<!-[0-9a-f]{4}-[0-9a-f]{2})0[0-
 """A sequence number below 10^9, but not the end of a UUID. The leading zero distinguishes it from a timestamp."""
 _LONG_NUMBER: Final = re.compile(r"[A-Za-z_]-(-?[1-9][0-9]{9})\Z")
 """A number after a word, as in `log-N`. A ClickHouse partition ID, such as `202601-3000000000`, has no word."""
-_DDL_NUMBER: Final = re.compile(r"(?:cnt|query)-[0-9]{10}")
 
 
 async def find_safe_counters(
     source: TreeReader,
     heads: Mapping[str, ZnodeMetadata | None],
     listed: Mapping[str, Sequence[str]],
+    findings: Findings,
 ) -> dict[str, int]:
     """Return a counter for each existing znode that is at least the source's, or none if the source reveals them.
 
@@ -48,6 +48,7 @@ async def find_safe_counters(
         source: The source of the copy.
         heads: The metadata of the znodes.
         listed: The children of those znodes that the caller has already listed.
+        findings: Receives the warnings about gaps, which replace any earlier ones about these znodes.
 
     Raises:
         ClientError: No safe counter is known for a znode.
@@ -58,12 +59,13 @@ async def find_safe_counters(
     unlisted = [path for path, stat in stats.items() if stat.children and path not in listed]
     # An unreadable znode is reported when its data is read.
     names = {**listed, **await source.names(unlisted, PathReport())}
-    counters = {}
-    for path, stat in stats.items():
-        counters[path] = bound_counter(path, stat, names.get(path, ()))
-        if counters[path] and path.endswith("/counter"):
-            counters[path] = await _close_database_gap(source, path, stat, counters[path])
-    return counters
+    counters = {
+        path: bound_counter(path, stat, names.get(path, ())) for path, stat in stats.items()
+    }
+    # Each child has taken a number, so a bound that does not exceed their count is exact.
+    bounds = {path: bound for path, bound in counters.items() if bound > stats[path].children}
+    findings.drop_warnings(stats)
+    return counters | await find_log_counters(source, stats, names, bounds, findings.log_gaps)
 
 
 def bound_counter(path: str, stat: Stat, children: Sequence[str]) -> int:
@@ -94,44 +96,6 @@ def bound_counter(path: str, stat: Stat, children: Sequence[str]) -> int:
                 f"its child {name!r} shows that the cversion {stat.cversion} has wrapped,"
                 f" expected a number from 0 to {stat.cversion}",
             )
-    return bound
-
-
-async def _close_database_gap(source: TreeReader, path: str, stat: Stat, bound: int) -> int:
-    """Return the exact counter if `path` numbers the log of a ClickHouse Replicated database, and otherwise `bound`.
-
-    Such a database measures lag by subtracting entry numbers. After a gap of `logs_to_keep`, it treats a replica that
-    missed one query as lost, and replaces that replica's changed unreplicated tables with empty ones.
-
-    For each query, it takes a lock and creates `counter/cnt-N`. One transaction then replaces that with `log/query-N`.
-    """
-    database = parent_of(path)
-    setting = child_path(database, "logs_to_keep")
-    contents = await source.contents([setting], PathReport())
-    logs_to_keep = wire.parse_data(contents[setting]) if contents else b""
-    if not logs_to_keep.isdigit():
-        return bound
-    number = 0
-    # Read in the order in which a number moves, so that a running query is not missed.
-    for parent in (path, child_path(database, "log")):
-        names = (await source.names([parent], PathReport())).get(parent, [])
-        newest = max(filter(_DDL_NUMBER.fullmatch, names), default="")
-        if not newest:
-            continue
-        number = int(newest[-10:])
-        (head,) = await source.heads([child_path(parent, newest)])
-        if isinstance(head, ZnodeMetadata) and head.stat.czxid >= stat.pzxid:
-            # Taking a later number would have advanced the pzxid.
-            return number + 1
-    # An interrupted query has taken a number and left no entry, so only the bound is certain.
-    # The gap counts as lag, so most of `logs_to_keep` must remain for the queries that a replica really misses.
-    step_max = int(logs_to_keep) // 10
-    if bound - number > step_max:
-        raise ClientError(
-            f"no safe sequence counter is known for {path!r}: the log of this Replicated database would jump from"
-            f" {number} to {bound}, expected a step of at most {step_max} (a tenth of logs_to_keep). Run any DDL"
-            " query in the database, then rerun with --resume"
-        )
     return bound
 
 

@@ -1,5 +1,6 @@
 """The report of a znode copy, as text and as JSON, and the report of a subtree restore."""
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -36,6 +37,10 @@ class PathReport:
             self._hashes.discard(hash(path))
             self.paths.pop(path, None)
 
+    def first(self) -> str:
+        """Return the first listed path, for a message."""
+        return next(iter(self.paths), "a znode")
+
     def lines(self) -> list[str]:
         shown = [f"  {path}{': ' if reason else ''}{reason}" for path, reason in self.paths.items()]
         # A name from another server may contain line feeds or terminal controls.
@@ -60,6 +65,7 @@ class Findings:
     unwritten: PathReport = field(default_factory=PathReport)
     reserved: PathReport = field(default_factory=PathReport)
     foreign: PathReport = field(default_factory=PathReport)
+    log_gaps: PathReport = field(default_factory=PathReport)
     schemes: set[str] = field(default_factory=set)
     """The schemes in the ACLs that were read."""
     reconciliation: Reconciliation | None = None
@@ -77,8 +83,22 @@ class Findings:
             (self.foreign, "was changed by another client of the target"),
         ):
             if named:
-                return f"{next(iter(named.paths), 'a znode')} {problem}"
+                return f"{named.first()} {problem}"
         return ""
+
+    def warnings(self) -> list[str]:
+        """Describe each kind of warning in one line, which names its first znode."""
+        return [
+            f"{title}: {named.first()}{f' and {len(named) - 1:,} more' if len(named) > 1 else ''}"
+            for name, title in WARNINGS.items()
+            if (named := getattr(self, name))
+        ]
+
+    def drop_warnings(self, paths: Collection[str]) -> None:
+        """Withdraw the warnings about these znodes."""
+        for named in filter(None, (getattr(self, name) for name in WARNINGS)):
+            for path in paths:
+                named.drop(path)
 
 
 @dataclass(slots=True)
@@ -213,12 +233,19 @@ COUNTERS: Final = {
     "data_bytes": "bytes written",
 }
 DRY_RUN_COUNTERS: Final = {"created": "znodes to copy", "data_bytes": "bytes of data to copy"}
+WARNINGS: Final = {
+    "log_gaps": (
+        "ClickHouse logs may skip numbers; start all replicas together, or ClickHouse may treat a late one as lost"
+    ),
+}
+"""The categories of znodes that do not fail the copy, but need a precaution before the writers start."""
 PATH_CATEGORIES: Final = {
     "ephemerals": "ephemeral znodes skipped (sessions are not migrated)",
     "unreadable": "could not be read; they and their descendants are missing",
     "unwritten": "could not be written",
     "reserved": "are at paths that RaftKeeper reserves; move them on the source",
     "foreign": "were changed by other clients of the target before the cutover",
+    **WARNINGS,
 }
 
 

@@ -98,7 +98,7 @@ class TreeCopy:
             copies = dict(zip(chunk, await target.heads(chunk), strict=True))
             changed: dict[str, ZnodeMetadata] = {}
             heads = await self._read_source(chunk)
-            safe_counters = await find_safe_counters(self._source, heads, {})
+            safe_counters = await find_safe_counters(self._source, heads, {}, Findings())
             for path, found in heads.items():
                 if found is None:
                     continue
@@ -168,7 +168,7 @@ class TreeCopy:
 
         Znodes that no longer exist in the source are omitted. `listed` has the child lists that were already read.
         """
-        safe_counters = await find_safe_counters(self._source, heads, listed or {})
+        safe_counters = await find_safe_counters(self._source, heads, listed or {}, self._findings)
         wanted = [(path, head) for path, head in heads.items() if head is not None]
         if self._counters:
             wanted = [
@@ -257,6 +257,7 @@ class TreeCopy:
     def _record_deletion(self, path: str, error: int) -> None:
         if error == wire.OK:
             self._findings.unwritten.drop(path)
+            self._findings.drop_warnings([path])
         else:
             self._findings.unwritten.add(path, f"deletion failed: {wire.describe_error(error)}")
         # If the deletion failed, the znode exists only in the target. Record digest 0 (absent) for the source and a

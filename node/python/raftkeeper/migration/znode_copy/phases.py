@@ -465,6 +465,9 @@ class ZnodeCopy:
         cutover = CutoverResult(
             len(self._ledger), source_digest, target_digest, round((_now_s() - started_at) * 1000)
         )
+        # The report follows only after the rescan, when the writers have already started.
+        for warning in self.outcome.findings.warnings():
+            self._notify(warning)
         if problem := self.outcome.findings.first_problem():
             self._notify(f"read the report before starting writers on the target: {problem}")
         elif source_digest == target_digest:

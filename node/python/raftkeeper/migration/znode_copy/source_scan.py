@@ -144,7 +144,7 @@ async def _scan(
         ]
         listed = await source.names(parents, findings.unreadable)
         if check_counters:
-            await find_safe_counters(source, heads, listed)
+            await find_safe_counters(source, heads, listed, findings)
         for path, names in listed.items():
             walk.enter(path, names, is_new=False)
         if findings.unreadable:

@@ -173,4 +173,4 @@ def _summarize(origin: str, znodes: int, findings: Findings, *, has_quotas: bool
         parts.append(f"{len(findings.ephemerals):,} ephemeral znodes were skipped")
     if has_quotas:
         parts.append("quotas were not copied, so set them again")
-    return "; ".join([*parts, f"the source was {origin}"])
+    return "; ".join([*parts, *findings.warnings(), f"the source was {origin}"])
