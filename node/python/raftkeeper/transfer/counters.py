@@ -14,10 +14,11 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from raftkeeper.client.errors import ClientError
+from raftkeeper.protocol.paths import parent_of
 from raftkeeper.protocol.problems import COUNTER_WARNING_PERCENT
 from raftkeeper.protocol.wire import Stat, ZnodeMetadata
 from raftkeeper.transfer.clickhouse_logs import find_log_counters
-from raftkeeper.transfer.findings import Findings, PathReport
+from raftkeeper.transfer.findings import BLOCK_NUMBER_LIMIT, Findings, PathReport
 from raftkeeper.transfer.reading import TreeReader
 
 WRAP: Final = 1 << 31
@@ -65,6 +66,9 @@ async def find_safe_counters(
     # Each child has taken a number, so a bound that does not exceed their count is exact.
     bounds = {path: bound for path, bound in counters.items() if bound > stats[path].children}
     findings.drop_warnings(stats)
+    for path, bound in bounds.items():
+        if bound >= BLOCK_NUMBER_LIMIT and parent_of(path).endswith("/block_numbers"):
+            findings.high_block_numbers.add(path, f"continues at {bound:,}")
     return counters | await find_log_counters(source, stats, names, bounds, findings.log_gaps)
 
 

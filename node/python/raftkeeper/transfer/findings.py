@@ -12,6 +12,9 @@ RESTORE_PATHS_MAX: Final = 100
 LISTED_PATHS_MAX: Final = 1000
 """Maximum number of paths listed per category. All paths are counted."""
 
+BLOCK_NUMBER_LIMIT: Final = 999_999_999
+"""The block number that ClickHouse before 26.3.17 uses for "all parts of a partition" (ClickHouse#102243)."""
+
 
 class PathReport:
     """A set of znodes to report. All are counted, but only the first `LISTED_PATHS_MAX` are listed."""
@@ -66,6 +69,7 @@ class Findings:
     reserved: PathReport = field(default_factory=PathReport)
     foreign: PathReport = field(default_factory=PathReport)
     log_gaps: PathReport = field(default_factory=PathReport)
+    high_block_numbers: PathReport = field(default_factory=PathReport)
     schemes: set[str] = field(default_factory=set)
     """The schemes in the ACLs that were read."""
     reconciliation: Reconciliation | None = None
@@ -236,6 +240,10 @@ DRY_RUN_COUNTERS: Final = {"created": "znodes to copy", "data_bytes": "bytes of 
 WARNINGS: Final = {
     "log_gaps": (
         "ClickHouse logs may skip numbers; start all replicas together, or ClickHouse may treat a late one as lost"
+    ),
+    "high_block_numbers": (
+        f"ClickHouse partitions get block numbers of {BLOCK_NUMBER_LIMIT:,} or more; use ClickHouse 26.3.17 or"
+        " later, because older versions skip such parts in mutations and DROP PARTITION"
     ),
 }
 """The categories of znodes that do not fail the copy, but need a precaution before the writers start."""

@@ -8,8 +8,8 @@ from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply
 from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
 from raftkeeper.protocol import wire
-from raftkeeper.transfer.counters import CVERSION_LIMIT, bound_counter
-from raftkeeper.transfer.findings import COUNTERS_RAISED
+from raftkeeper.transfer.counters import CVERSION_LIMIT, RECOUNTED_MAX, bound_counter
+from raftkeeper.transfer.findings import BLOCK_NUMBER_LIMIT, COUNTERS_RAISED
 
 KEEPER = "ClickHouse Keeper version: v26.12.1.1\nConnections: 1\n"
 
@@ -181,3 +181,32 @@ async def test_deletion_below_a_converted_root_is_copied(
 
     assert (await migrate(source, target, delete)).is_done
     assert target.client.call(wire.read_request(wire.EXISTS, "/a")).error == wire.NO_NODE
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+@pytest.mark.parametrize(
+    ("parent", "bound", "is_reported"),
+    [
+        ("block_numbers", BLOCK_NUMBER_LIMIT - 1, False),
+        ("block_numbers", BLOCK_NUMBER_LIMIT, True),
+        ("replicas", BLOCK_NUMBER_LIMIT, False),
+    ],
+)
+async def test_partition_beyond_the_limit_of_older_clickhouse_gets_a_warning(
+    source: FakeServer,
+    target: FakeServer,
+    parent: str,
+    bound: int,
+    *,
+    is_reported: bool,
+    dry_run: bool,
+) -> None:
+    partition = f"/a/{parent}/202601"
+    create(source.client, f"/a/{parent}", b"")
+    create(source.client, partition, b"")
+    imitate_keeper(source, partition, {"cversion": bound - RECOUNTED_MAX})
+    options = MigrationOptions(source.server, target.server, dry_run=dry_run, cutover=True)
+    outcome = await ZnodeCopy(options, lambda _: None).run()
+    assert dry_run or outcome.is_done
+    assert (f"{partition}: continues at {bound:,}" in outcome.as_text()) == is_reported
+    assert ("26.3.17" in outcome.as_text()) == is_reported
