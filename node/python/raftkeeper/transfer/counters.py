@@ -35,6 +35,8 @@ _PADDED_NUMBER: Final = re.compile(r"(?<![0-9])(?<!-[0-9a-f]{4}-[0-9a-f]{2})0[0-
 """A sequence number below 10^9, but not the end of a UUID. The leading zero distinguishes it from a timestamp."""
 _LONG_NUMBER: Final = re.compile(r"[A-Za-z_]-(-?[1-9][0-9]{9})\Z")
 """A number after a word, as in `log-N`. A ClickHouse partition ID, such as `202601-3000000000`, has no word."""
+_PATCH_PARTITION: Final = re.compile(r"patch-[0-9a-f]{32}-")
+"""The start of the partition ID of a lightweight update. Its hash may end like a word, and a partition ID follows."""
 
 
 async def find_safe_counters(
@@ -93,7 +95,7 @@ def bound_counter(path: str, stat: Stat, children: Sequence[str]) -> int:
         if padded := _PADDED_NUMBER.search(name):
             # A higher number is no reason to refuse, because a client may have chosen the name itself.
             bound = max(bound, int(padded[0]) + 1)
-        elif (long := _LONG_NUMBER.search(name)) and not 0 <= int(long[1]) < WRAP - 1:
+        elif _has_wrapped_number(name):
             # After 2^32 changes, the cversion looks valid again. Older Keepers then assign negative numbers.
             raise _no_safe_counter(
                 path,
@@ -101,6 +103,13 @@ def bound_counter(path: str, stat: Stat, children: Sequence[str]) -> int:
                 f" expected a number from 0 to {stat.cversion}",
             )
     return bound
+
+
+def _has_wrapped_number(name: str) -> bool:
+    long = _LONG_NUMBER.search(name)
+    if long is None or _PATCH_PARTITION.match(name):
+        return False
+    return not 0 <= int(long[1]) < WRAP - 1
 
 
 def _no_safe_counter(path: str, reason: str) -> ClientError:

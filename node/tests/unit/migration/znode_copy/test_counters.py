@@ -76,6 +76,8 @@ async def test_revealed_counter_is_exact(
         ("4000000000", 19),
         ("202601-3000000000", 19),
         ("202601--2000000000", 19),
+        (f"patch-{'0b' * 16}-3000000000", 19),
+        (f"patch-{'0b' * 16}--2000000000", 19),
         ("5f0c7a1e-3b2d-4c6f-9a8b-ea0987654321", 19),
         ("all_17_5550123456789", 19),
     ],
@@ -126,7 +128,14 @@ def test_built_in_znode_may_have_uncounted_children(cversion: int, children: int
 @pytest.mark.parametrize("dry_run", [False, True])
 @pytest.mark.parametrize(
     ("cversion", "child"),
-    [(-5, "b"), (0, "b"), (CVERSION_LIMIT, "b"), (9, "log-2147483652"), (9, "log--2147483644")],
+    [
+        (-5, "b"),
+        (0, "b"),
+        (CVERSION_LIMIT, "b"),
+        (9, "log-2147483652"),
+        (9, "log--2147483644"),
+        (9, "patch-2147483652"),
+    ],
 )
 async def test_znode_without_a_safe_counter_is_refused(
     source: FakeServer, target: FakeServer, cversion: int, child: str, *, dry_run: bool
