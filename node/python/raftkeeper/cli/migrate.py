@@ -451,10 +451,7 @@ def _run_znode_copy(
         print_result({"done": True, "message": summary}, summary, as_json=as_json)
     else:
         print_result(outcome.as_json(), outcome.as_text(), as_json=as_json)
-    findings = outcome.findings
-    if summary or (
-        dry_run and summary is not None and not (findings.unreadable or findings.reserved)
-    ):
+    if summary or (dry_run and summary is not None and not outcome.findings.first_problem()):
         _finish(result_file, EXIT_OK, summary)
     if summary is None:
         _finish(result_file, EXIT_FAILED if outcome.cutover else EXIT_RESUMABLE, "interrupted")

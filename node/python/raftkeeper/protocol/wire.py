@@ -221,15 +221,15 @@ def request(operation: int, body: bytes) -> bytes:
     return _LENGTH.pack(operation) + body
 
 
-def path_request(operation: int, path: str) -> bytes:
-    """Encode a request whose only argument is a path: getACL or sync."""
-    name = path.encode()
+def path_request(operation: int, path: str, errors: str = "strict") -> bytes:
+    """Encode a request whose only argument is a path: getACL or sync. `errors` is as in `str.encode`."""
+    name = path.encode("utf-8", errors)
     return _OPERATION_AND_LENGTH.pack(operation, len(name)) + name
 
 
-def read_request(operation: int, path: str) -> bytes:
+def read_request(operation: int, path: str, errors: str = "strict") -> bytes:
     """Encode an exists, getData, getChildren or getChildren2 request without a watch."""
-    return request(operation, read_body(path))
+    return path_request(operation, path, errors) + b"\0"
 
 
 def first_children_request(path: str, count: int) -> bytes:
@@ -256,10 +256,11 @@ def watch_request(path: str) -> bytes:
     return request(ADD_WATCH, buffer(path.encode()) + _LENGTH.pack(PERSISTENT_RECURSIVE))
 
 
-def multi_data_request(paths: Sequence[str]) -> bytes:
+def multi_data_request(paths: Sequence[str], errors: str = "strict") -> bytes:
     """Encode a multiRead request that contains a getData for each path."""
     header, pack = MULTI_HEADER.pack(GET_DATA, False, -1), _LENGTH.pack
-    parts = [b"%b%b%b\0" % (header, pack(len(name)), name) for name in map(str.encode, paths)]
+    names = [path.encode("utf-8", errors) for path in paths]
+    parts = [b"%b%b%b\0" % (header, pack(len(name)), name) for name in names]
     return request(MULTI_READ, b"".join(parts) + MULTI_END)
 
 
@@ -375,13 +376,13 @@ def parse_permissions(letters: str) -> int | None:
     return sum(bits[letter] for letter in set(letters)) if set(letters) <= bits.keys() else None
 
 
-def parse_names(body: bytes) -> list[str]:
-    """Return the child names of a getChildren response."""
+def parse_names(body: bytes, errors: str = "strict") -> list[str]:
+    """Return the child names of a getChildren response. `errors` is as in `bytes.decode`."""
     (count,) = _LENGTH.unpack_from(body)
     names, at = [], 4
     for _ in range(count):
         name, at = take_buffer(body, at)
-        names.append(name.decode())
+        names.append(name.decode("utf-8", errors))
     return names
 
 

@@ -12,6 +12,9 @@ RESTORE_PATHS_MAX: Final = 100
 LISTED_PATHS_MAX: Final = 1000
 """Maximum number of paths listed per category. All paths are counted."""
 
+ANY_BYTES: Final = "surrogateescape"
+"""The error handler for the source's paths. ClickHouse Keeper and RaftKeeper 2.x accept names that are not UTF-8."""
+
 BLOCK_NUMBER_LIMIT: Final = 999_999_999
 """The block number that ClickHouse before 26.3.17 uses for "all parts of a partition" (ClickHouse#102243)."""
 
@@ -42,10 +45,16 @@ class PathReport:
 
     def first(self) -> str:
         """Return the first listed path, for a message."""
-        return next(iter(self.paths), "a znode")
+        return _as_text(next(iter(self.paths), "a znode"))
+
+    def listed(self) -> dict[str, str]:
+        """Return the listed paths and their reasons, for a report."""
+        return {_as_text(path): reason for path, reason in self.paths.items()}
 
     def lines(self) -> list[str]:
-        shown = [f"  {path}{': ' if reason else ''}{reason}" for path, reason in self.paths.items()]
+        shown = [
+            f"  {path}{': ' if reason else ''}{reason}" for path, reason in self.listed().items()
+        ]
         # A name from another server may contain line feeds or terminal controls.
         shown = [line if line.isprintable() else ascii(line)[1:-1] for line in shown]
         more = len(self) - len(shown)
@@ -66,6 +75,7 @@ class Findings:
     ephemerals: PathReport = field(default_factory=PathReport)
     unreadable: PathReport = field(default_factory=PathReport)
     unwritten: PathReport = field(default_factory=PathReport)
+    invalid: PathReport = field(default_factory=PathReport)
     reserved: PathReport = field(default_factory=PathReport)
     foreign: PathReport = field(default_factory=PathReport)
     log_gaps: PathReport = field(default_factory=PathReport)
@@ -83,6 +93,7 @@ class Findings:
         for named, problem in (
             (self.unreadable, "could not be read"),
             (self.unwritten, "could not be written"),
+            (self.invalid, "is not a valid path"),
             (self.reserved, "is a reserved path"),
             (self.foreign, "was changed by another client of the target"),
         ):
@@ -189,6 +200,8 @@ class Outcome:
 
     def _conclusion(self) -> list[str]:
         cutover = self.cutover
+        if self.dry_run and self.findings.first_problem():
+            return ["FAILED: the cutover would fail; see above. Nothing was written"]
         if self.dry_run:
             return ["dry run: both ensembles are reachable; nothing was written"]
         if cutover is None:
@@ -251,6 +264,7 @@ PATH_CATEGORIES: Final = {
     "ephemerals": "ephemeral znodes skipped (sessions are not migrated)",
     "unreadable": "could not be read; they and their descendants are missing",
     "unwritten": "could not be written",
+    "invalid": "have paths that RaftKeeper rejects; rename or delete them on the source",
     "reserved": "are at paths that RaftKeeper reserves; move them on the source",
     "foreign": "were changed by other clients of the target before the cutover",
     **WARNINGS,
@@ -258,7 +272,12 @@ PATH_CATEGORIES: Final = {
 
 
 def _named_as_json(named: PathReport) -> dict[str, Any]:
-    return {"count": len(named), "first": named.paths}
+    return {"count": len(named), "first": named.listed()}
+
+
+def _as_text(path: str) -> str:
+    """Replace the bytes that are not UTF-8 with escapes, so that the path can be printed and stored."""
+    return path.encode(errors=ANY_BYTES).decode(errors="backslashreplace")
 
 
 @dataclass(slots=True)

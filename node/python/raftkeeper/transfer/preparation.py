@@ -3,7 +3,7 @@
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import RequestSender, SingleSession
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.paths import ancestors_of, child_path
+from raftkeeper.protocol.paths import ancestors_of, child_path, why_invalid
 from raftkeeper.protocol.system_paths import RESERVED, ZOOKEEPER, is_reserved
 from raftkeeper.protocol.wire import ZnodeMetadata
 from raftkeeper.transfer.findings import Findings, PathReport
@@ -15,11 +15,11 @@ from raftkeeper.transfer.tree_copy import TreeCopy
 
 def check_path(path: str) -> None:
     """Raise ClientError unless `path` is a valid znode path that is not reserved."""
-    names = path.split("/")[1:]
-    if path != "/" and (path[:1] != "/" or "" in names or is_reserved(path)):
+    reason = "it is reserved" if is_reserved(path) else why_invalid(path)
+    if reason:
         reserved = ", ".join(RESERVED)
         raise ClientError(
-            f"cannot copy {path!r}: expected an absolute znode path that is not under {reserved}"
+            f"cannot copy {path!r}: {reason}; expected an absolute znode path that is not under {reserved}"
         )
 
 

@@ -9,9 +9,10 @@ from typing import Final
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CannotReach, RequestSender, Server, connected
 from raftkeeper.protocol import wire
+from raftkeeper.protocol.paths import why_invalid
 from raftkeeper.protocol.system_paths import CONFIG, KEEPER, is_server_metadata
 from raftkeeper.protocol.wire import ZnodeMetadata
-from raftkeeper.transfer.findings import Findings, PathReport
+from raftkeeper.transfer.findings import ANY_BYTES, Findings, PathReport
 
 PIECE_BYTES: Final = 4 * 1024 * 1024
 """Maximum amount of znode data requested in one batch. A larger znode is read alone."""
@@ -77,7 +78,7 @@ class TreeReader:
     async def heads(self, paths: Sequence[str]) -> list[ZnodeMetadata | int]:
         """Return the ACL and Stat of each znode, or an error code."""
         operation = wire.GET_ACL_AND_TYPE if self.dialect.reveals_types else wire.GET_ACL
-        found = await self._read([wire.path_request(operation, path) for path in paths])
+        found = await self._read([wire.path_request(operation, path, ANY_BYTES) for path in paths])
         with _parsing("an ACL"):
             return [body if isinstance(body, int) else self._parse_head(body) for body in found]
 
@@ -85,15 +86,19 @@ class TreeReader:
         """Return the getData response of each znode that still exists. The caller must limit the total data size."""
         found = await self._multi_read(paths) if self.dialect.has_multi_read else None
         if found is None:
-            found = await self._read([wire.read_request(wire.GET_DATA, path) for path in paths])
+            found = await self._read(
+                [wire.read_request(wire.GET_DATA, path, ANY_BYTES) for path in paths]
+            )
         return dict(_readable(paths, found, unreadable))
 
     async def names(self, paths: Sequence[str], unreadable: PathReport) -> dict[str, list[str]]:
         """Return the children of each znode that still exists."""
-        found = await self._read([wire.read_request(wire.GET_CHILDREN, path) for path in paths])
+        found = await self._read(
+            [wire.read_request(wire.GET_CHILDREN, path, ANY_BYTES) for path in paths]
+        )
         lists = _readable(paths, found, unreadable, wire.describe_list_error)
         with _parsing("a list of children"):
-            return {path: wire.parse_names(body) for path, body in lists}
+            return {path: wire.parse_names(body, ANY_BYTES) for path, body in lists}
 
     def _parse_head(self, body: bytes) -> ZnodeMetadata:
         start = COUNTER_BYTES if self.dialect.reveals_types else 0
@@ -109,7 +114,8 @@ class TreeReader:
         """Read each znode's getData response or error code in bulk. Return None if the server rejects multiRead."""
         parts = wire.split_by_size([len(path) + PART_BYTES for path in paths], MULTI_READ_BYTES)
         found: list[bytes | int] = []
-        for body in await self._read([wire.multi_data_request(paths[part]) for part in parts]):
+        requests = [wire.multi_data_request(paths[part], ANY_BYTES) for part in parts]
+        for body in await self._read(requests):
             if isinstance(body, int):
                 return None
             with _parsing("a multiRead response"):
@@ -161,7 +167,7 @@ def select_for_copy(
 ) -> dict[str, ZnodeMetadata | None]:
     """Return the metadata to copy for each path, with None for znodes that are deleted or ephemeral.
 
-    Unreadable znodes are recorded in `findings` and omitted.
+    Unreadable znodes, and those whose paths the target would reject, are recorded in `findings` and omitted.
     """
     copied: dict[str, ZnodeMetadata | None] = {}
     unreadable, ephemerals = findings.unreadable, findings.ephemerals
@@ -185,6 +191,12 @@ def select_for_copy(
             copied[path] = head
         unreadable.drop(path)
         ephemerals.drop(path)
+    for path in list(filter(why_invalid, copied)):
+        # The target cannot have this path, so there is nothing to delete either.
+        if copied.pop(path) is None:
+            findings.invalid.drop(path)
+        else:
+            findings.invalid.add(path, why_invalid(path))
     for acl in {head.acl for head in copied.values() if head is not None}:
         findings.schemes.update(entry.scheme for entry in wire.decode_acl(acl, "replace"))
     return copied

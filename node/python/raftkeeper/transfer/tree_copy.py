@@ -72,7 +72,8 @@ class TreeCopy:
 
     async def retry_differing(self) -> None:
         """Retry copying the znodes whose source and target digests differ, and report those that still differ."""
-        await self.follow(list(self._ledger.differing))
+        # A scan does not notice that the source has lost a znode that never reached the target.
+        await self.follow([*self._ledger.differing, *self._findings.invalid.paths])
         for path in self._ledger.differing:
             if path not in self._findings.unwritten:
                 self._findings.unwritten.add(

@@ -21,6 +21,7 @@ from raftkeeper.transfer.walk import Visit, Walk, visit_all
 
 EPHEMERAL = "ephemeral"
 UNREADABLE = "unreadable (descendants cannot be counted)"
+INVALID = "invalid path (descendants are not counted)"
 QUOTAS = f"in {QUOTA} (set any quotas again on the target)"
 RESERVED_PATH = "user data at a reserved path"
 
@@ -167,6 +168,8 @@ def _why_skipped(path: str, head: ZnodeMetadata | int, findings: Findings) -> st
     """Return the reason why an existing znode is not copied."""
     if not isinstance(head, ZnodeMetadata) or path in findings.unreadable:
         return UNREADABLE
+    if path in findings.invalid:
+        return INVALID
     if head.stat.is_ephemeral:
         return EPHEMERAL
     if is_server_metadata(path, head.stat.czxid) or (path == QUOTA and not head.stat.mzxid):

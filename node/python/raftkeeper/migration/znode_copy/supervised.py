@@ -101,6 +101,12 @@ async def import_tree(
     if dry_run:
         async with connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target:
             await count_all(TreeReader(tree, Dialect(reveals_types=True)), target, root, findings)
+        if findings.invalid:
+            raise ClientError(
+                "\n".join(
+                    [f"{origin} has paths that RaftKeeper rejects:", *findings.invalid.lines()]
+                )
+            )
         caveat = ", without its quotas" if has_quotas else ""
         return f"{origin} can be imported{caveat}; nothing was written"
 

@@ -11,9 +11,7 @@ from raftkeeper.transfer.findings import PathReport
 from raftkeeper.transfer.reading import TreeReader
 
 
-@pytest.mark.parametrize(
-    "body", [b"", b"\0\0\0\2" + wire.buffer(b"a"), b"\0\0\0\1" + wire.buffer(b"\xff")]
-)
+@pytest.mark.parametrize("body", [b"", b"\0\0\0\2" + wire.buffer(b"a")])
 async def test_malformed_child_list_is_reported(body: bytes) -> None:
     session = AsyncMock(send_batch=AsyncMock(return_value=[(wire.OK, body)]))
     with pytest.raises(ClientError, match="malformed"):
