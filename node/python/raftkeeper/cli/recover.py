@@ -73,8 +73,8 @@ def recover(
     term and index in `raftkeeper data inspect`.
 
     Set ensemble.recovery = "EPOCH@ADDRESS" on all other nodes, so that those with old data cannot
-    vote. Then recover the applications: see "Recovery" in docs/applications/clickhouse.md and
-    docs/applications/hbase.md.
+    vote. Then recover the applications: see docs/runbook/clickhouse-recovery.md and
+    docs/applications/hbase.md#recovery.
     """
     flags = {flag_name("storage", "data_dir"): str(data_dir)} if data_dir else {}
     settings = load_config(config, os.environ, flags)

@@ -204,8 +204,8 @@ def restore(
     With --to-data-dir, the directory becomes the first member of an ensemble with a new cluster ID,
     as described by --config and --address. Start it, then add the other members.
 
-    ClickHouse and HBase need steps of their own after a restore: see "Recovery" in
-    docs/applications/clickhouse.md and docs/applications/hbase.md.
+    ClickHouse and HBase need steps of their own after a restore: see
+    docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery.
     """
     if isinstance(state, ZxidRange) and (live.mode == "replace" or to_backup or to_data_dir):
         raise typer.BadParameter(

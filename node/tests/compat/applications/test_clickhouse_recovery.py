@@ -1,4 +1,4 @@
-"""Runs the commands of "Recovery" in docs/applications/clickhouse.md.
+"""Runs the commands of docs/runbook/clickhouse-recovery.md.
 
 Each server is an embedded engine. These cannot fetch parts from each other, so every insert makes the replicas differ.
 """
@@ -28,7 +28,7 @@ pytestmark = [
     pytest.mark.skipif(not Engine.runs_here(), reason="requires Linux on x86-64"),
 ]
 
-PAGE = "applications/clickhouse.md"
+PAGE = "runbook/clickhouse-recovery.md"
 
 REPLICATED = (
     "(id UInt64) ENGINE = ReplicatedMergeTree{} ORDER BY id "
@@ -199,9 +199,9 @@ def test_every_row_survives(
         first.query("ALTER TABLE app.events ADD COLUMN pending UInt8 SETTINGS alter_sync = 1")
 
     def bring_back() -> None:
-        assert f"docs/{PAGE}#recovery" in older.bring_back()
+        assert f"docs/{PAGE}" in older.bring_back()
 
-    stop, *other_steps = shell_blocks(PAGE, "Recovery")
+    stop, *other_steps = shell_blocks(PAGE, "Resolution")
     recovered_at = start_new_second()
     if clickhouse == "stopped":
         script = [stop, "bring_back", *other_steps]

@@ -14,7 +14,7 @@ from raftkeeper_operator.api.model import ApiModel, map_list
 
 RECOVER_APPLICATIONS = (
     "After a restore or a forced recovery, the applications need their own: see "
-    "docs/applications/clickhouse.md#recovery and docs/applications/hbase.md#recovery"
+    "docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery"
 )
 """The sentence that ends every message that advises or reports a return to older data."""
 REMOVE_RESTORE = (

@@ -42,7 +42,7 @@ to tell apart. A larger step would put the term far ahead of the clock that prot
 """
 
 APPLICATION_RECOVERY = (
-    "before ClickHouse or HBase connects, follow docs/applications/clickhouse.md#recovery or "
+    "before ClickHouse or HBase connects, follow docs/runbook/clickhouse-recovery.md or "
     "docs/applications/hbase.md#recovery; ClickHouse loses rows if it uses older znodes"
 )
 """The next step after any operation that returns to an older state."""
