@@ -162,6 +162,12 @@ def test_rehearsal_reads_a_running_member_and_checks_the_target(
     assert "already has znodes" in target.result(target.start(*rehearsal), 1)["error"]
 
 
+def test_rehearsal_lists_the_paths_that_the_target_rejects(target: Target, tmp_path: Path) -> None:
+    write_zookeeper(data := tmp_path / "zookeeper", writes=1, epoch=1, prefix="/\x7f")
+    result = target.result(target.start("import", "directory", data, "--dry-run"), 1)
+    assert r"/\x7f0: it has the character U+007F" in result["error"]
+
+
 @pytest.mark.parametrize(("name", "code"), [("keeper.svc", 0), ("other", 1)])
 def test_target_may_require_sasl_and_have_a_certificate_for_another_name(
     tmp_path: Path, name: str, code: int

@@ -42,14 +42,14 @@ def check_selection(
         assert (report["selected"], report["position"]) == (str(members[1]), position)
 
 
-def write_zookeeper(directory: Path, writes: int, epoch: int) -> Server:
+def write_zookeeper(directory: Path, writes: int, epoch: int, prefix: str = "/") -> Server:
     """Write the files of a ZooKeeper member whose current epoch is `epoch`. All writes are in epoch 1."""
     directory.mkdir(parents=True, exist_ok=True)
     server = Server(zxid=EPOCH)
     (directory / "snapshot.0").write_bytes(snapshot(server.tree.items(), {}, server.acls))
     for number in range(writes):
         server.begin()
-        server.record(*server.create(f"/{number}", None))
+        server.record(*server.create(f"{prefix}{number}", None))
     (directory / "log.100000001").write_bytes(log(server.transactions))
     (directory / "currentEpoch").write_text(str(epoch))
     return server
