@@ -6,6 +6,7 @@ Embedded engines cannot fetch parts from each other, so a second replica is chec
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 import pytest
 from kazoo.exceptions import NoNodeError
@@ -22,6 +23,8 @@ from tests.integration.migration_process import DEADLINE_S, MigrationProcess
 from harness.cluster import Keeper, Node
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
+from harness.raw_client import RawClient
+from raftkeeper.protocol import wire
 
 pytestmark = [
     pytest.mark.compat,
@@ -33,6 +36,10 @@ both_origins = pytest.mark.parametrize("is_converted", [False, True], ids=["plai
 TABLE = (
     "CREATE TABLE d.t (n UInt64, v UInt64) ENGINE = ReplicatedMergeTree('/test/t', '{replica}')"
     " PARTITION BY n % 2 ORDER BY n"
+)
+FAST_CLEANUP = (
+    "ALTER TABLE d.t MODIFY SETTING cleanup_delay_period = 1, max_cleanup_delay_period = 1,"
+    " cleanup_delay_period_random_add = 0"
 )
 DATABASE = "CREATE DATABASE r ENGINE = Replicated('/test/r', 'one', '{replica}') SETTINGS logs_to_keep = 10"
 
@@ -80,14 +87,19 @@ def insert(engine: Engine, rows: range) -> None:
         engine.query(f"INSERT INTO d.t (n) VALUES ({row})")
 
 
-def start_copy(keeper: Keeper, node: Node) -> MigrationProcess:
+def start_copy(keeper: Keeper, node: Node, *options: str) -> MigrationProcess:
     # The login check needs srvr, which the embedded Keeper disables.
-    return MigrationProcess(keeper.address, node.address, "--znode-copy", "--accept", "login")
+    return MigrationProcess(
+        keeper.address, node.address, "--znode-copy", "--accept", "login", *options
+    )
 
 
-def copy(keeper: Keeper, node: Node) -> None:
+def copy(keeper: Keeper, node: Node) -> dict[str, Any]:
+    """Copy the tree, and return the report."""
     with start_copy(keeper, node) as migration:
-        assert migration.follow().cut_over()["done"]
+        report = migration.follow().cut_over()
+    assert report["done"]
+    return report
 
 
 def compare_next_numbers(keeper: Keeper, node: Node) -> dict[str, int]:
@@ -140,15 +152,15 @@ def test_replicas_of_a_table_accept_large_gaps(keeper: Keeper, node: Node, tmp_p
     )
     parents = [f"/test/t/{name}" for name in names]
     set_cversions(keeper, dict.fromkeys(parents, 1_500_000_000))
-    copy(keeper, node)
+    report = copy(keeper, node)
+    # The log's cversion now contradicts its newest entry, so it gets the bound too.
+    assert list(report["log_gaps"]["first"]) == ["/test/t/log"]
+    assert list(report["high_block_numbers"]["first"]) == ["/test/t/block_numbers/0"]
     gaps = compare_next_numbers(keeper, node)
     assert all(gaps[path] > 1_000_000_000 for path in parents)
 
     with replica(tmp_path / "first", node) as first:
-        first.query(
-            "ALTER TABLE d.t MODIFY SETTING cleanup_delay_period = 1, max_cleanup_delay_period = 1,"
-            " cleanup_delay_period_random_add = 0"
-        )
+        first.query(FAST_CLEANUP)
         insert(first, range(4, 8))
         first.query("ALTER TABLE d.t UPDATE v = v + 1 WHERE 1")
         first.query("OPTIMIZE TABLE d.t FINAL")
@@ -171,6 +183,54 @@ def test_replicas_of_a_table_accept_large_gaps(keeper: Keeper, node: Node, tmp_p
             new.query("CREATE DATABASE d")
             new.query(TABLE.replace("v UInt64", "v UInt64, extra UInt8"))
             check_follows(new)
+
+
+@both_origins
+def test_replica_that_starts_late_is_not_marked_as_lost(
+    keeper: Keeper, node: Node, tmp_path: Path, *, is_converted: bool
+) -> None:
+    """With a gap, the late replica's log pointer would lie before every entry that the next cleanup keeps."""
+    with replica(tmp_path / "first", keeper) as first:
+        create_table(first)
+        first.query(FAST_CLEANUP)
+        insert(first, range(15))
+        wait_for_cleanup(keeper, "/test/t/log/log-0000000000")
+    if is_converted:
+        imitate_conversion(keeper)
+    with replica(tmp_path / "late", keeper) as late:
+        create_table(late)
+        late.query("TRUNCATE TABLE d.t")
+    assert copy(keeper, node)["log_gaps"]["count"] == 0
+    with kazoo_client(node.address) as client:
+        oldest = min(client.get_children("/test/t/log"))
+    with replica(tmp_path / "first", node) as first:
+        insert(first, range(15, 45))
+        wait_for_cleanup(node, f"/test/t/log/{oldest}")
+        with kazoo_client(node.address) as client:
+            numbers_left = sorted(int(name[-10:]) for name in client.get_children("/test/t/log"))
+            assert numbers_left == list(range(numbers_left[0], numbers_left[-1] + 1))
+            assert client.get("/test/t/replicas/late/is_lost")[0] == b"0"
+
+
+def wait_for_cleanup(server: Keeper | Node, entry: str) -> None:
+    with kazoo_client(server.address) as client:
+        wait_until(lambda: not client.exists(entry), f"ClickHouse deletes {entry}")
+
+
+@both_origins
+def test_queue_is_exact_unless_its_newest_entry_was_deleted(
+    keeper: Keeper, node: Node, *, is_converted: bool
+) -> None:
+    with kazoo_client(keeper.address) as client:
+        for queue, deleted in (("/test/trimmed", 0), ("/test/cut", 4)):
+            entries = [
+                client.create(f"{queue}/query-", sequence=True, makepath=True) for _ in range(5)
+            ]
+            client.delete(entries[deleted])
+    if is_converted:
+        imitate_conversion(keeper)
+    assert list(copy(keeper, node)["log_gaps"]["first"]) == ["/test/cut"]
+    assert compare_next_numbers(keeper, node)["/test/trimmed"] == 0
 
 
 @both_origins
@@ -213,3 +273,15 @@ def test_wrapped_cversion_is_refused(keeper: Keeper, node: Node) -> None:
     with start_copy(keeper, node) as migration:
         assert migration.process.wait(DEADLINE_S) == 1
         assert "'/test': its cversion has wrapped" in migration.stderr()
+
+
+def test_dry_run_lists_the_names_that_the_target_rejects(keeper: Keeper, node: Node) -> None:
+    with RawClient(keeper.port) as client:
+        client.handshake()
+        for path in ("/😀".encode(), b"/a\xff", b"/a\xff/b", b"/a\0", b"/..", "/é".encode()):
+            body = wire.buffer(path) + wire.buffer(b"") + wire.OPEN_ACL + bytes(4)
+            assert client.call(wire.CREATE, body).error == wire.OK
+    for option in ("--dry-run", "--cutover"):
+        with start_copy(keeper, node, option) as migration:
+            invalid = migration.report(1)["invalid"]["first"]
+        assert set(invalid) == {"/😀", r"/a\xff", "/a\0", "/.."}
