@@ -1,13 +1,17 @@
 """Tests that ClickHouse's logs get their exact counter from a source that hides it, or else a warning."""
 
+import re
+
 import pytest
-from tests.unit.migration.fake_server import FakeServer, create
+from tests.unit.migration.fake_server import FakeServer, create, publish_settings
 from tests.unit.migration.znode_copy.test_counters import KEEPER, imitate_keeper, take_number
 from tests.unit.migration.znode_copy.test_other_servers import migrate
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Reply
+from raftkeeper.migration.supervision.preflight import Preflight
 from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
+from raftkeeper.migration.znode_copy.supervised import run_copy
 from raftkeeper.protocol import wire
 
 ADVICE = "start all replicas together"
@@ -142,6 +146,19 @@ async def test_emptied_log_gets_a_warning(
     create(source.client, path, b"")
     take_number(source, path)
     assert (path in (await migrate(source, target)).findings.log_gaps) == is_log
+
+
+async def test_summary_for_the_operator_has_the_warning(
+    source: FakeServer, target: FakeServer
+) -> None:
+    source.commands[b"srvr"] = KEEPER
+    for path in ("/a/ddl", "/a/log"):
+        create(source.client, path, b"")
+        take_number(source, path)
+    publish_settings(target)
+    migration = ZnodeCopy(MigrationOptions(source.server, target.server, cutover=True), print)
+    summary = await run_copy(migration, Preflight(target.server, print))
+    assert re.search(f"{ADVICE}.*: /a/(ddl|log) and 1 more;", summary)
 
 
 async def test_unused_log_gets_no_warning(source: FakeServer, target: FakeServer) -> None:
