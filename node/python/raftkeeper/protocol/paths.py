@@ -6,6 +6,7 @@ from typing import Final
 
 _FORBIDDEN: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\U0010ffff]")
 """The characters that ZooKeeper rejects in a path. `crates/engine/src/machine/path.rs` has the same rules."""
+_EMPTY_OR_RELATIVE: Final = re.compile(r"/\.{0,2}(?:/|\Z)")
 _ESCAPED_BYTES: Final = range(0xDC80, 0xDD00)
 """The code points by which the error handler `surrogateescape` represents bytes that are not UTF-8."""
 
@@ -35,7 +36,7 @@ def why_invalid(path: str) -> str:
     """Return why the server would reject this path, or '' if it is valid."""
     if not path.startswith("/"):
         return "it does not start with a slash"
-    if path != "/" and not {"", ".", ".."}.isdisjoint(path[1:].split("/")):
+    if path != "/" and _EMPTY_OR_RELATIVE.search(path):
         return "it has a name that is empty, `.` or `..`"
     # A copy checks every znode, and almost all paths are printable ASCII.
     if (path.isascii() and path.isprintable()) or not (found := _FORBIDDEN.search(path)):
