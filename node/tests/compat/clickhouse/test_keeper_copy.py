@@ -207,8 +207,9 @@ def test_replica_that_starts_late_is_not_marked_as_lost(
         insert(first, range(15, 45))
         wait_for_cleanup(node, f"/test/t/log/{oldest}")
         with kazoo_client(node.address) as client:
-            numbers_left = sorted(int(name[-10:]) for name in client.get_children("/test/t/log"))
-            assert numbers_left == list(range(numbers_left[0], numbers_left[-1] + 1))
+            # Otherwise, a later cleanup would mark the replica.
+            pointer = int(client.get("/test/t/replicas/late/log_pointer")[0])
+            assert f"log-{pointer:010}" in client.get_children("/test/t/log")
             assert client.get("/test/t/replicas/late/is_lost")[0] == b"0"
 
 
