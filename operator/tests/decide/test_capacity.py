@@ -40,7 +40,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     give_way,
     is_held_by_cordon,
     pods_needed,
-    why_held,
+    why_new_member_waits,
 )
 from raftkeeper_operator.decide.availability.disruptions import reconcile_budget
 from raftkeeper_operator.decide.availability.pods_not_running import explain_lack_of_room
@@ -67,7 +67,7 @@ from raftkeeper_operator.observe.observed_state import (
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import with_stalled
 
-SCALE_AWAY = ScaleStatefulSet("x", 3, "rv-x")
+WITHDRAW = ScaleStatefulSet("x", 3, "rv-x")
 DELETE_CLAIM = DeleteEmptyVolume("data-x-3", "uid-data-x-3")
 PENDING: dict[str, Any] = {
     "node": None,
@@ -105,7 +105,7 @@ def stolen(**pod: Any) -> ObservedState:
     return with_new_pod(displace(placed(), "x-2", "n2"), **values)
 
 
-def retreat(state: ObservedState) -> Action | None:
+def step_to_give_way(state: ObservedState) -> Action | None:
     plan = give_way(Facts(state))
     return plan.action if plan else None
 
@@ -116,40 +116,40 @@ def retreat(state: ObservedState) -> Action | None:
 def test_new_pod_loses_its_empty_claim_and_is_then_scaled_away() -> None:
     for state in (stolen(), leaderless(stolen())):
         assert decide(state).action == DELETE_CLAIM
-        assert decide(change_volume(state, "data-x-3", terminating=True)).action == SCALE_AWAY
+        assert decide(change_volume(state, "data-x-3", terminating=True)).action == WITHDRAW
 
 
 @pytest.mark.parametrize("label", [{"member_id": 9}, {"cluster_id": "before a recovery"}], ids=str)
 def test_labeled_claim_is_kept(label: dict[str, Any]) -> None:
-    assert retreat(change_volume(stolen(), "data-x-3", **label)) == SCALE_AWAY
+    assert step_to_give_way(change_volume(stolen(), "data-x-3", **label)) == WITHDRAW
 
 
 def test_claim_is_kept_if_its_node_may_have_set_data_aside() -> None:
-    assert retreat(stolen(node=replace(make_waiting("new"), recovery_epoch=1))) == SCALE_AWAY
+    assert step_to_give_way(stolen(node=replace(make_waiting("new"), recovery_epoch=1))) == WITHDRAW
 
 
 def test_new_pod_gets_a_limited_time_to_report_its_disk() -> None:
-    assert retreat(stolen(node=None, scheduled_ms=NOW - 1_000)) is None
-    assert retreat(stolen(node=None, scheduled_ms=NOW - REPORT_WAIT_MS)) == SCALE_AWAY
+    assert step_to_give_way(stolen(node=None, scheduled_ms=NOW - 1_000)) is None
+    assert step_to_give_way(stolen(node=None, scheduled_ms=NOW - REPORT_WAIT_MS)) == WITHDRAW
 
 
 @pytest.mark.parametrize("node", [None, make_node(4)])
 def test_pod_that_may_be_a_voter_is_kept_while_there_is_no_leader(node: Any) -> None:
-    assert retreat(leaderless(stolen(node=node))) is None
+    assert step_to_give_way(leaderless(stolen(node=node))) is None
 
 
 @pytest.mark.parametrize("bound", ["data-x-3", "log-x-3"])
-def test_pod_with_only_one_of_two_claims_unbound_is_no_newcomer(bound: str) -> None:
+def test_pod_with_only_one_of_two_claims_unbound_may_be_a_member(bound: str) -> None:
     state = with_new_pod(displace(want(placed(), log_bytes=1), "x-2", "n2"), **PENDING)
     log = make_volume("x-3", 0, name="log-x-3", is_log=True, unbound=True)
     state = leaderless(add_volume(state, log))
-    assert retreat(state) == SCALE_AWAY
-    assert retreat(change_volume(state, bound, unbound=False)) is None
+    assert step_to_give_way(state) == WITHDRAW
+    assert step_to_give_way(change_volume(state, bound, unbound=False)) is None
 
 
 def test_pod_that_the_leader_has_added_is_kept() -> None:
     learner = make_member(4, "x-3", "learner", incarnation="new")
-    assert retreat(add_member(stolen(), learner)) is None
+    assert step_to_give_way(add_member(stolen(), learner)) is None
 
 
 def test_pod_on_a_node_that_the_voter_cannot_use_stays_but_is_not_added() -> None:
@@ -161,17 +161,17 @@ def test_pod_on_a_node_that_the_voter_cannot_use_stays_but_is_not_added() -> Non
 
 def test_pending_pod_stays_unless_a_voter_needs_a_node() -> None:
     state = with_new_pod(placed(), **PENDING)
-    assert retreat(state) is None
-    assert retreat(break_pod(state, "x-1")) is None
-    assert retreat(change_volume(displace(state, "x-1"), "data-x-1", lost=True)) is None
+    assert step_to_give_way(state) is None
+    assert step_to_give_way(break_pod(state, "x-1")) is None
+    assert step_to_give_way(change_volume(displace(state, "x-1"), "data-x-1", lost=True)) is None
     on_failed_node = change_pod(state, "x-1", terminating=True, unready_since_ms=LONG_AGO)
-    assert retreat(on_failed_node) is None
+    assert step_to_give_way(on_failed_node) is None
     for needy in (
         displace(state, "x-1"),
         drop_pod(state, "x-1"),
         change_pod(state, "x-1", terminating=True),
     ):
-        assert retreat(needy) == SCALE_AWAY
+        assert step_to_give_way(needy) == WITHDRAW
 
 
 def replacement_on_n2(**pod: Any) -> ObservedState:
@@ -183,10 +183,10 @@ def replacement_on_n2(**pod: Any) -> ObservedState:
 
 def test_pod_is_not_deleted_again_and_again_on_a_guess() -> None:
     late = replacement_on_n2(created_ms=NOW, scheduled_ms=NOW)
-    assert retreat(late) == DeletePod("x-1", "uid-x-1")
-    assert retreat(replace(late, open_nodes=None)) is None
-    rival = replacement_on_n2(scheduled_ms=LONG_AGO)
-    assert retreat(replace(rival, open_nodes=None)) == DeletePod("x-1", "uid-x-1")
+    assert step_to_give_way(late) == DeletePod("x-1", "uid-x-1")
+    assert step_to_give_way(replace(late, open_nodes=None)) is None
+    competitor = replacement_on_n2(scheduled_ms=LONG_AGO)
+    assert step_to_give_way(replace(competitor, open_nodes=None)) == DeletePod("x-1", "uid-x-1")
 
 
 def test_observer_that_was_there_first_keeps_its_node() -> None:
@@ -194,9 +194,9 @@ def test_observer_that_was_there_first_keeps_its_node() -> None:
     state = change_pod(state, "x-2", created_ms=NOW)
     state = add_member(state, make_member(4, "x-observer-0", "learner"))
     observer = make_pod("x-observer-0", make_node(4), node_name="n2", scheduled_ms=LONG_AGO)
-    assert retreat(add_pod(state, observer)) is None
+    assert step_to_give_way(add_pod(state, observer)) is None
     deletion = DeletePod("x-observer-0", "uid-x-observer-0")
-    assert retreat(add_pod(state, replace(observer, scheduled_ms=NOW))) == deletion
+    assert step_to_give_way(add_pod(state, replace(observer, scheduled_ms=NOW))) == deletion
 
 
 def test_observer_that_has_just_been_added_keeps_its_claim() -> None:
@@ -204,13 +204,13 @@ def test_observer_that_has_just_been_added_keeps_its_claim() -> None:
     state = add_member(state, make_member(4, "x-observer-0", "learner", incarnation="new"))
     observer = make_pod("x-observer-0", make_waiting("new"), node_name="n2", scheduled_ms=NOW)
     state = add_volume(add_pod(state, observer), make_volume("x-observer-0", 0))
-    assert retreat(state) == DeletePod("x-observer-0", "uid-x-observer-0")
+    assert step_to_give_way(state) == DeletePod("x-observer-0", "uid-x-observer-0")
 
 
 def test_observer_that_votes_does_not_give_way() -> None:
     state = add_member(displace(placed(), "x-2", "n2"), make_member(4, "x-observer-0"))
     promoted = make_pod("x-observer-0", make_node(4), node_name="n2", scheduled_ms=NOW)
-    assert retreat(add_pod(state, promoted)) is None
+    assert step_to_give_way(add_pod(state, promoted)) is None
 
 
 def test_successor_in_another_zone_is_added_although_the_nodes_are_unknown() -> None:
@@ -231,19 +231,19 @@ def test_scale_up_waits_for_new_requirements_only_if_a_pod_can_prove_them() -> N
 
 
 def test_pod_on_a_claim_that_is_not_the_clusters_own_is_kept_while_there_is_no_leader() -> None:
-    assert retreat(leaderless(disown(stolen(node=None), "data-x-3"))) is None
+    assert step_to_give_way(leaderless(disown(stolen(node=None), "data-x-3"))) is None
 
 
 def test_scaling_away_never_removes_a_pod_that_may_be_a_voter() -> None:
     state = change_volume(leaderless(stolen()), "data-x-3", terminating=True)
     state = add_volume(change_stateful_set(state, "x", replicas=5), make_volume("x-4", 0))
-    assert retreat(state) == DeletePod("x-3", "uid-x-3")
+    assert step_to_give_way(state) == DeletePod("x-3", "uid-x-3")
 
 
 def test_voter_with_a_new_disk_is_not_scaled_away() -> None:
     state = break_pod(displace(placed(), "x-1", "n1"), "x-2", problem="")
     state = change_pod(state, "x-2", node=make_waiting("new"), node_name="n1")
-    assert retreat(state) == DeletePod("x-2", "uid-x-2")
+    assert step_to_give_way(state) == DeletePod("x-2", "uid-x-2")
 
 
 def test_last_pod_of_a_stateful_set_is_not_scaled_away_only_to_be_woken() -> None:
@@ -251,7 +251,7 @@ def test_last_pod_of_a_stateful_set_is_not_scaled_away_only_to_be_woken() -> Non
     state = replace(state, stateful_sets=(*state.stateful_sets, make_stateful_set("x-a", 1)))
     state = add_pod(state, make_pod("x-a-0", make_waiting("new"), ready=False, node_name="n2"))
     state = add_volume(state, make_volume("x-a-0", 9))
-    assert retreat(state) == DeletePod("x-a-0", "uid-x-a-0")
+    assert step_to_give_way(state) == DeletePod("x-a-0", "uid-x-a-0")
 
 
 def test_pod_keeps_a_node_that_would_not_help_the_voter() -> None:
@@ -259,17 +259,17 @@ def test_pod_keeps_a_node_that_would_not_help_the_voter() -> None:
     cordoned = change_pod(stolen(cordoned=True), "x-2", created_ms=NOW)
     refused = change_stateful_set(drop_pod(replacement_on_n2(), "x-2"), "x", creation_error="quota")
     for state in (beside_a_voter, cordoned, refused):
-        assert retreat(state) is None
+        assert step_to_give_way(state) is None
 
 
 def test_replacement_is_not_added_on_the_node_of_another_voter() -> None:
     facts = Facts(replacement_on_n2())
-    assert why_held(facts, Slot("x", 1)) == "x-2 needs its place"
-    assert not why_held(Facts(change_pod(facts.state, "x-1", node_name="n1")), Slot("x", 1))
+    assert why_new_member_waits(facts, Slot("x", 1)) == "x-2 needs its place"
+    assert not why_new_member_waits(Facts(change_pod(facts.state, "x-1", node_name="n1")), Slot("x", 1))
 
 
 def test_replacements_do_not_give_way_to_each_other() -> None:
-    assert retreat(change_volume(replacement_on_n2(), "data-x-2", unbound=True)) is None
+    assert step_to_give_way(change_volume(replacement_on_n2(), "data-x-2", unbound=True)) is None
 
 
 # Scaling up
@@ -597,8 +597,8 @@ def test_outdated_observer_without_a_node_returns_the_quota_of_a_voter() -> None
         add_pod(state, make_pod("x-observer-0", None)), make_volume("x-observer-0", 4)
     )
     state = outage(change_pod(state, "x-observer-0", **PENDING))
-    assert retreat(state) == DeletePod("x-observer-0", "uid-x-observer-0")
-    assert retreat(change_pod(state, "x-observer-0", revision="v2")) is None
+    assert step_to_give_way(state) == DeletePod("x-observer-0", "uid-x-observer-0")
+    assert step_to_give_way(change_pod(state, "x-observer-0", revision="v2")) is None
 
 
 def test_outage_restarts_no_voter_until_a_missing_pod_has_tried_the_new_requirements() -> None:
@@ -712,7 +712,7 @@ def test_voter_is_not_told_to_make_room_on_the_node_of_another_voter() -> None:
     assert "to Preferred, because another member runs on node n1" in message
 
 
-def with_sleeper(state: ObservedState) -> ObservedState:
+def with_emptied_stateful_set(state: ObservedState) -> ObservedState:
     """Add the StatefulSet x-b, which has no replicas, and a volume that is not retired yet."""
     emptied = replace(state.stateful_sets[0], name="x-b", replicas=0, creation_error="")
     state = replace(state, stateful_sets=(*state.stateful_sets, emptied))
@@ -724,7 +724,7 @@ def wakes(state: ObservedState) -> bool:
 
 
 def test_emptied_stateful_set_wakes_only_once_the_voters_have_their_places() -> None:
-    state = leaderless(with_sleeper(placed(1)), NOW)
+    state = leaderless(with_emptied_stateful_set(placed(1)), NOW)
     assert not wakes(change_pod(state, "x-0", terminating=True))
     assert not wakes(drop_pod(state, "x-0"))
     assert not wakes(change_stateful_set(drop_pod(state, "x-0"), "x", creation_error="quota"))
@@ -738,16 +738,16 @@ def test_voter_wakes_although_another_has_no_node() -> None:
 
 
 def test_every_volume_wakes_in_a_long_outage_because_the_status_may_omit_voters() -> None:
-    assert wakes(leaderless(with_sleeper(displace(placed(1), "x-0", "n0")), LONG_AGO))
+    assert wakes(leaderless(with_emptied_stateful_set(displace(placed(1), "x-0", "n0")), LONG_AGO))
 
 
 def test_learner_wakes_under_a_leader_although_a_voter_has_no_node() -> None:
-    state = with_sleeper(displace(placed(), "x-0", "n0"))
+    state = with_emptied_stateful_set(displace(placed(), "x-0", "n0"))
     assert wakes(add_member(state, make_member(4, "x-b-0", role="learner")))
 
 
 def test_every_copy_wakes_if_a_forced_recovery_may_need_it() -> None:
-    state = outage(with_sleeper(displace(placed(), "x-2", "n2")), NOW)
+    state = outage(with_emptied_stateful_set(displace(placed(), "x-2", "n2")), NOW)
     assert not wakes(state)
     lost = break_pod(state, "x-0")
     for claim in ("data-x-0", "data-x-1"):

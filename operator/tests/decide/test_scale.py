@@ -57,7 +57,7 @@ GROWING = want(healthy_cluster(), replicas=5)
 SHRINKING = want(healthy_cluster(replicas=5), replicas=3)
 
 
-def newcomer(**changes: object) -> ObservedState:
+def with_new_pod(**changes: object) -> ObservedState:
     """Return a cluster in which a fourth pod is waiting to be added."""
     state = change_stateful_set(GROWING, "x", replicas=4)
     state = add_volume(state, make_volume("x-3", 0))
@@ -68,7 +68,7 @@ def newcomer(**changes: object) -> ObservedState:
 
 def learner(**changes: object) -> ObservedState:
     """Return a cluster in which the fourth pod has been added as a learner."""
-    return add_member(newcomer(), make_member(4, "x-3", "learner", **changes))
+    return add_member(with_new_pod(), make_member(4, "x-3", "learner", **changes))
 
 
 # Scaling up
@@ -135,7 +135,7 @@ def test_scale_up_keeps_a_leftover_volume_of_another_ensemble() -> None:
 
 def test_no_member_is_added_while_a_restarted_pod_could_bootstrap() -> None:
     """The operator promises this to the node with `ensemble.bootstrap_managed` (ADR 47)."""
-    state = change_stateful_set(newcomer(), "x", replicas=5)
+    state = change_stateful_set(with_new_pod(), "x", replicas=5)
     state = add_pod(state, make_pod("x-4", make_waiting("life-5"), ready=False))
     assert state.bootstrap is not None
     state = replace(state, bootstrap=replace(state.bootstrap, open=True))
@@ -143,8 +143,8 @@ def test_no_member_is_added_while_a_restarted_pod_could_bootstrap() -> None:
 
 
 def test_empty_pod_is_added_as_a_learner_once_all_new_pods_run() -> None:
-    assert decide(newcomer()).action == ScaleStatefulSet("x", 5, "rv-x")
-    state = change_stateful_set(newcomer(), "x", replicas=5)
+    assert decide(with_new_pod()).action == ScaleStatefulSet("x", 5, "rv-x")
+    state = change_stateful_set(with_new_pod(), "x", replicas=5)
     assert decide(state).reason == "PodMissing"
     action = decide(add_pod(state, make_pod("x-4", make_waiting("life-5"), ready=False))).action
     assert action == AddLearner("x-3", "x-3" + SUFFIX, "life-4", "", 7)
@@ -153,12 +153,12 @@ def test_empty_pod_is_added_as_a_learner_once_all_new_pods_run() -> None:
 def test_scale_up_reports_why_the_new_pod_is_not_ready() -> None:
     missing = change_stateful_set(GROWING, "x", replicas=4)
     assert decide(missing).reason == "PodMissing"
-    assert decide(newcomer(terminating=True)).reason == "PodTerminating"
-    assert decide(newcomer(node=None)).reason == "PodNotReady"
+    assert decide(with_new_pod(terminating=True)).reason == "PodTerminating"
+    assert decide(with_new_pod(node=None)).reason == "PodNotReady"
     assert (
-        decide(newcomer(node=replace(make_waiting("l"), state="starting"))).reason == "PodNotReady"
+        decide(with_new_pod(node=replace(make_waiting("l"), state="starting"))).reason == "PodNotReady"
     )
-    stuck = newcomer(node=None, running=False, unschedulable="0/3 nodes are available")
+    stuck = with_new_pod(node=None, running=False, unschedulable="0/3 nodes are available")
     assert decide(stuck).reason == "PodUnschedulable"
 
 
@@ -285,7 +285,7 @@ def test_leader_is_not_removed_if_no_voter_can_take_over() -> None:
 
 
 def test_pod_with_the_incarnation_of_an_existing_member_is_not_added() -> None:
-    state = change_stateful_set(newcomer(node=make_waiting("life-2")), "x", replicas=5)
+    state = change_stateful_set(with_new_pod(node=make_waiting("life-2")), "x", replicas=5)
     state = add_pod(state, make_pod("x-4", make_waiting("life-5"), ready=False))
     assert decide(state).name != "AddLearner"
 
@@ -332,7 +332,7 @@ def test_canceled_scale_down_undrains_the_member() -> None:
 
 
 def test_canceled_scale_up_scales_the_stateful_set_back_down() -> None:
-    state = want(newcomer(), replicas=3)
+    state = want(with_new_pod(), replicas=3)
     assert decide(state).action == ScaleStatefulSet("x", 3, "rv-x")
     assert decide(change_stateful_set(state, "x", deleting=True)).action is None
 

@@ -166,8 +166,8 @@ class ImportWorld(World):
             jobs = state.imports.jobs
             if sum(job.is_rehearsal and job.succeeded for job in jobs) != self.members:
                 raise InvariantViolation("an outage is requested without a rehearsal")
-        is_stranded = self.record is not None and self.record.phase == "cutting over"
-        if is_stranded and state.ensemble and "retrying shortly" in str(status.message):
+        is_cutting_over = self.record is not None and self.record.phase == "cutting over"
+        if is_cutting_over and state.ensemble and "retrying shortly" in str(status.message):
             raise InvariantViolation("the source stays stopped until a delayed retry")
 
     # Executing the operator's actions

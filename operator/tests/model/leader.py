@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import asdict, replace
 
 from raftkeeper.protocol.disruption import GrantStatus, Standing, check_disruption
-from raftkeeper_operator.observe.ensemble import Ensemble, Member, Ruling
+from raftkeeper_operator.observe.ensemble import Ensemble, Member, DisruptionVerdict
 
 LEADER_NEW_MS = 3_000
 """Three election timeouts of the operator's default settings."""
@@ -15,7 +15,7 @@ def judged(ensemble: Ensemble, now_ms: int, drained: Collection[int] = ()) -> En
     standings = {member.id: _standing(member, ensemble, drained) for member in ensemble.members}
     grant = GrantStatus(**asdict(ensemble.grant)) if ensemble.grant else None
 
-    def rule(member: Member, *, removal: bool = False, new_files: bool = False) -> Ruling:
+    def judge(member: Member, *, removal: bool = False, new_files: bool = False) -> DisruptionVerdict:
         verdict = check_disruption(
             standings[member.id],
             list(standings.values()),
@@ -25,14 +25,14 @@ def judged(ensemble: Ensemble, now_ms: int, drained: Collection[int] = ()) -> En
             is_leader_new=now_ms - ensemble.leader_since_ms < LEADER_NEW_MS,
             new_files=new_files,
         )
-        return Ruling(**vars(verdict))
+        return DisruptionVerdict(**vars(verdict))
 
     members = tuple(
         replace(
             member,
-            stop=rule(member),
-            stop_with_new_files=rule(member, new_files=True),
-            removal=rule(member, removal=True),
+            stop=judge(member),
+            stop_with_new_files=judge(member, new_files=True),
+            removal=judge(member, removal=True),
         )
         for member in ensemble.members
     )

@@ -11,7 +11,7 @@ OPERATOR_HOLDER = "raftkeeper-operator"
 
 
 @dataclass(frozen=True, slots=True)
-class Ruling:
+class DisruptionVerdict:
     """The leader's verdict on stopping or removing a member now."""
 
     safe: bool = False
@@ -57,10 +57,10 @@ class Member:
     """The voters to which the member has no link, although the leader is in contact with them."""
     restart_blocker: str = ""
     """Why the member could not rejoin after a restart with its current files, as a phrase that follows its name."""
-    stop: Ruling = Ruling()
-    """The verdict on a restart with the member's current files. The rules use `rejoining.stop_ruling`."""
-    stop_with_new_files: Ruling = Ruling()
-    removal: Ruling = Ruling()
+    stop: DisruptionVerdict = DisruptionVerdict()
+    """The verdict on a restart with the member's current files. The rules use `rejoining.stop_verdict`."""
+    stop_with_new_files: DisruptionVerdict = DisruptionVerdict()
+    removal: DisruptionVerdict = DisruptionVerdict()
     is_foreign: bool = False
     """Whether the member belongs to another site."""
 

@@ -17,7 +17,7 @@ from raftkeeper_operator.observe.ensemble import (
     Member,
     NodeStatus,
     PeerError,
-    Ruling,
+    DisruptionVerdict,
     ShedRound,
     SiteReport,
 )
@@ -210,10 +210,10 @@ def _read_grant(row: Mapping[str, Any] | None) -> HeldGrant | None:
     return HeldGrant(number("member_id"), text("holder"), number("granted_ms"))
 
 
-def _read_ruling(row: Mapping[str, Any] | None) -> Ruling:
+def _read_verdict(row: Mapping[str, Any] | None) -> DisruptionVerdict:
     if not row:
-        return Ruling()
-    return Ruling(bool(row.get("safe")), str(row.get("reason")), bool(row.get("needs_grant")))
+        return DisruptionVerdict()
+    return DisruptionVerdict(bool(row.get("safe")), str(row.get("reason")), bool(row.get("needs_grant")))
 
 
 def _read_peer_error(row: Mapping[str, Any]) -> PeerError:
@@ -260,9 +260,9 @@ def _read_member(row: Mapping[str, Any], leader_id: int, site: Names | None) -> 
         fault=text("fault"),
         unlinked=frozenset(map(int, row.get("unlinked") or ())),
         restart_blocker=text("restart_blocker"),
-        stop=_read_ruling(row.get("stop")),
-        stop_with_new_files=_read_ruling(row.get("stop_with_new_files")),
-        removal=_read_ruling(row.get("removal")),
+        stop=_read_verdict(row.get("stop")),
+        stop_with_new_files=_read_verdict(row.get("stop_with_new_files")),
+        removal=_read_verdict(row.get("removal")),
         is_foreign=site is not None and address != site.peer_address(address.partition(".")[0]),
     )
 

@@ -35,7 +35,7 @@ from raftkeeper_operator.decide.availability.quorum import (
     peer_errors,
     why_unavailable,
 )
-from raftkeeper_operator.decide.availability.rejoining import stop_ruling
+from raftkeeper_operator.decide.availability.rejoining import stop_verdict
 from raftkeeper_operator.decide.availability.version_skew import reject_incompatible_version
 from raftkeeper_operator.decide.facts import Facts, names, quorum
 from raftkeeper_operator.decide.forced_recovery.recovery import explain_stalled_recovery
@@ -376,8 +376,8 @@ def _disruption(facts: Facts) -> Verdict:
         present = [pod for pod in pods if pod is not None and not pod.terminating]
         reason = R.MEMBER_LAGGING if len(present) == len(unhealthy) else R.MEMBER_DOWN
         return no(kind, reason, f"not healthy: {names(unhealthy)}")
-    rulings = (stop_ruling(facts, voter) for voter in ensemble.voters)
-    if refused := [one.reason for one in rulings if not one.safe]:
+    verdicts = (stop_verdict(facts, voter) for voter in ensemble.voters)
+    if refused := [one.reason for one in verdicts if not one.safe]:
         return no(kind, R.CHANGE_IN_PROGRESS, refused[0])
     return yes(kind, R.ALL_VOTERS_HEALTHY, "all voters are healthy, so one can be disrupted")
 

@@ -19,7 +19,7 @@ Invariants:
 1.  The pod of a voter or a learner is never stopped here. Without a leader, the membership is not certain, so a pod
     is a newcomer only on the evidence of its own disk.
 2.  A claim is deleted only while its node reports that it has never held data.
-3.  No newcomer is created or added to the ensemble while it would have to give way. See `why_held`.
+3.  No newcomer is created or added to the ensemble while it would have to give way. See `why_new_member_waits`.
 """
 
 from collections.abc import Iterator
@@ -39,9 +39,9 @@ from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import Pod
 
 REPORT_WAIT_MS: Final = 20_000
-"""How long a newcomer may keep a claimant's node, so that it can start and report that its disk is empty."""
+"""How long a non-member may keep a pending voter's node, so that it can start and report that its disk is empty."""
 CONTEST_MS: Final = 30_000
-"""A pod that was scheduled within this time of the creation of a claimant's pod may have taken its place."""
+"""A pod that was scheduled within this time of the creation of a pending voter's pod may have taken its place."""
 STOPPING_MS: Final = 60_000
 """How long a terminating pod may be unready, and still be expected to make room for its successor."""
 REASON: Final = "GivingWay"
@@ -91,15 +91,15 @@ def _has_lost_volume(facts: Facts, slot: Slot) -> bool:
     return any(volume.lost for volume in facts.volumes_at(slot))
 
 
-def _voter_slots(facts: Facts) -> list[Slot]:
+def voter_slots(facts: Facts) -> list[Slot]:
     ensemble = facts.state.ensemble
     voters = ensemble.voters if ensemble is not None else known_voters(facts)
     return [Slot.of(voter.pod) for voter in voters if facts.is_ours(voter)]
 
 
-def claimants(facts: Facts) -> list[Slot]:
-    """Return the slots that need room, and to which newcomers give way."""
-    ensemble, slots = facts.state.ensemble, _voter_slots(facts)
+def pending_voters(facts: Facts) -> list[Slot]:
+    """Return the slots that need room, and to which non-members give way."""
+    ensemble, slots = facts.state.ensemble, voter_slots(facts)
     if ensemble and len(ensemble.voters) % 2 == 0 and set(slots) < set(facts.wanted_slots):
         # A voter has been removed, and the next member restores the fault tolerance.
         slots.append(next(slot for slot in facts.wanted_slots if slot not in slots))
@@ -155,7 +155,7 @@ def is_taken(facts: Facts, node: str, *, ignoring: Pod | None = None) -> bool:
     return facts.desired.requires_own_node and any(
         pod.node_name == node and pod is not ignoring and not pod.terminating
         for pod in facts.voter_pods
-        if not _is_newcomer(facts, Slot.of(pod.name))
+        if not is_non_member(facts, Slot.of(pod.name))
     )
 
 
@@ -185,7 +185,7 @@ def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
     return all(is_taken(facts, node, ignoring=pod) for node in nodes)
 
 
-def rival_for_quota(facts: Facts, pod: Pod) -> str:
+def pod_competing_for_quota(facts: Facts, pod: Pod) -> str:
     """Return the name of a refused pod that could take this pod's share of a quota during its restart, or ''."""
     revisions = facts.state.revisions
     if {pod.revision, revisions.target(facts.desired.revision)} & revisions.other_requirements:
@@ -206,76 +206,76 @@ def has_node_after_rollback(facts: Facts, slot: Slot) -> bool:
     return bool(older.intersection(usable_nodes(facts, slot) or ()) - taken)
 
 
-def is_in_the_way(facts: Facts, pod: Pod, claimant: Slot) -> bool:
-    """Return whether the claimant is waiting for room that this pod holds."""
-    if not waits_for_room(facts, claimant):
+def is_in_the_way(facts: Facts, pod: Pod, pending: Slot) -> bool:
+    """Return whether the pending voter is waiting for room that this pod holds."""
+    if not waits_for_room(facts, pending):
         return False
-    if facts.pod_at(claimant) is None:
+    if facts.pod_at(pending) is None:
         return True  # every pod counts toward a quota, even one that is Pending
     # An operator that cannot list nodes knows a pod's zone only from its StatefulSet.
     zone = pod.zone or facts.pinned_zone(Slot.of(pod.name))
-    if not pod.node_name or not _could_use(facts, claimant, pod.node_name, zone):
+    if not pod.node_name or not _could_use(facts, pending, pod.node_name, zone):
         return False
-    # A cordoned node would not take the claimant either. The cached state of the node may be outdated, though, and
-    # a pod that was scheduled after the claimant's creation shows that the node was open.
-    if pod.cordoned and not _has_taken_place(facts, pod, claimant):
+    # A cordoned node would not take the pending voter either. The cached state of the node may be outdated, though, and
+    # a pod that was scheduled after the pending voter's creation shows that the node was open.
+    if pod.cordoned and not has_taken_place(facts, pod, pending):
         return False
     return not is_taken(facts, pod.node_name, ignoring=pod)
 
 
-def _has_taken_place(facts: Facts, pod: Pod, claimant: Slot) -> bool:
-    """Return whether the pod was waiting for a node together with the claimant's pod, and got one first."""
-    waiting = facts.pod_at(claimant)
+def has_taken_place(facts: Facts, pod: Pod, pending: Slot) -> bool:
+    """Return whether the pod was waiting for a node together with the pending voter's pod, and got one first."""
+    waiting = facts.pod_at(pending)
     if waiting is None:
         return False
-    # The bound on the creation time ends the contest, if deleting the pod does not help the claimant.
+    # The bound on the creation time ends the contest, if deleting the pod does not help the pending voter.
     was_waiting = pod.created_ms <= waiting.created_ms + CONTEST_MS
     return was_waiting and pod.scheduled_ms >= waiting.created_ms - CONTEST_MS
 
 
-# Holding newcomers back
+# Holding non-members back
 
 
-def why_held(facts: Facts, slot: Slot) -> str:
+def why_new_member_waits(facts: Facts, slot: Slot) -> str:
     """Return why no new member may be created or added at this slot now, or '' (invariant 3)."""
     pod = facts.pod_at(slot)
-    for claimant in _claimants_ahead_of(facts, slot):
-        is_voter = claimant in facts.occupied_slots
-        if pod is not None and is_in_the_way(facts, pod, claimant):
-            return f"{claimant.pod} needs its place"
+    for pending in pending_voters_ahead_of(facts, slot):
+        is_voter = pending in facts.occupied_slots
+        if pod is not None and is_in_the_way(facts, pod, pending):
+            return f"{pending.pod} needs its place"
         if slot in facts.occupied_slots or (pod is not None and not is_voter):
             continue  # this pod is not in the way, and restores a voter that was lost
-        if claimant in facts.wanted_slots or _compete(facts, claimant, slot):
-            return f"{claimant.pod} must run first"
+        if pending in facts.wanted_slots or compete_for_room(facts, pending, slot):
+            return f"{pending.pod} must run first"
     return ""
 
 
-def stays_asleep(facts: Facts, stateful_set: str) -> bool:
-    """Return whether a StatefulSet without a known voter must wait for a claimant before it wakes (invariant 3).
+def must_wake_after_pending_voters(facts: Facts, stateful_set: str) -> bool:
+    """Return whether a StatefulSet without a known voter must wait for a pending voter before it wakes (invariant 3).
 
     Without a leader, the volumes of a StatefulSet that was just emptied look like those of hibernated members.
-    Their pods could take the claimant's place, and could then not give way (invariant 1).
+    Their pods could take the pending voter's place, and could then not give way (invariant 1).
     """
     if facts.state.ensemble is not None:
         return False  # the membership is certain, so only members are woken
     if facts.leaderless_too_long:
-        return False  # the claimant has had its turn, and an outdated status may omit voters
+        return False  # the pending voter has had its turn, and an outdated status may omit voters
     if facts.is_isolated or facts.is_recovering or needs_recovery(facts):
         return False  # a forced recovery must see every copy of the data
-    has_voter = any(slot.stateful_set == stateful_set for slot in _voter_slots(facts))
-    return not has_voter and bool(claimants(facts))
+    has_voter = any(slot.stateful_set == stateful_set for slot in voter_slots(facts))
+    return not has_voter and bool(pending_voters(facts))
 
 
-def _claimants_ahead_of(facts: Facts, slot: Slot) -> list[Slot]:
-    """Return the claimants to which a newcomer at this slot gives way."""
-    others = [claimant for claimant in claimants(facts) if claimant != slot]
+def pending_voters_ahead_of(facts: Facts, slot: Slot) -> list[Slot]:
+    """Return the pending voters to which a non-member at this slot gives way."""
+    others = [pending for pending in pending_voters(facts) if pending != slot]
     if slot not in facts.occupied_slots or slot.stateful_set == facts.observer_set:
         return others
-    # The newcomer replaces a voter's lost disk. Two such pods would otherwise give way to each other in turn.
-    return [claimant for claimant in others if not _is_newcomer(facts, claimant)]
+    # The non-member replaces a voter's lost disk. Two such pods would otherwise give way to each other in turn.
+    return [pending for pending in others if not is_non_member(facts, pending)]
 
 
-def _compete(facts: Facts, leaving: Slot, slot: Slot) -> bool:
+def compete_for_room(facts: Facts, leaving: Slot, slot: Slot) -> bool:
     """Return whether a new pod could take a place that a voter needs until that pod has replaced it.
 
     If not, the replacement need not wait for the voter, whose zone may be gone for good.
@@ -293,47 +293,47 @@ def _compete(facts: Facts, leaving: Slot, slot: Slot) -> bool:
 
 
 def give_way(facts: Facts) -> Plan | None:
-    """Remove a newcomer, or restart an observer, that holds or is about to take a place that a voter needs."""
-    if not facts.known_cluster_id or not claimants(facts):
+    """Remove a non-member, or restart an observer, that holds or is about to take a place that a voter needs."""
+    if not facts.known_cluster_id or not pending_voters(facts):
         return None
-    return facts.first_possible(sorted(_retreats(facts), key=lambda plan: plan.action is None))
+    return facts.first_possible(sorted(_steps_to_give_way(facts), key=lambda plan: plan.action is None))
 
 
-def _retreats(facts: Facts) -> Iterator[Plan]:
+def _steps_to_give_way(facts: Facts) -> Iterator[Plan]:
     for pod in facts.state.pods:
         slot = Slot.of(pod.name)
         # An observer that was promoted by hand is a voter.
-        is_observer = pod.stateful_set == facts.observer_set and slot not in _voter_slots(facts)
-        if pod.terminating or not (is_observer or _is_newcomer(facts, slot)):
+        is_observer = pod.stateful_set == facts.observer_set and slot not in voter_slots(facts)
+        if pod.terminating or not (is_observer or is_non_member(facts, slot)):
             continue  # invariant 1
-        for claimant in _claimants_ahead_of(facts, slot):
-            if plan := _retreat(facts, pod, claimant):
+        for pending in pending_voters_ahead_of(facts, slot):
+            if plan := _step_to_give_way(facts, pod, pending):
                 yield plan
                 break
 
 
-def _retreat(facts: Facts, pod: Pod, claimant: Slot) -> Plan | None:
-    """Return the next step by which the pod gives way to the claimant, or None if it need not or cannot."""
+def _step_to_give_way(facts: Facts, pod: Pod, pending: Slot) -> Plan | None:
+    """Return the next step by which the pod gives way to the pending voter, or None if it need not or cannot."""
     slot = Slot.of(pod.name)
-    if _is_stranded(facts, slot):
+    if _outlives_scale_down(facts, slot):
         message = (
-            f"deleting surplus pod {pod.name}, which may hold the quota that {claimant.pod} needs"
+            f"deleting surplus pod {pod.name}, which may hold the quota that {pending.pod} needs"
         )
         return act(DeletePod(pod.name, pod.uid), REASON, message, pod.name)
-    is_last = _is_above_members(facts, slot, claimant)
-    scaling = _scale_away(facts, slot, claimant) if is_last else None
+    is_last = _is_above_members(facts, slot, pending)
+    scaling = _withdraw(facts, slot, pending) if is_last else None
     # An observer that has joined cannot be scaled away, and its pod counts toward a quota even without a node.
     is_kept_observer = pod.stateful_set == facts.observer_set and not is_last
-    holds_quota = is_kept_observer and bool(facts.creation_error(claimant))
+    holds_quota = is_kept_observer and bool(facts.creation_error(pending))
     if not pod.node_name and not holds_quota:
         # It has never run, so nothing is lost, and the voter's own Pending pod still calls the autoscaler.
-        is_threat = claimant in facts.wanted_slots or _compete(facts, claimant, slot)
+        is_threat = pending in facts.wanted_slots or compete_for_room(facts, pending, slot)
         return scaling if is_threat else None
-    if not is_in_the_way(facts, pod, claimant):
+    if not is_in_the_way(facts, pod, pending):
         return None
-    why = f"{pod.name} gives way to {claimant.pod}, which needs its place"
+    why = f"{pod.name} gives way to {pending.pod}, which needs its place"
     deletion = None
-    if _is_worth_deleting(facts, pod, claimant):
+    if _deletion_makes_room(facts, pod, pending):
         # The StatefulSet recreates a deleted pod at once, but the scheduler tries the older pod first.
         deletion = act(DeletePod(pod.name, pod.uid), REASON, f"{why}; recreating it", pod.name)
     if not (is_last or deletion):
@@ -341,37 +341,37 @@ def _retreat(facts: Facts, pod: Pod, claimant: Slot) -> Plan | None:
     return _release_claims(facts, pod, why) or scaling or deletion
 
 
-def _is_stranded(facts: Facts, slot: Slot) -> bool:
-    """Return whether a newcomer has been scaled away, but its StatefulSet does not delete it.
+def _outlives_scale_down(facts: Facts, slot: Slot) -> bool:
+    """Return whether a non-member has been scaled away, but its StatefulSet does not delete it.
 
     The controller deletes surplus pods only after it has created the missing ones, which a quota can prevent.
     """
     stateful_set = facts.state.stateful_set(slot.stateful_set)
     if stateful_set is None or not stateful_set.creation_error:
         return False
-    return slot.ordinal >= stateful_set.replicas and _is_newcomer(facts, slot)
+    return slot.ordinal >= stateful_set.replicas and is_non_member(facts, slot)
 
 
-def _is_worth_deleting(facts: Facts, pod: Pod, claimant: Slot) -> bool:
+def _deletion_makes_room(facts: Facts, pod: Pod, pending: Slot) -> bool:
     """Return whether to delete a pod that cannot be scaled away. A wrong guess would repeat that for good."""
-    if facts.pod_at(claimant) is None:
+    if facts.pod_at(pending) is None:
         # Its successor would take the same share of the quota, unless it gets another template. Without a leader,
         # nothing else restarts an observer.
         owner = facts.state.stateful_set(pod.stateful_set)
         return not pod.ready and owner is not None and owner.revision != pod.revision
     if facts.state.open_nodes is not None and pod.stateful_set != facts.observer_set:
-        return True  # the claimant has the same template, so it fits on that node
-    return _has_taken_place(facts, pod, claimant)
+        return True  # the pending voter has the same template, so it fits on that node
+    return has_taken_place(facts, pod, pending)
 
 
 def _release_claims(facts: Facts, pod: Pod, why: str) -> Plan | None:
-    """Delete the claims of a newcomer that gives way. They would tie its next pod to the claimant's node."""
+    """Delete the claims of a non-member that gives way. They would tie its next pod to the pending voter's node."""
     slot = Slot.of(pod.name)
     claims = [volume for volume in facts.volumes_at(slot) if not volume.terminating]
     # Invariant 2. A label shows that a claim has held a member, or data that a forced recovery has set aside.
     if not claims or any(claim.member_id or claim.cluster_id for claim in claims):
         return None
-    if not _is_newcomer(facts, slot):
+    if not is_non_member(facts, slot):
         return None
     if pod.node is not None and pod.node.is_blank:
         message = f"{why}; deleting its empty volume {claims[0].name}"
@@ -384,17 +384,17 @@ def _release_claims(facts: Facts, pod: Pod, why: str) -> Plan | None:
     return None
 
 
-def _is_above_members(facts: Facts, slot: Slot, claimant: Slot) -> bool:
-    """Return whether scaling the slot's StatefulSet down past it would remove only newcomers (invariant 1)."""
+def _is_above_members(facts: Facts, slot: Slot, pending: Slot) -> bool:
+    """Return whether scaling the slot's StatefulSet down past it would remove only non-members (invariant 1)."""
     stateful_set = facts.state.stateful_set(slot.stateful_set)
     if stateful_set is None or stateful_set.deleting or stateful_set.replicas <= slot.ordinal:
         return False
     removed = (Slot(stateful_set.name, at) for at in range(slot.ordinal, stateful_set.replicas))
-    kept = {claimant, *facts.occupied_slots}
-    return all(one not in kept and _is_newcomer(facts, one) for one in removed)
+    kept = {pending, *facts.occupied_slots}
+    return all(one not in kept and is_non_member(facts, one) for one in removed)
 
 
-def _scale_away(facts: Facts, slot: Slot, claimant: Slot) -> Plan | None:
+def _withdraw(facts: Facts, slot: Slot, pending: Slot) -> Plan | None:
     """Return the plan that scales the slot's StatefulSet down past it, or None if `wake` would undo that."""
     stateful_set = facts.state.stateful_set(slot.stateful_set)
     assert stateful_set is not None
@@ -406,12 +406,12 @@ def _scale_away(facts: Facts, slot: Slot, claimant: Slot) -> Plan | None:
     return act(
         ScaleStatefulSet(stateful_set.name, slot.ordinal, stateful_set.resource_version),
         REASON,
-        f"withdrawing new pod {slot.pod}, which is not a member yet, until {claimant.pod} runs",
+        f"withdrawing new pod {slot.pod}, which is not a member yet, until {pending.pod} runs",
         stateful_set.name,
     )
 
 
-def _is_newcomer(facts: Facts, slot: Slot) -> bool:
+def is_non_member(facts: Facts, slot: Slot) -> bool:
     """Return whether the slot is known to hold no member's data."""
     node, ensemble = facts.node_in(slot.pod), facts.state.ensemble
     if node is not None and node.state == "waiting":

@@ -17,7 +17,7 @@ from typing import Final
 from raftkeeper_operator.decide.availability.capacity import awaits_rollout, pods_needed
 from raftkeeper_operator.decide.availability.rejoining import (
     gets_new_files,
-    stop_ruling,
+    stop_verdict,
     why_cannot_rejoin,
     why_secrets_unusable,
 )
@@ -58,7 +58,7 @@ def disrupt(
     facts: Facts, ensemble: Ensemble, member: Member, plan: Plan, *, removal: bool = False
 ) -> Plan:
     """Return `plan`, which stops or removes `member`, if it may run now. Otherwise return what must come first."""
-    verdict = member.removal if removal else stop_ruling(facts, member)
+    verdict = member.removal if removal else stop_verdict(facts, member)
     if verdict.safe and (plan.action is None or facts.backoff(plan)):
         return plan  # do not take a grant that cannot be used
     if first := _obtain_grant(facts, ensemble, member, removal=removal):
@@ -76,7 +76,7 @@ def _obtain_grant(
     facts: Facts, ensemble: Ensemble, member: Member, *, removal: bool = False
 ) -> Plan | None:
     """Return the plan that requests the grant or waits for it, or None if the member may be disrupted."""
-    verdict, grant = member.removal if removal else stop_ruling(facts, member), ensemble.grant
+    verdict, grant = member.removal if removal else stop_verdict(facts, member), ensemble.grant
     why = "" if verdict.safe else verdict.reason
     if not why and verdict.needs_grant:
         if grant is not None and grant.holder != OPERATOR_HOLDER:
@@ -185,7 +185,7 @@ def _why_grant_is_needed(facts: Facts, ensemble: Ensemble, member: Member) -> st
         return f"it must be healthy for {facts.desired.min_healthy_ms // 1000}s first"
     if facts.desired.site and facts.terminating is not None:
         return f"{facts.terminating.name} is stopping"  # the open budget lets any of its pods be evicted
-    is_evictable = stop_ruling(facts, member).safe and member == _next_to_evict(facts, ensemble)
+    is_evictable = stop_verdict(facts, member).safe and member == _next_to_evict(facts, ensemble)
     return "its node is cordoned" if is_evictable and _is_drain_turn(facts) else ""
 
 
@@ -269,9 +269,9 @@ def _why_closed(facts: Facts, ensemble: Ensemble) -> str:
             return f"{voter.pod} is not healthy"
         if (pod := facts.pod_of(voter)) and pod.node and pod.node.draining:
             return f"{voter.pod} is being removed"
-        ruling = stop_ruling(facts, voter)
-        if not ruling.safe and ensemble.granted in (None, voter):
-            return ruling.reason
+        verdict = stop_verdict(facts, voter)
+        if not verdict.safe and ensemble.granted in (None, voter):
+            return verdict.reason
     return ""
 
 

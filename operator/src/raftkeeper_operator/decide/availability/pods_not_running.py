@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.availability.capacity import (
-    claimants,
+    pending_voters,
     is_held_by_cordon,
     is_taken,
     lacks_room_on_new_revision,
@@ -110,9 +110,9 @@ def explain_lack_of_room(facts: Facts, slot: Slot) -> Plan:
     return wait(reason.value, message, target=slot.pod, recheck_ms=2_000)
 
 
-def wait_for_claimant(facts: Facts, slot: Slot, why: str) -> Plan:
-    """Return the waiting plan of a new member that `capacity.why_held` holds back."""
-    if waiting := [one for one in claimants(facts) if waits_for_room(facts, one)]:
+def wait_for_pending_voter(facts: Facts, slot: Slot, why: str) -> Plan:
+    """Return the waiting plan of a new member that `capacity.why_new_member_waits` holds back."""
+    if waiting := [one for one in pending_voters(facts) if waits_for_room(facts, one)]:
         return explain_lack_of_room(facts, waiting[0])  # only that can be acted on
     message = f"{slot.pod} is not added yet: {why}"
     return wait("WaitingForPod", message, target=slot.pod, recheck_ms=1_000)

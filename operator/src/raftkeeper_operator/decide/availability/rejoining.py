@@ -1,7 +1,7 @@
 """Decides whether a member could rejoin after a restart, given the Secrets and files that its next pod would get."""
 
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.observe.ensemble import Member, Ruling
+from raftkeeper_operator.observe.ensemble import Member, DisruptionVerdict
 
 
 def why_secrets_unusable(facts: Facts) -> str:
@@ -39,6 +39,6 @@ def why_cannot_rejoin(facts: Facts, member: Member) -> str:
     return ""
 
 
-def stop_ruling(facts: Facts, member: Member) -> Ruling:
+def stop_verdict(facts: Facts, member: Member) -> DisruptionVerdict:
     """Return the leader's verdict on recreating the member's pod."""
     return member.stop_with_new_files if gets_new_files(facts, member) else member.stop

@@ -292,7 +292,7 @@ def _is_last_resort(facts: Facts, copy: _Copy, copies: list[_Copy], unknown: lis
 def _doubts(facts: Facts, copy: _Copy, copies: list[_Copy], unknown: list[_Copy]) -> list[str]:
     """Return the reasons for which another copy is, or may be, more recent than this one."""
     doubts = []
-    ensembles = _rival_ensembles(facts, copies)
+    ensembles = _ensembles_to_compare(facts, copies)
     if len(ensembles) > 1:
         # The log positions of different ensembles cannot be compared.
         listed = ", ".join(sorted(ensembles))
@@ -307,7 +307,7 @@ def _doubts(facts: Facts, copy: _Copy, copies: list[_Copy], unknown: list[_Copy]
     return doubts
 
 
-def _rival_ensembles(facts: Facts, copies: list[_Copy]) -> set[str]:
+def _ensembles_to_compare(facts: Facts, copies: list[_Copy]) -> set[str]:
     """Return the ensemble IDs that must agree before a copy is proposed.
 
     Each recovery changes the ID, so only the IDs from the latest recovery epoch on the volumes are compared.

@@ -5,7 +5,7 @@
 
 from collections.abc import Iterator
 
-from raftkeeper_operator.decide.availability.capacity import stays_asleep
+from raftkeeper_operator.decide.availability.capacity import must_wake_after_pending_voters
 from raftkeeper_operator.decide.availability.local_volumes import hibernation_warning
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, ScaleStatefulSet, act, wait
@@ -46,7 +46,7 @@ def _missing_pods(facts: Facts) -> Iterator[Plan]:
         ordinals = [slot.ordinal for slot in facts.occupied_slots if slot.stateful_set == name]
         count = max(ordinals, default=-1) + 1
         lacks_pods = stateful_set.replicas < count and not stateful_set.deleting
-        if lacks_pods and not stays_asleep(facts, name):
+        if lacks_pods and not must_wake_after_pending_voters(facts, name):
             yield refuse_new_pods(facts, name, count) or act(
                 ScaleStatefulSet(name, count, stateful_set.resource_version),
                 "Waking",

@@ -4,9 +4,9 @@ The operator adds one learner at a time. Observers, which are never promoted, ar
 `observers.py`.
 """
 
-from raftkeeper_operator.decide.availability.capacity import waits_for_room, why_held
+from raftkeeper_operator.decide.availability.capacity import waits_for_room, why_new_member_waits
 from raftkeeper_operator.decide.availability.disruptions import change_blockers
-from raftkeeper_operator.decide.availability.pods_not_running import wait_for_claimant
+from raftkeeper_operator.decide.availability.pods_not_running import wait_for_pending_voter
 from raftkeeper_operator.decide.availability.quorum import explain_unhealthy
 from raftkeeper_operator.decide.availability.sites import why_not_join
 from raftkeeper_operator.decide.availability.version_skew import why_incompatible
@@ -33,8 +33,8 @@ def add_learner(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod, why: str
         return None
     if conflict := refuse_foreign_claims(facts, [slot]):
         return conflict
-    if held := why_held(facts, slot):
-        return wait_for_claimant(facts, slot, held)
+    if held := why_new_member_waits(facts, slot):
+        return wait_for_pending_voter(facts, slot, held)
     for volume in facts.volumes_at(slot):
         if volume.terminating:
             # The member would lose its disk at its next restart. Kubernetes replaces the claim once the pod is gone.

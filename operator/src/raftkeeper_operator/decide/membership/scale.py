@@ -14,14 +14,14 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_rebuilding,
     pods_needed,
     waits_for_room,
-    why_held,
+    why_new_member_waits,
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
 from raftkeeper_operator.decide.availability.local_volumes import is_template_held
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_lack_of_room,
-    wait_for_claimant,
+    wait_for_pending_voter,
 )
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.membership.learners import add_learner
@@ -115,8 +115,8 @@ def _obstacle(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
         return kept
     if waits_for_room(facts, slot):
         return explain_lack_of_room(facts, slot)
-    held = why_held(facts, slot)
-    return wait_for_claimant(facts, slot, held) if held else None
+    held = why_new_member_waits(facts, slot)
+    return wait_for_pending_voter(facts, slot, held) if held else None
 
 
 def _is_waiting_to_join(facts: Facts, slot: Slot) -> bool:

@@ -25,13 +25,13 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_held_by_cordon,
     is_restarting,
     lacks_room_on_new_revision,
-    rival_for_quota,
+    pod_competing_for_quota,
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
 from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
 from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
-from raftkeeper_operator.decide.availability.rejoining import stop_ruling, why_cannot_rejoin
+from raftkeeper_operator.decide.availability.rejoining import stop_verdict, why_cannot_rejoin
 from raftkeeper_operator.decide.availability.sites import is_forming
 from raftkeeper_operator.decide.availability.version_skew import (
     hold_until_finalizable,
@@ -267,7 +267,7 @@ def _with_leader(facts: Facts, ensemble: Ensemble, outdated: list[Pod], target: 
         by_pod,
         key=lambda item: (
             facts.healthy(item[1]),
-            not (facts.healthy(item[1]) or stop_ruling(facts, item[1]).safe),
+            not (facts.healthy(item[1]) or stop_verdict(facts, item[1]).safe),
             item[1].id == ensemble.leader_id,
             item[1].votes,
             item[0].stateful_set,
@@ -350,9 +350,9 @@ def _restart(facts: Facts, ensemble: Ensemble, pod: Pod, member: Member, target:
             return _blocked(pod, blocker)
         if is_held_by_cordon(facts, pod):
             return _blocked(pod, f"it is the only voter, and node {pod.node_name} is cordoned")
-        if rival := rival_for_quota(facts, pod):
+        if competitor := pod_competing_for_quota(facts, pod):
             # That pod could take the voter's share of the quota, and without a leader it may never give way.
-            return _blocked(pod, f"it is the only voter, and {rival} cannot be created")
+            return _blocked(pod, f"it is the only voter, and {competitor} cannot be created")
         return act(
             DeletePod(pod.name, pod.uid),
             "RestartingPod",
