@@ -34,16 +34,15 @@ from tests.decide.states import (
     without_budget,
 )
 
-from raftkeeper_operator.decide.availability.capacity import (
+from raftkeeper_operator.decide.availability.capacity import is_held_by_cordon
+from raftkeeper_operator.decide.availability.disruptions import reconcile_budget
+from raftkeeper_operator.decide.availability.giving_way import (
     REPORT_WAIT_MS,
-    awaits_rollout,
     give_way,
-    is_held_by_cordon,
-    pods_needed,
     why_new_member_waits,
 )
-from raftkeeper_operator.decide.availability.disruptions import reconcile_budget
 from raftkeeper_operator.decide.availability.pods_not_running import explain_lack_of_room
+from raftkeeper_operator.decide.availability.scale_up import awaits_rollout, pods_needed
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.lifecycle.hibernation import wake
 from raftkeeper_operator.decide.plan import (
@@ -53,8 +52,8 @@ from raftkeeper_operator.decide.plan import (
     RemoveMember,
     ScaleStatefulSet,
 )
+from raftkeeper_operator.decide.rollouts.rollback import failed_start
 from raftkeeper_operator.decide.rollouts.rollout import roll_out
-from raftkeeper_operator.decide.rollouts.target_template import failed_start
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
     Crash,
@@ -265,7 +264,9 @@ def test_pod_keeps_a_node_that_would_not_help_the_voter() -> None:
 def test_replacement_is_not_added_on_the_node_of_another_voter() -> None:
     facts = Facts(replacement_on_n2())
     assert why_new_member_waits(facts, Slot("x", 1)) == "x-2 needs its place"
-    assert not why_new_member_waits(Facts(change_pod(facts.state, "x-1", node_name="n1")), Slot("x", 1))
+    assert not why_new_member_waits(
+        Facts(change_pod(facts.state, "x-1", node_name="n1")), Slot("x", 1)
+    )
 
 
 def test_replacements_do_not_give_way_to_each_other() -> None:

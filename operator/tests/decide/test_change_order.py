@@ -24,7 +24,7 @@ from tests.decide.test_local_volumes import CORDONED, local, moving
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, RejectRevision
 from raftkeeper_operator.decide.rollouts.change_order import repair_revision
-from raftkeeper_operator.decide.rollouts.target_template import failed_start
+from raftkeeper_operator.decide.rollouts.rollback import failed_start
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
     Crash,

@@ -28,7 +28,7 @@ from tests.decide.test_recovery import decide
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, IsolateMembers, StartRecovery
-from raftkeeper_operator.decide.rollouts.target_template import stalled_pod
+from raftkeeper_operator.decide.rollouts.rollback import stalled_pod
 from raftkeeper_operator.observe.observed_state import (
     BootstrapConfig,
     ObservedState,

@@ -156,7 +156,8 @@ def test_scale_up_reports_why_the_new_pod_is_not_ready() -> None:
     assert decide(with_new_pod(terminating=True)).reason == "PodTerminating"
     assert decide(with_new_pod(node=None)).reason == "PodNotReady"
     assert (
-        decide(with_new_pod(node=replace(make_waiting("l"), state="starting"))).reason == "PodNotReady"
+        decide(with_new_pod(node=replace(make_waiting("l"), state="starting"))).reason
+        == "PodNotReady"
     )
     stuck = with_new_pod(node=None, running=False, unschedulable="0/3 nodes are available")
     assert decide(stuck).reason == "PodUnschedulable"

@@ -30,7 +30,7 @@ from raftkeeper_operator.decide.plan import (
     RejectRevision,
     SetPodTemplate,
 )
-from raftkeeper_operator.decide.rollouts.target_template import stalled_pod
+from raftkeeper_operator.decide.rollouts.rollback import stalled_pod
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 

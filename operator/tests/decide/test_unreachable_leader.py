@@ -14,6 +14,10 @@ from tests.decide.states import (
     make_waiting,
 )
 
+from raftkeeper_operator.decide.availability.leaderless import (
+    followed_leader,
+    why_leader_unreachable,
+)
 from raftkeeper_operator.decide.availability.quorum import needs_recovery
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.rules import decide
@@ -59,19 +63,19 @@ def test_node_that_never_campaigns_is_believed_only_while_it_is_ready() -> None:
     learner = {"config": (leader, replace(follower, role="learner"), third)}
     for changes in (learner, {"lost_tail": (9, 9)}, {"removed": True}, {"corruption": "bad CRC"}):
         changed = change_node(state, "x-1", **changes)
-        assert Facts(changed).followed_leader == leader
-        assert Facts(change_pod(changed, "x-1", ready=False)).followed_leader is None
+        assert followed_leader(Facts(changed)) == leader
+        assert followed_leader(Facts(change_pod(changed, "x-1", ready=False))) is None
 
 
 def test_leader_of_another_ensemble_or_of_restored_volumes_does_not_count() -> None:
     state = with_two_lost_disks(silent_leader())
-    assert Facts(change_node(state, "x-1", cluster_id="other")).followed_leader is None
+    assert followed_leader(Facts(change_node(state, "x-1", cluster_id="other"))) is None
     assert state.bootstrap is not None
     isolated = replace(state, bootstrap=replace(state.bootstrap, is_isolated=True))
-    assert Facts(isolated).followed_leader is None
+    assert followed_leader(Facts(isolated)) is None
 
 
 def test_node_that_waits_to_be_added_says_nothing_about_the_ready_pods() -> None:
     state = change_pod(change_pod(silent_leader(), "x-1", node=None), "x-2", node=None)
     state = add_pod(state, make_pod("x-3", make_waiting("new"), ready=False))
-    assert "3 of 4 pods are ready" in Facts(state).members_unreachable
+    assert "3 of 4 pods are ready" in why_leader_unreachable(Facts(state))

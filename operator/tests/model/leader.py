@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import asdict, replace
 
 from raftkeeper.protocol.disruption import GrantStatus, Standing, check_disruption
-from raftkeeper_operator.observe.ensemble import Ensemble, Member, DisruptionVerdict
+from raftkeeper_operator.observe.ensemble import DisruptionVerdict, Ensemble, Member
 
 LEADER_NEW_MS = 3_000
 """Three election timeouts of the operator's default settings."""
@@ -15,7 +15,9 @@ def judged(ensemble: Ensemble, now_ms: int, drained: Collection[int] = ()) -> En
     standings = {member.id: _standing(member, ensemble, drained) for member in ensemble.members}
     grant = GrantStatus(**asdict(ensemble.grant)) if ensemble.grant else None
 
-    def judge(member: Member, *, removal: bool = False, new_files: bool = False) -> DisruptionVerdict:
+    def judge(
+        member: Member, *, removal: bool = False, new_files: bool = False
+    ) -> DisruptionVerdict:
         verdict = check_disruption(
             standings[member.id],
             list(standings.values()),

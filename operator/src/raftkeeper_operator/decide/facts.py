@@ -1,12 +1,14 @@
-"""Facts derived from the observed state that several rules share: slots, health and quorum.
+"""Facts derived from the observed state that most rules share: how slots, pods, volumes and members relate.
 
 A *slot* is an ordinal of a StatefulSet, whether or not it currently has a pod or a volume. A slot
 has the same name as its pod, and links members, pods and volumes.
+
+A question with a narrower subject is a function in that subject's module, such as `availability/leaderless.py`,
+`availability/capacity.py` or `storage/volume_states.py`.
 """
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from functools import cached_property
 
 from raftkeeper_operator.api.names import OBSERVERS
@@ -24,12 +26,6 @@ from raftkeeper_operator.observe.observed_state import (
     StatefulSet,
     Volume,
 )
-
-LEADERLESS_TIMEOUT_MS = 60_000
-"""How long the ensemble may be without a leader before that counts as an outage instead of an election."""
-ANTI_AFFINITY = "anti-affinity"
-"""Substring of the scheduler's message when it rejects a Kubernetes node that already runs another member."""
-ANTI_AFFINITY_HINT = "; placement.nodeAntiAffinity is Required, so each member needs its own node"
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,12 +148,6 @@ class Facts:
         found = self.state.pod(pod)
         return found.node if found is not None else None
 
-    def is_awaited(self, volume: Volume) -> bool:
-        """Return whether a pod mounts the volume, or its StatefulSet is going to create one that does."""
-        stateful_set = self.state.stateful_set(volume.stateful_set)
-        is_counted = stateful_set is not None and stateful_set.replicas > volume.ordinal
-        return is_counted or self.pod_at(Slot(volume.stateful_set, volume.ordinal)) is not None
-
     def volumes_at(self, slot: Slot) -> tuple[Volume, ...]:
         """Return the data volume of a pod ordinal, and its log volume if there is one."""
         return self.state.volumes_of(slot.stateful_set, slot.ordinal)
@@ -177,10 +167,6 @@ class Facts:
         if len(volumes) < (2 if self.desired.log_bytes else 1):
             return None
         return max(volumes, key=lambda volume: (volume.terminating, volume.lost, not volume.is_log))
-
-    def wanted_bytes(self, volume: Volume) -> int:
-        """Return the desired size of a volume."""
-        return self.desired.log_bytes if volume.is_log else self.desired.storage_bytes
 
     def zone_of_stateful_set(self, name: str) -> str:
         """Return the zone from a StatefulSet name, `<cluster>-<zone>`, or '' if there are no zones."""
@@ -215,23 +201,6 @@ class Facts:
         When a backup is restored, only the first pod bootstraps.
         """
         return self.wanted_slots[:1] if self.desired.restore else self.wanted_slots
-
-    @property
-    def initial_members(self) -> tuple[tuple[int, str], ...]:
-        """Member IDs and peer addresses for a bootstrap under the current spec."""
-        return tuple(
-            (position, self.address(slot))
-            for position, slot in enumerate(self.wanted_bootstrap_slots, 1)
-        )
-
-    @property
-    def initial_members_changed(self) -> bool:
-        """Whether the bootstrap ConfigMap lists different pods or addresses than the current spec requires."""
-        bootstrap = self.state.bootstrap
-        if bootstrap is None or not bootstrap.open:
-            return False
-        listed = {entry.partition("=")[2] for entry in bootstrap.members.split(",")}
-        return listed != {address for _, address in self.initial_members}
 
     @cached_property
     def occupied_slots(self) -> tuple[Slot, ...]:
@@ -334,35 +303,10 @@ class Facts:
         return ensemble if ensemble is not None and ensemble.settled else None
 
     @property
-    def loading_pods(self) -> tuple[Pod, ...]:
-        """The pods that are loading their data, and still advance. An election may have to wait for them."""
-        recent_ms = self.state.now_ms - LEADERLESS_TIMEOUT_MS
-        return tuple(pod for pod in self.state.pods if pod.work and pod.progressed_ms > recent_ms)
-
-    @property
     def plan_age_ms(self) -> int:
         """For how long the status has shown the same plan."""
         since_ms = self.state.previous.plan_since_ms
         return self.state.now_ms - since_ms if since_ms else 0
-
-    @property
-    def leaderless_too_long(self) -> bool:
-        return self._leaderless_idle_ms >= LEADERLESS_TIMEOUT_MS
-
-    @property
-    def is_waking(self) -> bool:
-        """Whether the members are starting after a hibernation, and still have time to elect their first leader."""
-        has_time = self._leaderless_idle_ms < self.desired.progress_deadline_ms
-        return self.state.previous.was_asleep and has_time
-
-    @property
-    def _leaderless_idle_ms(self) -> int:
-        """For how long there has been neither a leader nor progress.
-
-        A pod counts even if it reports no work now. It may have just finished its load, or missed a status request.
-        """
-        since_ms = self.state.previous.leaderless_since_ms or self.state.now_ms
-        return self.state.now_ms - max([since_ms, *(pod.progressed_ms for pod in self.state.pods)])
 
     def is_ours(self, member: Member) -> bool:
         """Return whether the member's address belongs to a pod of this cluster."""
@@ -437,98 +381,6 @@ class Facts:
     def count_healthy(self, members: Iterable[Member]) -> int:
         return sum(self.healthy(member) for member in members)
 
-    def can_lose(self, ensemble: Ensemble, zone: str) -> bool:
-        """Return whether the voters outside `zone` can keep a quorum, so that the zone can safely fail."""
-        return self.can_keep_quorum(ensemble, (v for v in ensemble.voters if v.zone != zone))
-
-    def can_keep_quorum(self, ensemble: Ensemble, survivors: Iterable[Member]) -> bool:
-        """Return whether a healthy voter among `survivors` has links to enough of the others to lead a majority."""
-        healthy = list(filter(self.healthy, survivors))
-
-        def is_linked(one: Member, other: Member) -> bool:
-            return one.id not in other.unlinked and other.id not in one.unlinked
-
-        votes = (sum(is_linked(candidate, voter) for voter in healthy) for candidate in healthy)
-        return max(votes, default=0) >= quorum(len(ensemble.voters))
-
-    def volume_is_free(self, volume: Volume, ensemble: Ensemble) -> bool:
-        """Return whether no current member uses this volume, checking both its member label and its pod ordinal.
-
-        That does not mean that the volume may be deleted. See `volumes.py`.
-        """
-        if ensemble.at(Slot(volume.stateful_set, volume.ordinal).pod):
-            return False
-        if volume.is_of_other_ensemble(ensemble.cluster_id):
-            return True  # its member ID means nothing in this membership
-        return ensemble.member(volume.member_id) is None
-
-    def is_misplaced(self, volume: Volume) -> bool:
-        """Return whether this is an observer's volume in a zone where observers may not run."""
-        allowed = self.desired.observer_zones
-        is_restricted = bool(allowed) and volume.stateful_set == self.observer_set
-        return is_restricted and volume.zone not in {"", *allowed}
-
-    def is_abandoned(self, volume: Volume) -> bool:
-        """Return whether the volume or its Kubernetes node has been lost for at least `replaceAfter`.
-
-        The result is False while the whole zone is down, because the volume is expected to return
-        with the zone.
-        """
-        replace_after_ms = self.desired.replace_after_ms
-        if not volume.lost or replace_after_ms is None or self.is_zone_down(volume):
-            return False
-        return self.state.now_ms - volume.lost_since_ms >= replace_after_ms
-
-    def is_zone_down(self, volume: Volume) -> bool:
-        """Return whether the volume belongs to a zone that has no ready, schedulable node."""
-        stateful_set = self.state.stateful_set(volume.stateful_set)
-        zone = (stateful_set.zone if stateful_set else "") or volume.zone
-        return bool(zone) and zone not in self.state.live_zones
-
-    @cached_property
-    def followed_leader(self) -> Member | None:
-        """The leader with which one of this ensemble's nodes is in contact, or None."""
-        if self.is_isolated:
-            return None  # the observer disregards a leader of restored volumes, although it can reach it
-        for pod in self.state.pods:
-            node = pod.node
-            if node is None or self.cluster_id not in {"", node.cluster_id}:
-                continue
-            # A voter forgets a silent leader when it campaigns. Any other node remembers it, but becomes unready.
-            votes = any(m.id == node.member_id and m.votes for m in node.config)
-            campaigns = votes and not (node.is_truncated or node.corruption or node.removed)
-            leader = next((m for m in node.config if m.id == node.leader_id), None)
-            if leader is not None and (pod.ready or campaigns):
-                return leader
-        return None
-
-    @cached_property
-    def members_unreachable(self) -> str:
-        """An error message if the ensemble has a leader that the operator cannot reach, otherwise ''.
-
-        A pod is ready only while it knows a leader, so ready pods that do not respond indicate a
-        connectivity problem and not an outage.
-        """
-        pods = self.state.pods
-        serving = [pod for pod in pods if pod.ready]
-        if self.state.ensemble is not None:
-            return ""
-        if (leader := self.followed_leader) is not None:
-            errors = "".join(f"; site {s.name}: {s.problem}" for s in self.state.other_sites)
-            if (pod := self.state.pod(leader.pod)) and pod.status_error:
-                errors = f": {pod.status_error}"
-            return f"the members follow {leader.pod}, but the operator cannot reach it{errors}"
-        # A member that responds without a leader contradicts the ready pods. A node that waits to be added does not.
-        if not serving or any(pod.node and (pod.ready or pod.node.member_id) for pod in pods):
-            return ""
-        why = serving[0].status_error or "no response"
-        return f"{len(serving)} of {len(pods)} pods are ready, but the operator cannot reach them: {why}"
-
-    @property
-    def is_leaderless(self) -> bool:
-        """Whether there is no leader. One that only the operator cannot reach still counts as a leader."""
-        return self.state.ensemble is None and not self.members_unreachable
-
     def backoff(self, plan: Plan) -> Backoff | None:
         """Return the backoff of the plan's action, or None if the action may be attempted."""
         if plan.action is None:
@@ -549,33 +401,6 @@ class Facts:
     def terminating(self) -> Pod | None:
         """A terminating voter pod, or None. Observer pods are ignored, so that a stuck observer blocks nothing."""
         return next((pod for pod in self.voter_pods if pod.terminating), None)
-
-    def obstacle(self, pod: Pod) -> str:
-        """Explain why Kubernetes is not running the pod's containers.
-
-        Return '' if the containers are running or crash after starting, since Kubernetes is then not the cause.
-        """
-        if pod.ready:
-            return ""
-        for volume in self.volumes_at(Slot(stateful_set=pod.stateful_set, ordinal=pod.ordinal)):
-            if volume.class_error:
-                return f"its volume {volume.name} cannot be created: {volume.class_error}"
-        if not pod.unschedulable:
-            return pod.start_blocker
-        blocked_by_anti_affinity = (
-            self.desired.requires_own_node
-            and ANTI_AFFINITY in pod.unschedulable
-            and pod.stateful_set != self.observer_set
-        )
-        since = ""
-        if pod.unschedulable_ms:
-            moment = datetime.fromtimestamp(pod.unschedulable_ms / 1000, UTC)
-            since = f" as of {moment:%H:%M:%S} UTC"
-        advice = ANTI_AFFINITY_HINT if blocked_by_anti_affinity else ""
-        if advice and not self.known_cluster_id:
-            # Once there are members, this takes a rollout. `pods_not_running.py` knows when one is possible.
-            advice += ": add a node, or set it to Preferred"
-        return f"unschedulable{since}: {pod.unschedulable}{advice}"
 
     @cached_property
     def missing_slots(self) -> dict[Slot, StatefulSet]:
@@ -608,10 +433,6 @@ class Facts:
                 # Another revision may be the repair, so it gets a deadline of its own.
                 found[slot.pod] = Rejection(stateful_set.revision, self.state.now_ms)
         return found
-
-    def highest(self, stateful_set: StatefulSet) -> Slot:
-        """Return the StatefulSet's highest pod ordinal, which a scale-down would remove first."""
-        return Slot(stateful_set.name, stateful_set.replicas - 1)
 
 
 def names(members: Iterable[Member]) -> str:

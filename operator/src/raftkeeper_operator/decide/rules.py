@@ -37,7 +37,6 @@ from raftkeeper_operator.decide.availability.address_change import (
     protect_running_members,
     update_addresses_of_sole_voter,
 )
-from raftkeeper_operator.decide.availability.capacity import give_way
 from raftkeeper_operator.decide.availability.disruptions import (
     RECHECK_MS,
     allow_eviction,
@@ -46,6 +45,7 @@ from raftkeeper_operator.decide.availability.disruptions import (
     maintain_budget,
     reconcile_budget,
 )
+from raftkeeper_operator.decide.availability.giving_way import give_way
 from raftkeeper_operator.decide.availability.leadership import (
     handle_transfer_request,
     move_leader,
@@ -108,13 +108,12 @@ from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollouts.finalization import finalize_when_due
 from raftkeeper_operator.decide.rollouts.outage_advice import explain_change_in_outage
 from raftkeeper_operator.decide.rollouts.rebalance import rebalance_clients
+from raftkeeper_operator.decide.rollouts.rollback import explain_rollback, roll_back
 from raftkeeper_operator.decide.rollouts.rollout import roll_out
 from raftkeeper_operator.decide.rollouts.target_template import (
-    explain_rollback,
     handle_rollout_restart,
     record_good_revision,
     release_held_templates,
-    roll_back,
     set_pod_templates,
 )
 from raftkeeper_operator.decide.storage.first_apply import delete_unbound_volumes, restart_bootstrap

@@ -12,12 +12,12 @@ from typing import Any, NamedTuple
 from raftkeeper_operator.api.names import ADMIN_PORT, Names
 from raftkeeper_operator.clients.keeper import JsonObject, KeeperAccess, KeeperClient, KeeperError
 from raftkeeper_operator.observe.ensemble import (
+    DisruptionVerdict,
     Ensemble,
     HeldGrant,
     Member,
     NodeStatus,
     PeerError,
-    DisruptionVerdict,
     ShedRound,
     SiteReport,
 )
@@ -213,7 +213,9 @@ def _read_grant(row: Mapping[str, Any] | None) -> HeldGrant | None:
 def _read_verdict(row: Mapping[str, Any] | None) -> DisruptionVerdict:
     if not row:
         return DisruptionVerdict()
-    return DisruptionVerdict(bool(row.get("safe")), str(row.get("reason")), bool(row.get("needs_grant")))
+    return DisruptionVerdict(
+        bool(row.get("safe")), str(row.get("reason")), bool(row.get("needs_grant"))
+    )
 
 
 def _read_peer_error(row: Mapping[str, Any]) -> PeerError:

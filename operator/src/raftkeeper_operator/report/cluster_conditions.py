@@ -17,10 +17,17 @@ from raftkeeper_operator.decide.availability.disruptions import (
     reconcile_budget,
     why_voter_cannot_rejoin,
 )
+from raftkeeper_operator.decide.availability.fault_tolerance import can_keep_quorum, can_lose_zone
+from raftkeeper_operator.decide.availability.leaderless import (
+    is_waking,
+    leaderless_too_long,
+    why_leader_unreachable,
+)
 from raftkeeper_operator.decide.availability.local_volumes import (
     explain_held_rollout,
     hibernation_warning,
 )
+from raftkeeper_operator.decide.availability.pod_obstacles import why_not_running
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_overdue_pod,
     pod_not_running,
@@ -42,12 +49,12 @@ from raftkeeper_operator.decide.forced_recovery.recovery import explain_stalled_
 from raftkeeper_operator.decide.forced_recovery.restored_volumes import explain_restore
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.decide.rollouts.outage_advice import advice_on_change
-from raftkeeper_operator.decide.rollouts.target_template import (
+from raftkeeper_operator.decide.rollouts.rollback import (
     failed_start,
     incompatible_new_pod,
     rejection_reason,
-    target_revision,
 )
+from raftkeeper_operator.decide.rollouts.target_template import target_revision
 from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import ObservedState
@@ -116,10 +123,10 @@ def phase_of(facts: Facts) -> str:
 def _phase_without_leader(facts: Facts) -> str:
     if not facts.known_cluster_id:
         return "Bootstrapping" if facts.state.pods else "Pending"
-    if facts.is_waking and not needs_recovery(facts):
+    if is_waking(facts) and not needs_recovery(facts):
         return "Waking"
-    lost = needs_recovery(facts) or facts.leaderless_too_long
-    return "QuorumLost" if lost and not facts.members_unreachable else "Repairing"
+    lost = needs_recovery(facts) or leaderless_too_long(facts)
+    return "QuorumLost" if lost and not why_leader_unreachable(facts) else "Repairing"
 
 
 def _rolling(facts: Facts) -> bool:
@@ -130,7 +137,7 @@ def _rolling(facts: Facts) -> bool:
 
 def _ready(facts: Facts, plan: Plan) -> Verdict:
     ensemble = facts.state.ensemble
-    if facts.members_unreachable:
+    if why_leader_unreachable(facts):
         return unknown(C.READY, facts)
     if facts.desired.hibernate and ensemble is None:
         message = f"spec.hibernate is set; volumes are retained{hibernation_warning(facts)}"
@@ -168,9 +175,9 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
     lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
     lines += advice_on_change(facts)
-    if facts.is_waking and not needs_recovery(facts):
+    if is_waking(facts) and not needs_recovery(facts):
         return no(C.READY, R.WAKING, lines)
-    if needs_recovery(facts) or facts.leaderless_too_long:
+    if needs_recovery(facts) or leaderless_too_long(facts):
         return no(C.READY, R.QUORUM_LOST, lines)
     return no(C.READY, R.NO_LEADER, lines)
 
@@ -332,7 +339,9 @@ def _upgraded(facts: Facts) -> Verdict:
     tried = not_running is not None and target not in {facts.state.revisions.good, ""}
     if not_running is not None and (old or tried):
         return no(
-            C.UPGRADED, R.POD_NOT_RUNNING, f"{not_running.name}: {facts.obstacle(not_running)}"
+            C.UPGRADED,
+            R.POD_NOT_RUNNING,
+            f"{not_running.name}: {why_not_running(facts, not_running)}",
         )
     if old:
         return no(C.UPGRADED, R.ROLLING_OUT, f"to be restarted: {', '.join(old)}")
@@ -403,7 +412,7 @@ def _nodes(facts: Facts) -> Verdict:
         return no(kind, R.MEMBER_DOWN, why)
     for node in sorted(healthy):
         others = (v for v in ensemble.voters if (hosts.get(v.pod) or v.pod) != node)
-        if not facts.can_keep_quorum(ensemble, others):
+        if not can_keep_quorum(facts, ensemble, others):
             why = f"no leader can be elected if node {node} fails: {_missing_links(ensemble)}"
             return no(kind, R.VOTERS_UNLINKED, why)
     return yes(kind, R.VOTERS_SPREAD, "quorum survives the loss of any one node")
@@ -438,7 +447,7 @@ def _zones(facts: Facts) -> Verdict:
             if losses
             else "the zone of some voters is unknown, so a zone failure may lose the quorum",
         )
-    if needed := [zone for zone in known if not facts.can_lose(ensemble, zone)]:
+    if needed := [zone for zone in known if not can_lose_zone(facts, ensemble, zone)]:
         unhealthy = names(voter for voter in ensemble.voters if not facts.healthy(voter))
         if not unhealthy:
             why = (

@@ -13,6 +13,8 @@ from typing import Any
 from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, selector
 from raftkeeper_operator.api.recovery_request import REQUEST_NAME
 from raftkeeper_operator.api.status import HEARTBEAT_MS, MEMBERS_MAX, RecoveryPhase, RecoveryStatus
+from raftkeeper_operator.decide.availability.fault_tolerance import can_lose_zone
+from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.availability.version_skew import level_in_use
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.forced_recovery.recovery import explain_stalled_recovery
@@ -63,7 +65,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
     facts = Facts(state)
     voters = ensemble.voters if ensemble is not None else ()
     ready = sum(_is_ready(facts, voter) for voter in voters)
-    if facts.members_unreachable:
+    if why_leader_unreachable(facts):
         # The ensemble serves, so count the last known voters by what Kubernetes says.
         pods = (state.pod(member.pod) for member in state.previous.members if member.votes)
         ready = sum(pod is not None and pod.ready for pod in pods)
@@ -213,7 +215,11 @@ def _last_known_member(row: Mapping[str, Any], state: ObservedState) -> Object:
 def _zones(facts: Facts, ensemble: Ensemble) -> list[Object]:
     voters_per_zone = Counter(voter.zone for voter in ensemble.voters if voter.zone)
     return [
-        {"name": zone, "voters": voters_per_zone[zone], "canLose": facts.can_lose(ensemble, zone)}
+        {
+            "name": zone,
+            "voters": voters_per_zone[zone],
+            "canLose": can_lose_zone(facts, ensemble, zone),
+        }
         for zone in sorted(voters_per_zone)
     ]
 

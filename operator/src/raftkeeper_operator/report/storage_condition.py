@@ -3,7 +3,9 @@
 from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
+from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.storage.volume_states import wanted_bytes
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.report.verdict import Verdict, no, unknown, yes
 
@@ -28,7 +30,7 @@ def storage_condition(facts: Facts) -> Verdict:
         return sizes
     if full := [f"{pod.name} {node.disk_warning}" for pod, node in nodes if node.disk_warning]:
         return no(KIND, R.VOLUME_NEARLY_FULL, "; ".join(full))
-    if facts.members_unreachable or not _voters(facts) or not facts.state.pods:
+    if why_leader_unreachable(facts) or not _voters(facts) or not facts.state.pods:
         return unknown(KIND, facts)
     if unreported := [slot.pod for slot in facts.occupied_slots if not facts.node_in(slot.pod)]:
         message = f"no information about the disks of {', '.join(sorted(set(unreported)))}"
@@ -88,13 +90,13 @@ def _sizes(facts: Facts) -> Verdict | None:
         if volume.resize_error:
             return no(KIND, R.VOLUME_RESIZE_FAILED, f"{volume.name}: {volume.resize_error}")
     for volume in facts.state.volumes:
-        wanted_bytes = facts.wanted_bytes(volume)
+        spec_bytes = wanted_bytes(facts, volume)
         slot = Slot(volume.stateful_set, volume.ordinal)
         if volume.retired_ms or facts.pod_at(slot) is None:
             continue
-        if volume.requested_bytes < wanted_bytes and not volume.expandable:
+        if volume.requested_bytes < spec_bytes and not volume.expandable:
             why = f"{volume.name}: its storage class does not allow expansion"
             return no(KIND, R.VOLUME_RESIZE_FAILED, why)
-        if 0 < volume.capacity_bytes < max(wanted_bytes, volume.requested_bytes):
+        if 0 < volume.capacity_bytes < max(spec_bytes, volume.requested_bytes):
             return no(KIND, R.VOLUME_RESIZING, f"{volume.name} is being expanded")
     return None

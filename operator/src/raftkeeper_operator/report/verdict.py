@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeAlias
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
+from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.report.cluster_status import timestamp
 
@@ -46,8 +47,13 @@ def no(kind: ConditionType, reason: Reason, message: str) -> Verdict:
 
 def unknown(kind: ConditionType, facts: Facts) -> Verdict:
     """Return a condition with status Unknown, for when there is no leader or the members are unreachable."""
-    if facts.members_unreachable:
-        return kind.value, "Unknown", Reason.MEMBERS_UNREACHABLE.value, facts.members_unreachable
+    if why_leader_unreachable(facts):
+        return (
+            kind.value,
+            "Unknown",
+            Reason.MEMBERS_UNREACHABLE.value,
+            why_leader_unreachable(facts),
+        )
     reason = Reason.NO_LEADER if facts.known_cluster_id else Reason.BOOTSTRAPPING
     if facts.desired.hibernate:
         reason = Reason.HIBERNATED

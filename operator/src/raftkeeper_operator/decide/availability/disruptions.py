@@ -14,13 +14,13 @@ With several sites, no budget sees every voter. A site's budget is therefore ope
 from dataclasses import replace
 from typing import Final
 
-from raftkeeper_operator.decide.availability.capacity import awaits_rollout, pods_needed
 from raftkeeper_operator.decide.availability.rejoining import (
     gets_new_files,
     stop_verdict,
     why_cannot_rejoin,
     why_secrets_unusable,
 )
+from raftkeeper_operator.decide.availability.scale_up import awaits_rollout, pods_needed
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
     DeleteDisruptionBudget,

@@ -15,9 +15,11 @@ Only selectors, required node affinity, taints and cordons are certain. Resource
 """
 
 from raftkeeper_operator.api.conditions import Reason
-from raftkeeper_operator.decide.availability.capacity import is_taken, pods_needed, waits_for_room
+from raftkeeper_operator.decide.availability.capacity import is_taken, waits_for_room
+from raftkeeper_operator.decide.availability.scale_up import pods_needed
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import Plan, wait
+from raftkeeper_operator.decide.storage.volume_states import is_abandoned, is_misplaced
 from raftkeeper_operator.decide.storage.volumes import release_command
 from raftkeeper_operator.observe.observed_state import LocalNode, Pod
 
@@ -141,7 +143,7 @@ def replaces_volume(facts: Facts, stateful_set: str) -> bool:
             continue  # this is a scale-up, which can wait
         volume = facts.volume_at(slot)
         # A lost volume counts only after `replaceAfter`. Until then, one stranded pod would end the quorum.
-        if volume is None or volume.unbound or volume.terminating or facts.is_abandoned(volume):
+        if volume is None or volume.unbound or volume.terminating or is_abandoned(facts, volume):
             return True
     return False
 
@@ -169,7 +171,7 @@ def explain_held_rollout(facts: Facts) -> Plan | None:
 def is_observer_held(facts: Facts, pod: Pod) -> bool:
     """Return whether invariant 1 keeps an observer from being restarted."""
     # An observer outside its zones is being replaced, which begins with the eviction of its pod.
-    is_replaced = any(map(facts.is_misplaced, facts.volumes_at(Slot.of(pod.name))))
+    is_replaced = any(is_misplaced(facts, volume) for volume in facts.volumes_at(Slot.of(pod.name)))
     return bool(why_restart_strands(facts, pod)) and not is_replaced
 
 

@@ -10,10 +10,10 @@ from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.availability.capacity import (
-    pending_voters,
     is_held_by_cordon,
     is_taken,
     lacks_room_on_new_revision,
+    pending_voters,
     waits_for_room,
 )
 from raftkeeper_operator.decide.availability.local_volumes import (
@@ -21,8 +21,13 @@ from raftkeeper_operator.decide.availability.local_volumes import (
     node_of_local_volume,
     why_restart_strands,
 )
-from raftkeeper_operator.decide.facts import ANTI_AFFINITY_HINT, Facts, Slot
+from raftkeeper_operator.decide.availability.pod_obstacles import (
+    ANTI_AFFINITY_HINT,
+    why_not_running,
+)
+from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import DeletePod, Plan, act, wait
+from raftkeeper_operator.decide.storage.volume_states import is_zone_down
 from raftkeeper_operator.decide.storage.volumes import release_command
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -49,7 +54,7 @@ def explain_pod_not_running(facts: Facts) -> Plan | None:
     pod = pod_not_running(facts)
     if pod is None:
         return None
-    obstacle = facts.obstacle(pod)
+    obstacle = why_not_running(facts, pod)
     return wait(
         "PodNotRunning",
         f"{pod.name} cannot run: {obstacle}",
@@ -103,7 +108,7 @@ def explain_lack_of_room(facts: Facts, slot: Slot) -> Plan:
         )
     else:
         reason = Reason.POD_UNSCHEDULABLE
-        problem = f"{slot.pod} cannot run: {facts.obstacle(pod)}"
+        problem = f"{slot.pod} cannot run: {why_not_running(facts, pod)}"
     steps = ", or ".join(_remedies(facts, slot))
     message = f"{problem.rstrip('.')}. {steps[0].upper()}{steps[1:]}"
     # If Kubernetes refuses to create a pod, the only sign is an Event, and Events do not trigger a reconcile.
@@ -111,7 +116,7 @@ def explain_lack_of_room(facts: Facts, slot: Slot) -> Plan:
 
 
 def wait_for_pending_voter(facts: Facts, slot: Slot, why: str) -> Plan:
-    """Return the waiting plan of a new member that `capacity.why_new_member_waits` holds back."""
+    """Return the waiting plan of a new member that `giving_way.why_new_member_waits` holds back."""
     if waiting := [one for one in pending_voters(facts) if waits_for_room(facts, one)]:
         return explain_lack_of_room(facts, waiting[0])  # only that can be acted on
     message = f"{slot.pod} is not added yet: {why}"
@@ -131,7 +136,7 @@ def _remedies(facts: Facts, slot: Slot) -> Iterator[str]:
     # The rollout that applies this setting restarts the voters, so it needs all of them, and never has just two.
     can_restart = ensemble is not None and len(ensemble.voters) != 2 and is_new
     can_restart = can_restart and facts.desired.strategy == "Auto"
-    is_crowded = pod is not None and ANTI_AFFINITY_HINT in facts.obstacle(pod)
+    is_crowded = pod is not None and ANTI_AFFINITY_HINT in why_not_running(facts, pod)
     if is_crowded and can_restart:
         yield "set placement.nodeAntiAffinity to Preferred"
     is_repair = ensemble is not None and len(ensemble.voters) % 2 == 0 and not facts.desired.site
@@ -214,7 +219,7 @@ def _will_be_replaced(facts: Facts, slot: Slot) -> bool:
     lost = [volume for volume in facts.volumes_at(slot) if volume.lost]
     if not lost or facts.state.ensemble is None or facts.desired.replace_after_ms is None:
         return False
-    return facts.pod_at(slot) is not None and not facts.is_zone_down(lost[0])
+    return facts.pod_at(slot) is not None and not is_zone_down(facts, lost[0])
 
 
 def retry_unscheduled(facts: Facts) -> Plan | None:

@@ -27,6 +27,14 @@ from raftkeeper_operator.decide.availability.address_change import (
     explain_moved_volumes,
     has_reported,
 )
+from raftkeeper_operator.decide.availability.leaderless import (
+    followed_leader,
+    is_waking,
+    leaderless_too_long,
+    loading_pods,
+    why_leader_unreachable,
+)
+from raftkeeper_operator.decide.availability.pod_obstacles import why_not_running
 from raftkeeper_operator.decide.availability.sites import explain_partition
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, wait
@@ -81,7 +89,7 @@ def why_unavailable(facts: Facts, pod_name: str) -> str:
         error = facts.creation_error(Slot.of(pod_name))
         return f"its pod cannot be created: {error}" if error else "its pod does not exist"
     if pod.unschedulable:
-        return facts.obstacle(pod)
+        return why_not_running(facts, pod)
     if pod.problem:
         return f"its container is not running: {pod.problem}"
     if pod.terminating:
@@ -127,7 +135,7 @@ def majority_is_lost(facts: Facts) -> bool:
     """
     if facts.has_other_sites:
         return False
-    if facts.followed_leader is not None:
+    if followed_leader(facts) is not None:
         # It has a majority and may be committing writes, whatever its volume looks like.
         return False
     nodes = _logs(facts)
@@ -291,8 +299,8 @@ def explain_leaderless(facts: Facts) -> Plan | None:
         return plan
     if not facts.known_cluster_id:
         return _explain_bootstrap(facts)
-    if facts.members_unreachable:
-        return wait("MembersUnreachable", facts.members_unreachable, recheck_ms=2_000)
+    if why_leader_unreachable(facts):
+        return wait("MembersUnreachable", why_leader_unreachable(facts), recheck_ms=2_000)
     if plan := explain_partition(facts) or explain_truncation(facts):
         return plan
     lines = evidence(facts)
@@ -304,17 +312,17 @@ def explain_leaderless(facts: Facts) -> Plan | None:
             f"backup. {RECOVER_APPLICATIONS}",
             *lines,
         )
-    if lines and facts.is_waking:
+    if lines and is_waking(facts):
         message = f"the members are starting after hibernation: {'; '.join(lines)}"
         return wait("Waking", message, *lines, recheck_ms=2_000)
     if lines:
         return wait(
             "QuorumLost", f"there is no leader: {'; '.join(lines)}", *lines, recheck_ms=2_000
         )
-    if loading := [f"{pod.name}: {pod.work}" for pod in facts.loading_pods]:
+    if loading := [f"{pod.name}: {pod.work}" for pod in loading_pods(facts)]:
         message = f"waiting for the members to load their data: {'; '.join(loading)}"
         return wait("NoLeader", message, recheck_ms=2_000)
-    if facts.leaderless_too_long:
+    if leaderless_too_long(facts):
         return wait(
             "NoLeader",
             "all voters are reachable but no leader is elected; check that they can reach each "

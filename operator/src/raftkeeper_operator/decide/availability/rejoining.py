@@ -1,7 +1,7 @@
 """Decides whether a member could rejoin after a restart, given the Secrets and files that its next pod would get."""
 
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.observe.ensemble import Member, DisruptionVerdict
+from raftkeeper_operator.observe.ensemble import DisruptionVerdict, Member
 
 
 def why_secrets_unusable(facts: Facts) -> str:

@@ -22,6 +22,7 @@ from raftkeeper_operator.decide.availability.address_change import (
     moved_nodes,
     why_addresses_are_pending,
 )
+from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
 from raftkeeper_operator.decide.availability.quorum import (
     known_voters,
@@ -153,8 +154,8 @@ def _why_not_needed(facts: Facts) -> str:
         return "a recovery is already in progress; see status.plan"
     if facts.state.ensemble is not None:
         return f"the ensemble has a leader. {IF_RESTORED}"
-    if facts.members_unreachable and not facts.is_isolated:
-        return facts.members_unreachable
+    if why_leader_unreachable(facts) and not facts.is_isolated:
+        return why_leader_unreachable(facts)
     if not (facts.known_cluster_id or facts.is_isolated or moved_nodes(facts)):
         bootstrap = facts.state.bootstrap
         if bootstrap is not None and bootstrap.open:

@@ -47,6 +47,7 @@ from raftkeeper_operator.decide.storage.foreign_claims import (
     refuse_foreign_claims,
     refuse_new_pods,
 )
+from raftkeeper_operator.decide.storage.initial_members import initial_members
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 
@@ -137,10 +138,10 @@ def _create_bootstrap_config(facts: Facts) -> Plan:
         applying = apply_objects(facts)
         return applying if applying and not facts.backoff(applying) else waiting
     else:
-        initial_members = facts.initial_members
-        names = ", ".join(address for _, address in initial_members)
+        listed_members = initial_members(facts)
+        names = ", ".join(address for _, address in listed_members)
         return act(
-            CreateBootstrapConfig(initial_members),
+            CreateBootstrapConfig(listed_members),
             "Bootstrapping",
             f"bootstrapping the ensemble with {names}",
         )
@@ -275,12 +276,12 @@ def _open_if_all_disks_empty(facts: Facts, resource_version: str) -> Plan | None
         )
     if plan := replace_differing_volumes(facts):
         return plan
-    initial_members = facts.initial_members
+    listed_members = initial_members(facts)
     return act(
-        OpenBootstrap(initial_members, resource_version),
+        OpenBootstrap(listed_members, resource_version),
         "Bootstrapping",
         "all existing disks are empty; bootstrapping the ensemble with "
-        + ", ".join(address for _, address in initial_members),
+        + ", ".join(address for _, address in listed_members),
     )
 
 

@@ -25,6 +25,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.storage.volume_states import is_awaited, volume_is_free
 
 RECHECK_MS = 1_000
 """Delay before the next reconcile, which gives the StatefulSet controller time to observe a change."""
@@ -68,7 +69,7 @@ def delete_cluster(facts: Facts) -> Plan | None:
 
 def _mounting_foreign_claims(facts: Facts) -> set[str]:
     """Return the names of the StatefulSets that have, or will create, a pod on a foreign claim."""
-    return {claim.stateful_set for claim in facts.state.foreign_claims if facts.is_awaited(claim)}
+    return {claim.stateful_set for claim in facts.state.foreign_claims if is_awaited(facts, claim)}
 
 
 def _retire_removed(facts: Facts) -> Plan | None:
@@ -80,7 +81,7 @@ def _retire_removed(facts: Facts) -> Plan | None:
         if (
             ensemble
             and volume.cluster_id == ensemble.cluster_id
-            and facts.volume_is_free(volume, ensemble)
+            and volume_is_free(volume, ensemble)
         ):
             why = f"retiring volume {volume.name}, which no longer has a member"
             return act(RetireVolume(volume.name, volume.uid), "Deleting", why, volume.name)

@@ -4,8 +4,9 @@ The operator adds one learner at a time. Observers, which are never promoted, ar
 `observers.py`.
 """
 
-from raftkeeper_operator.decide.availability.capacity import waits_for_room, why_new_member_waits
+from raftkeeper_operator.decide.availability.capacity import waits_for_room
 from raftkeeper_operator.decide.availability.disruptions import change_blockers
+from raftkeeper_operator.decide.availability.giving_way import why_new_member_waits
 from raftkeeper_operator.decide.availability.pods_not_running import wait_for_pending_voter
 from raftkeeper_operator.decide.availability.quorum import explain_unhealthy
 from raftkeeper_operator.decide.availability.sites import why_not_join
@@ -22,6 +23,7 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.decide.storage.foreign_claims import refuse_foreign_claims
+from raftkeeper_operator.decide.storage.volume_states import is_abandoned
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -160,7 +162,7 @@ def why_disk_unusable(facts: Facts, slot: Slot, learner: Member) -> str:
         if pod.node.corruption:
             return f"its disk is corrupt: {pod.node.corruption}"
     if abandoned := [
-        volume.name for volume in facts.volumes_at(slot) if facts.is_abandoned(volume)
+        volume.name for volume in facts.volumes_at(slot) if is_abandoned(facts, volume)
     ]:
         return f"its volume {abandoned[0]} is lost, or its node has been deleted"
     return ""

@@ -22,6 +22,7 @@ from raftkeeper_operator.decide.membership.learners import why_disk_unusable
 from raftkeeper_operator.decide.membership.scale import drain_and_remove, grow
 from raftkeeper_operator.decide.plan import EvictPod, Plan, RemoveMember, act, wait
 from raftkeeper_operator.decide.rollouts.target_template import healthy_ms, target_revision
+from raftkeeper_operator.decide.storage.volume_states import is_misplaced
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -58,7 +59,7 @@ def _why_broken(facts: Facts, observer: Member) -> str:
     slot = Slot.of(observer.pod)
     pod = facts.pod_at(slot)
     for volume in facts.volumes_at(slot):
-        if pod and pod.unschedulable and facts.is_misplaced(volume):
+        if pod and pod.unschedulable and is_misplaced(facts, volume):
             return f"its volume is in zone {volume.zone}, outside observers.placement.zones"
     return why_disk_unusable(facts, slot, observer)
 

@@ -14,6 +14,7 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.storage.volume_states import is_zone_down
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -105,7 +106,7 @@ def _why_disk_unavailable(facts: Facts, slot: Slot, pod: Pod) -> tuple[str, int]
     if pod.node is not None and pod.node.corruption:
         return f"its disk is corrupt: {pod.node.corruption}", since_ms
     for volume in facts.volumes_at(slot):
-        if facts.is_zone_down(volume):
+        if is_zone_down(facts, volume):
             return "", 0
         if volume.lost:
             # A volume appears lost when its Kubernetes Node is deleted, but the Node may soon be recreated. To

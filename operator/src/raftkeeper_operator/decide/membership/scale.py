@@ -2,26 +2,25 @@
 
 Each step adds or removes one member. The number of voters always stays between `min(old, new)` and `max(old, new) +
 1`, where `old` and `new` are the sizes before and after the change. A scale-up starts all its pods before it adds
-the first member, and a move adds a member before it removes one. `capacity.py` has the rules for scarce nodes.
+the first member, and a move adds a member before it removes one. `giving_way.py` has the rules for scarce nodes.
 """
 
 from collections import Counter
 from collections.abc import Iterator
 
-from raftkeeper_operator.decide.availability.capacity import (
-    awaits_rollout,
-    is_in_the_way,
-    is_rebuilding,
-    pods_needed,
-    waits_for_room,
-    why_new_member_waits,
-)
+from raftkeeper_operator.decide.availability.capacity import is_in_the_way, waits_for_room
 from raftkeeper_operator.decide.availability.disruptions import disrupt
+from raftkeeper_operator.decide.availability.giving_way import why_new_member_waits
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
 from raftkeeper_operator.decide.availability.local_volumes import is_template_held
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_lack_of_room,
     wait_for_pending_voter,
+)
+from raftkeeper_operator.decide.availability.scale_up import (
+    awaits_rollout,
+    is_rebuilding,
+    pods_needed,
 )
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.membership.learners import add_learner
@@ -40,6 +39,7 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.decide.storage.foreign_claims import refuse_new_pods
+from raftkeeper_operator.decide.storage.volume_states import volume_is_free
 from raftkeeper_operator.decide.storage.volumes import explain_kept_volume
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import Pod
@@ -155,7 +155,7 @@ def _fill(facts: Facts, ensemble: Ensemble, slot: Slot) -> Plan | None:
             return wait(
                 "VolumeTerminating", f"volume {volume.name} is being deleted", target=slot.pod
             )
-        if not facts.volume_is_free(volume, ensemble):
+        if not volume_is_free(volume, ensemble):
             return wait(
                 "VolumeInUse",
                 f"volume {volume.name} is needed for {slot.pod} but still holds member {volume.member_id}",
@@ -366,7 +366,7 @@ def _superfluous(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
     for stateful_set in facts.state.stateful_sets:
         if not stateful_set.replicas or stateful_set.deleting:
             continue
-        slot = facts.highest(stateful_set)
+        slot = Slot(stateful_set.name, stateful_set.replicas - 1)
         if slot in facts.all_wanted_slots or ensemble.at(slot.pod):
             continue
         yield act(

@@ -16,18 +16,18 @@ for it.
 """
 
 from raftkeeper_operator.decide.availability.address_change import moved_nodes
+from raftkeeper_operator.decide.availability.leaderless import is_leaderless, leaderless_too_long
 from raftkeeper_operator.decide.facts import Facts
 
 
 def repair_revision(facts: Facts) -> str:
     """Return the spec's revision if it was requested during the present outage, or ''. The status records this."""
-    if not facts.is_leaderless:
+    if not is_leaderless(facts):
         return ""  # any later outage comes after this revision
     previous, revision = facts.state.previous, facts.desired.revision
-    if facts.leaderless_too_long and moved_nodes(facts):
-        return (
-            revision  # a mere election does not count, because the new addresses may be a mistake
-        )
+    if leaderless_too_long(facts) and moved_nodes(facts):
+        # A mere election does not count, because the new addresses may be a mistake.
+        return revision
     is_recorded = previous.repair_revision == revision
     # If the last status had a leader, the operator has seen neither event, and cannot know their order.
     is_new_in_outage = previous.outage_revision not in {"", revision}

@@ -6,16 +6,14 @@ must still learn that it is on hold.
 
 from dataclasses import replace
 
+from raftkeeper_operator.decide.availability.leaderless import is_leaderless
 from raftkeeper_operator.decide.availability.local_volumes import explain_held_rollout
 from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan
+from raftkeeper_operator.decide.rollouts.rollback import advice_to_revert
 from raftkeeper_operator.decide.rollouts.rollout import roll_out
-from raftkeeper_operator.decide.rollouts.target_template import (
-    advice_to_revert,
-    set_pod_templates,
-    target_revision,
-)
+from raftkeeper_operator.decide.rollouts.target_template import set_pod_templates, target_revision
 
 
 def explain_change_in_outage(facts: Facts) -> Plan | None:
@@ -27,7 +25,7 @@ def explain_change_in_outage(facts: Facts) -> Plan | None:
 
 def advice_on_change(facts: Facts) -> str:
     """Return what holds a change back in an outage, and whether to revert it, as a message suffix, or ''."""
-    if not facts.is_leaderless:
+    if not is_leaderless(facts):
         return ""
     return _describe_holds(facts) + advice_to_revert(facts)
 

@@ -28,8 +28,10 @@ from raftkeeper_operator.decide.availability.capacity import (
     pod_competing_for_quota,
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
+from raftkeeper_operator.decide.availability.leaderless import leaderless_too_long
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
 from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
+from raftkeeper_operator.decide.availability.pod_obstacles import ANTI_AFFINITY
 from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
 from raftkeeper_operator.decide.availability.rejoining import stop_verdict, why_cannot_rejoin
 from raftkeeper_operator.decide.availability.sites import is_forming
@@ -37,15 +39,12 @@ from raftkeeper_operator.decide.availability.version_skew import (
     hold_until_finalizable,
     reject_incompatible_version,
 )
-from raftkeeper_operator.decide.facts import ANTI_AFFINITY, Facts, quorum
+from raftkeeper_operator.decide.facts import Facts, quorum
 from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
 from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
-from raftkeeper_operator.decide.rollouts.target_template import (
-    healthy_ms,
-    incompatible_new_pod,
-    target_revision,
-)
+from raftkeeper_operator.decide.rollouts.rollback import incompatible_new_pod
+from raftkeeper_operator.decide.rollouts.target_template import healthy_ms, target_revision
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
 
@@ -132,7 +131,7 @@ def _replace_without_leader(facts: Facts, outdated: list[Pod], target: str) -> P
         # A recovery from moved volumes waits for this (`address_change.why_addresses_are_pending`).
         return _replace_broken(outdated[0], "it is isolated, and serves no clients")
     none_ready = not any(pod.ready for pod in facts.state.pods)
-    if replaceable and none_ready and facts.leaderless_too_long:
+    if replaceable and none_ready and leaderless_too_long(facts):
         return _replace_broken(replaceable[0], "there is no leader and no pod is ready")
     return None
 

@@ -20,6 +20,11 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.storage.initial_members import (
+    initial_members,
+    initial_members_changed,
+)
+from raftkeeper_operator.decide.storage.volume_states import is_awaited, wanted_bytes
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, Volume
 
 
@@ -33,7 +38,7 @@ def delete_unbound_volumes(facts: Facts) -> Plan | None:
     plan = facts.first_possible(
         delete_empty_volume(volume)
         for volume in facts.state.volumes
-        if volume.unbound and not volume.terminating and not facts.is_awaited(volume)
+        if volume.unbound and not volume.terminating and not is_awaited(facts, volume)
     )
     return plan if plan is not None and facts.backoff(plan) is None else None
 
@@ -105,7 +110,7 @@ def _immutable_difference(facts: Facts) -> str:
     for volume in facts.state.volumes:
         if volume.unbound and not volume.terminating and differs_from_spec(facts, volume):
             return f"claim {volume.name} differs from the spec"
-    if facts.initial_members_changed:
+    if initial_members_changed(facts):
         return "the initial members have changed"
     return ""
 
@@ -127,7 +132,7 @@ def differs_from_spec(facts: Facts, volume: Volume) -> bool:
     wanted = facts.desired.log_class if volume.is_log else facts.desired.data_class
     other_class = volume.storage_class != wanted if wanted else bool(volume.class_error)
     other_class = other_class and bool(volume.storage_class)
-    return other_class or volume.requested_bytes != facts.wanted_bytes(volume)
+    return other_class or volume.requested_bytes != wanted_bytes(facts, volume)
 
 
 def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
@@ -136,7 +141,7 @@ def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
     If any volume may hold data, disable bootstrapping until all volumes have been inspected.
     """
     kept = [volume for volume in facts.state.volumes if not volume.unbound]
-    others = facts.initial_members_changed
+    others = initial_members_changed(facts)
     if not bootstrap.open:
         return None
     if kept and (others or any(differs_from_spec(facts, volume) for volume in kept)):
@@ -148,10 +153,10 @@ def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
     if not others:
         return None
     return act(
-        OpenBootstrap(facts.initial_members, bootstrap.resource_version),
+        OpenBootstrap(initial_members(facts), bootstrap.resource_version),
         "RestartingBootstrap",
         "no data is stored yet; bootstrapping the ensemble with "
-        + ", ".join(address for _, address in facts.initial_members),
+        + ", ".join(address for _, address in initial_members(facts)),
     )
 
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import ExpandVolume, OrphanStatefulSet, Plan, act, wait
 from raftkeeper_operator.decide.storage.first_apply import delete_empty_volume, differs_from_spec
+from raftkeeper_operator.decide.storage.volume_states import wanted_bytes
 from raftkeeper_operator.observe.observed_state import StatefulSet, Volume
 
 
@@ -25,9 +26,9 @@ def expand_volumes(facts: Facts) -> Plan | None:
         and not volume.unbound
     ]
     plan = facts.first_possible(
-        _grow(volume, facts.wanted_bytes(volume))
+        _grow(volume, wanted_bytes(facts, volume))
         for volume in in_use
-        if volume.requested_bytes < facts.wanted_bytes(volume)
+        if volume.requested_bytes < wanted_bytes(facts, volume)
     )
     if plan is not None:
         return plan

@@ -35,7 +35,7 @@ These are all the paths on which a claim is deleted:
     `wipe_removed`                              invariants 1 and 2
     `scale.py`, before it adds a pod            invariants 1 and 2
     `first_apply.py`, `volume_expansion.py`     the claim was never bound, or it is empty before the first bootstrap
-    `capacity.py`                               its node reports that it has never held data
+    `giving_way.py`                             its node reports that it has never held data
     `deletion.py`, and Kubernetes itself        the cluster is deleted with `whenDeleted: Delete`
 """
 
@@ -50,6 +50,12 @@ from raftkeeper_operator.decide.plan import (
     act,
     wait,
 )
+from raftkeeper_operator.decide.storage.volume_states import (
+    is_abandoned,
+    is_awaited,
+    is_misplaced,
+    volume_is_free,
+)
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import Pod, Volume
 
@@ -62,8 +68,8 @@ def retire_volumes(facts: Facts) -> Plan | None:
 
 def _retirements(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
     for volume in facts.state.volumes:
-        in_use = facts.is_awaited(volume)
-        if volume.terminating or in_use or not facts.volume_is_free(volume, ensemble):
+        in_use = is_awaited(facts, volume)
+        if volume.terminating or in_use or not volume_is_free(volume, ensemble):
             continue
         if plan := _by_policy(facts, ensemble, volume):
             yield plan
@@ -126,7 +132,7 @@ def wipe_removed(facts: Facts) -> Plan | None:
                 return act(
                     DeleteVolume(volume.name, volume.uid),
                     "ReplacingVolume",
-                    f"volume {volume.name} {if_lost if facts.is_abandoned(volume) else if_intact}",
+                    f"volume {volume.name} {if_lost if is_abandoned(facts, volume) else if_intact}",
                     volume.name,
                 )
         if not pod.terminating:
@@ -164,7 +170,7 @@ def _why_not_reusable(facts: Facts, slot: Slot, volumes: list[Volume]) -> str:
         return f"its node cannot start: {pod.node.corruption}" if pod.node.corruption else ""
     if any(volume.lost for volume in volumes):
         return "it is lost, or its Kubernetes node has been deleted"
-    if any(map(facts.is_misplaced, volumes)):
+    if any(is_misplaced(facts, volume) for volume in volumes):
         return "it is outside observers.placement.zones"
     if pod is None and facts.order is None:
         # Without a recovery order, a new pod would run as a member of that ensemble.
@@ -207,7 +213,7 @@ def _retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
         return None
     is_corrupt = pod is not None and pod.node is not None and bool(pod.node.corruption)
     for volume in volumes:
-        if volume.terminating or not facts.volume_is_free(volume, ensemble):
+        if volume.terminating or not volume_is_free(volume, ensemble):
             continue
         abandoned = pod is not None and (is_corrupt or volume.lost) and not volume.retired_ms
         is_unused = pod is None and not volume.member_id
@@ -258,7 +264,7 @@ def _belongs_to_removed_member(
         same = node.cluster_id == ensemble.cluster_id
         return same and node.state == "member" and ensemble.member(node.member_id) is None
     return any(
-        (v.member_id or facts.is_abandoned(v) or facts.is_misplaced(v))
-        and facts.volume_is_free(v, ensemble)
+        (v.member_id or is_abandoned(facts, v) or is_misplaced(facts, v))
+        and volume_is_free(v, ensemble)
         for v in volumes
     )

@@ -1,0 +1,349 @@
+"""Rules that decide whether a rollout has failed, and roll it back to the last good revision.
+
+A rollback only records that the spec's revision is rejected. The last good revision then is the target, and
+`target_template.py` and `rollout.py` apply it like any other. A pod fails the rollout in one of these ways:
+
+    Failure                                       Leader    When               Function
+    -------------------------------------------   -------   ----------------   ---------------------------
+    Its version is incompatible with its peers    Either    At once            `incompatible_new_pod`
+    It cannot start                               No        At once            `_pod_that_prolongs_outage`
+    It is unready, and makes no progress          Either    At the deadline    `stalled_pod`
+    It runs, but has never been ready             No        At the deadline    `_pod_that_never_joined`
+    Its new scheduling requirements get no room   Either    At the deadline    `_voter_that_does_not_fit`
+
+The deadline is `upgrade.progressDeadline`. The status reports a failure even if `_why_not_roll_back` leaves it to the
+user.
+
+A rollback drops the user's change until the spec changes again. Invariants:
+
+1.  A lack of room leads to a rollback only after `progressDeadline`, even in an outage. The change may be the repair,
+    and only the scheduler knows which revision would get a node (ADR 44).
+2.  No rollback sends a voter to nodes that are gone.
+3.  Without a leader, a running pod of a larger ensemble is blamed only for a change that came first, and only if
+    nothing else explains the outage (ADR 50).
+"""
+
+from raftkeeper_operator.decide.availability.address_change import has_reported
+from raftkeeper_operator.decide.availability.capacity import (
+    has_node_after_rollback,
+    is_restarting,
+    lacks_room_on,
+)
+from raftkeeper_operator.decide.availability.leaderless import is_leaderless
+from raftkeeper_operator.decide.availability.local_volumes import (
+    is_template_held,
+    node_of_local_volume,
+)
+from raftkeeper_operator.decide.availability.pod_obstacles import why_not_running
+from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
+from raftkeeper_operator.decide.availability.quorum import known_voters, needs_recovery, why_lost
+from raftkeeper_operator.decide.availability.version_skew import incompatible_pod, level_in_use
+from raftkeeper_operator.decide.facts import Facts, Slot, quorum
+from raftkeeper_operator.decide.plan import Plan, RejectRevision, act, wait
+from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
+from raftkeeper_operator.decide.rollouts.target_template import target_revision
+from raftkeeper_operator.observe.observed_state import Pod
+
+# Rolling back
+
+
+def roll_back(facts: Facts) -> Plan | None:
+    """Roll back a failed rollout to the last healthy revision, or wait for manual intervention."""
+    if (skewed := incompatible_new_pod(facts)) is not None:
+        pod, why = skewed
+        return _abort_rollout(facts, pod.name, why, "VersionSkew", "is incompatible with its peers")
+    if (failed := failed_start(facts)) is not None:
+        return _abort_rollout(facts, *failed, "UpgradeStalled", "failed to start")
+    return None
+
+
+def _abort_rollout(facts: Facts, pod: str, problem: str, reason: str, symptom: str) -> Plan:
+    revision = _trial_revision(facts, Slot.of(pod).stateful_set)
+    failure = f"{pod} {symptom} on revision {revision} ({problem})"
+    revisions, why = facts.state.revisions, _why_not_roll_back(facts)
+    if not why:
+        return act(
+            RejectRevision(facts.desired.revision, f"{pod}: {problem}", revisions.resource_version),
+            "RollingBack",
+            f"{failure}; rolling back to {revisions.good}",
+            pod,
+        )
+    return wait(
+        reason,
+        f"{failure}; {why}; change the spec to continue",
+        f"{pod}: {problem}",
+        target=pod,
+    )
+
+
+def _why_not_roll_back(facts: Facts) -> str:
+    """Return why a failed rollout must wait for a human, or '' if it can be rolled back."""
+    revisions, used = facts.state.revisions, level_in_use(facts)
+    if not revisions.good or revisions.good not in revisions.known:
+        return "no earlier revision is known to be good"
+    if 0 < revisions.good_level < used:
+        return (
+            f"cannot roll back to {revisions.good}, which supports feature level "
+            f"{revisions.good_level} while level {used} is active"
+        )
+    if (pod := _voter_without_way_back(facts)) is not None:
+        return f"cannot roll back to {revisions.good}, whose nodes have no place for {pod.name}"
+    return "" if facts.desired.on_failure == "Rollback" else "onFailure is Pause"
+
+
+def _voter_without_way_back(facts: Facts) -> Pod | None:
+    """Return a voter that a rollback would take off its node, without giving it another (invariant 2)."""
+    old = facts.state.rollback_placement
+    if old is None:
+        return None
+    placed = [pod for pod in facts.member_pods if pod.node_name and pod in facts.voter_pods]
+    for pod in placed:
+        if pod.revision == facts.state.revisions.good:
+            continue  # it is not restarted
+        if pod.terminating and not is_restarting(facts, Slot.of(pod.name)):
+            continue  # its node is dead, so it would block the rollback for good
+        is_alone = sum(other.node_name == pod.node_name for other in placed) == 1
+        may_stay = pod.node_name in old.nodes and (is_alone or not old.requires_own_node)
+        if not may_stay and not has_node_after_rollback(facts, Slot.of(pod.name)):
+            return pod
+    return None
+
+
+# Whether the rollout has failed
+
+
+def incompatible_new_pod(facts: Facts) -> tuple[Pod, str] | None:
+    """Return a pod on the new revision that is incompatible with its peers, and the reason."""
+    target = target_revision(facts)
+    if facts.state.revisions.good == target:
+        return None
+    return incompatible_pod(facts, target)
+
+
+def failed_start(facts: Facts) -> tuple[str, str] | None:
+    """Return the name of a pod that shows that the new revision cannot start, and its problem."""
+    if facts.state.revisions.good == target_revision(facts):
+        return None
+    pod = _pod_that_prolongs_outage(facts) or stalled_pod(facts) or _pod_that_never_joined(facts)
+    if pod is not None:
+        crash = pod.last_crash.cause if pod.last_crash else ""
+        problem = (
+            pod.problem or why_not_running(facts, pod) or crash or (pod.node and pod.node.reason)
+        )
+        return pod.name, problem or "it did not become ready"
+    if (slot := _voter_that_does_not_fit(facts)) is not None:
+        pod = facts.pod_at(slot)
+        return slot.pod, why_not_running(facts, pod) if pod else facts.creation_error(slot)
+    return None
+
+
+def _trial_revision(facts: Facts, name: str) -> str:
+    """Return the revision whose failure in the named StatefulSet fails the rollout.
+
+    That is the target, unless it is held behind an earlier, unproven change. Only a rollback can undo that change.
+    """
+    stateful_set = facts.state.stateful_set(name)
+    if stateful_set is None or stateful_set.revision == facts.state.revisions.good:
+        return target_revision(facts)
+    return stateful_set.revision if is_template_held(facts, name) else target_revision(facts)
+
+
+def _is_on_trial(facts: Facts, pod: Pod) -> bool:
+    return pod.revision == _trial_revision(facts, pod.stateful_set)
+
+
+def _is_outage(facts: Facts) -> bool:
+    """Return whether an ensemble that has been running has no leader."""
+    return is_leaderless(facts) and bool(facts.state.revisions.good)
+
+
+def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
+    """Return a pod that the kubelet cannot start on the new revision, if there is no leader.
+
+    The progress deadline protects a slow start. It is not worth an outage, and a pod that loads its data has started.
+    """
+    pods = facts.voter_pods if _is_outage(facts) else ()
+    failing = (pod for pod in pods if pod.cannot_start and not pod.terminating)
+    return next((pod for pod in failing if _is_on_trial(facts, pod)), None)
+
+
+def stalled_pod(facts: Facts) -> Pod | None:
+    """Return a voter's pod that runs the new revision but is not ready, and has stopped making progress."""
+    target = target_revision(facts)
+    if facts.state.revisions.good == target:
+        return None
+    # No pod can become ready without a leader, so measure the progress deadline from no earlier than the last
+    # election.
+    ensemble = facts.state.ensemble
+    led_since_ms = ensemble.leader_since_ms if ensemble is not None else 0
+    for pod in facts.voter_pods:
+        if (
+            not _is_on_trial(facts, pod)
+            or pod.ready
+            or pod.terminating
+            or _is_unready_for_other_reason(facts, pod)
+        ):
+            continue
+        since_ms = max(pod.created_ms, pod.unready_since_ms, pod.runnable_since_ms, led_since_ms)
+        if (
+            facts.state.now_ms - max(since_ms, pod.progressed_ms)
+            >= facts.desired.progress_deadline_ms
+        ):
+            return pod
+    return None
+
+
+def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
+    """Return whether the pod is unready for a reason unrelated to its pod template.
+
+    These reasons are:
+
+    -   Its node is waiting to be added, is a learner, is draining, or has been removed.
+    -   Its disk is corrupt and it has no member.
+    -   It is running, but the ensemble has no leader. This does not apply to the only voter, unless it is isolated or
+        a forced recovery is in progress. `_pod_that_never_joined` decides whether the template is the cause.
+    -   It has no node. `_voter_that_does_not_fit` decides whether that is due to the template.
+    -   Its Kubernetes node has failed, or is setting it up again although it has been ready before, as after a reboot.
+    -   Kubernetes cannot run it, although the new template did not change the scheduling
+      requirements, or although it is not a member's pod, for which there was room before.
+    """
+    state, ensemble, node = facts.state, facts.state.ensemble, pod.node
+    if node is not None and (node.state == "waiting" or node.draining):
+        return True
+    if node is not None and node.member_id and ensemble is not None:
+        member = ensemble.member(node.member_id)
+        if member is None or not member.votes:
+            return True
+    if node is not None and node.corruption and ensemble is not None and not ensemble.at(pod.name):
+        return True
+    if pod.unschedulable or pod.is_on_failed_node:
+        return True
+    if why_not_running(facts, pod) and pod.has_been_ready:
+        return True
+    if why_not_running(facts, pod) and pod.revision not in state.revisions.other_requirements:
+        return True
+    if why_not_running(facts, pod) and pod not in facts.member_pods:
+        return True
+    if pod.running and (facts.is_isolated or facts.is_recovering):
+        return True
+    voters = {member.pod for member in state.previous.members if member.votes}
+    return pod.running and ensemble is None and voters != {pod.name}
+
+
+def _pod_that_never_joined(facts: Facts) -> Pod | None:
+    """Return a voter's pod that has never been ready on a change that came before the outage (invariant 3).
+
+    No pod is ready without a leader, so that counts only once a majority has had the whole deadline to elect one. It
+    proves nothing that another pod has been ready on the revision, because its peers may have dialed it.
+    """
+    if not _is_outage(facts) or facts.is_isolated or facts.is_recovering:
+        return None
+    needed = quorum(len(known_voters(facts)))
+    pods = _pods_with_data(facts)
+    if len(pods) < needed:
+        return None  # the voters that are down, or have lost their data, explain the outage
+    majority_since_ms = sorted(map(_running_since_ms, pods))[needed - 1]
+    for pod in pods:
+        if pod.has_been_ready:
+            continue  # the revision has worked here, so this is more likely a partition
+        if not (_is_on_trial(facts, pod) and precedes_outage(facts, pod.revision)):
+            continue
+        # The pod's own crashes do not extend its deadline, because the revision may be their cause.
+        since_ms = max(majority_since_ms, pod.created_ms, pod.runnable_since_ms, pod.progressed_ms)
+        if facts.state.now_ms - since_ms >= facts.desired.progress_deadline_ms:
+            return pod
+    return None
+
+
+def _pods_with_data(facts: Facts) -> list[Pod]:
+    """Return the pods of the voters that respond, and have loaded an intact log."""
+    found = []
+    for voter in known_voters(facts):
+        pod = facts.pod_of(voter)
+        if pod is None or pod.node is None or pod.terminating:
+            continue
+        is_intact = not why_lost(facts, voter) and not pod.node.is_truncated
+        if is_intact and has_reported(facts, Slot.of(pod.name)):
+            found.append(pod)
+    return found
+
+
+def _running_since_ms(pod: Pod) -> int:
+    """Return the time since which the pod's node could have taken part in an election."""
+    crashed_ms = pod.last_crash.at_ms if pod.last_crash else 0
+    return max(pod.created_ms, pod.runnable_since_ms, pod.progressed_ms, crashed_ms)
+
+
+def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
+    """Return a voter whose lack of room justifies a rollback of the new scheduling requirements (invariant 1)."""
+    for slot in _voters_without_room(facts):
+        if is_overdue(facts, slot) and _may_run_after_rollback(facts, slot):
+            return slot
+    return None
+
+
+def _voters_without_room(facts: Facts) -> list[Slot]:
+    """Return the voters that are refused or have found no node with the new scheduling requirements."""
+    return [
+        slot
+        for slot in dict.fromkeys(facts.occupied_slots)
+        if slot.stateful_set != facts.observer_set
+        and lacks_room_on(facts, slot, _trial_revision(facts, slot.stateful_set))
+    ]
+
+
+def _may_run_after_rollback(facts: Facts, slot: Slot) -> bool:
+    good = facts.state.revisions.good
+    running = [pod for pod in facts.voter_pods if pod.running]
+    if _is_outage(facts) and all(pod.terminating for pod in running):
+        return False  # a pod on a dead node only seems to run, so no voter is left
+    if _is_outage(facts) and not any(pod.revision == good for pod in running):
+        # The old revision's nodes may be gone, and the new requirements may be the repair.
+        return False
+    # If its old nodes are cordoned, taken or gone, the old revision would not run either.
+    return has_node_after_rollback(facts, slot)
+
+
+# Reporting
+
+
+def advice_to_revert(facts: Facts) -> str:
+    """Return how to end an outage in which a change leaves voters without room, as a message suffix, or ''."""
+    slots = _voters_without_room(facts) if _is_outage(facts) else []
+    if not slots or needs_recovery(facts):
+        return ""
+    pods = ", ".join(slot.pod for slot in slots)
+    advice = f"; the new scheduling requirements have found no room for {pods}. "
+    if nodes := {node_of_local_volume(facts, slot) for slot in slots} - {""}:
+        # These nodes have no voter's pod now, so the disruption budget does not hold up their drains.
+        advice += f"Do not delete the nodes that have their volumes ({', '.join(sorted(nodes))}). "
+    advice += (
+        "Unless the other voters can form a quorum, writes wait until there is room, "
+        "or you revert the change"
+    )
+    if facts.desired.paused or facts.desired.strategy != "Auto":
+        # Neither a revert nor a rollback would replace a pod.
+        return f"{advice}, with upgrade.strategy set to Auto and paused set to false"
+    may_run = any(_may_run_after_rollback(facts, slot) for slot in slots)
+    if may_run and not _why_not_roll_back(facts):
+        deadline_s = facts.desired.progress_deadline_ms // 1000
+        return f"{advice}, or it is rolled back after upgrade.progressDeadline ({deadline_s}s)"
+    return f"{advice}, which the operator does not roll back"
+
+
+def explain_rollback(facts: Facts) -> Plan | None:
+    """Report a rollback, which remains in effect until the spec changes."""
+    good = target_revision(facts)
+    if good == facts.desired.revision:
+        return None
+    return wait(
+        "RolledBack",
+        f"revision {facts.desired.revision} failed{rejection_reason(facts)} and was rolled back "
+        f"to {good}; change the spec to try again",
+    )
+
+
+def rejection_reason(facts: Facts) -> str:
+    """Return the recorded reason for the rollback in parentheses, or '' if no reason was recorded."""
+    why = facts.state.revisions.why_rejected
+    return f" ({why})" if why else ""
