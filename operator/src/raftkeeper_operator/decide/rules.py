@@ -22,7 +22,11 @@ If no rule has an action, the result is the first waiting plan, or else the firs
 state is kept between decisions: the rules detect partially completed work in the observed state and
 finish it.
 
-Some rules are exclusive: if one returns a plan, no other rule runs. For example, nothing else may
+The rules form seven phases, each of which says what it may assume, and why it precedes the next:
+
+    CONTROL ─► IDENTITY ─► QUORUM ─► MEMBERSHIP ─► SPEC ─► ROLLOUT ─► UPKEEP
+
+The first two are exclusive: if one of their rules returns a plan, no other rule runs. For example, nothing else may
 happen to a cluster that is paused or not yet bootstrapped.
 
 A rule must not assume that an earlier rule has completed, because the earlier rule may be waiting or in backoff. A
@@ -123,6 +127,8 @@ from raftkeeper_operator.decide.storage.volumes import retire_volumes, wipe_remo
 from raftkeeper_operator.observe.observed_state import ObservedState
 
 Rule: TypeAlias = Callable[[Facts], Plan | None]
+Phase: TypeAlias = tuple[Rule, ...]
+"""Rules with a common purpose, in priority order."""
 
 
 def pause(facts: Facts) -> Plan | None:
@@ -134,13 +140,22 @@ def pause(facts: Facts) -> Plan | None:
     )
 
 
-EXCLUSIVE: tuple[Rule, ...] = (
+# The exclusive phases. If one of their rules returns a plan, even a waiting one, no further rule is evaluated.
+
+CONTROL: Phase = (
     # A request gets its answer, and the claims their record, even if the cluster is paused or being deleted.
     handle_recovery_request,
     record_recovery,
     delete_cluster,
     retain_volumes,
     pause,
+)
+"""Obey the user's orders about the whole cluster.
+
+It assumes nothing. It comes first, because a cluster that is paused or being deleted must not be changed.
+"""
+
+IDENTITY: Phase = (
     accept_recovered,
     isolate_unrequested_recovery,
     restart_in_isolation,
@@ -152,10 +167,17 @@ EXCLUSIVE: tuple[Rule, ...] = (
     hibernate,
     protect_running_members,
 )
-"""The exclusive rules: if one of them returns a plan, even a blocked one, no further rule is evaluated."""
+"""Settle which ensemble the pods belong to, and whether they should run at all.
 
-RULES: tuple[Rule, ...] = (
-    # Create and start the pods first, because the operator cannot observe a member until its pod exists.
+It assumes that the cluster is neither paused nor being deleted. It precedes the rest, because a pod that starts too
+early could bootstrap a second ensemble, or serve the data of a replaced one.
+"""
+
+# The shared phases. A rule that only waits, or whose action is in backoff, lets the later rules run. These phases
+# may therefore assume the outcome of the exclusive ones, but never that of each other.
+
+QUORUM: Phase = (
+    # The operator cannot observe a member until its pod exists.
     create_stateful_sets,
     wake,
     # Free a voter's node before anything that needs the voter, including a forced recovery.
@@ -166,7 +188,15 @@ RULES: tuple[Rule, ...] = (
     force_recovery,
     explain_change_in_outage,
     explain_leaderless,
-    # Update addresses early, because the remaining rules match members to pods by address.
+)
+"""Get the members running, or else explain why there is no leader.
+
+It assumes that any leader is this cluster's, and that the members should run. It precedes the membership, which only
+a leader can change. In an outage, the status shows its explanation, while a later phase may still act.
+"""
+
+MEMBERSHIP: Phase = (
+    # The remaining rules match members to pods by address.
     update_addresses_of_sole_voter,
     # Update the budget before the membership, because a learner's pod is ready although it does not vote.
     reconcile_budget,
@@ -178,15 +208,28 @@ RULES: tuple[Rule, ...] = (
     release_held_templates,
     wipe_removed,
     remove_members_with_lost_disks,
-    # Renew certificates before applying user-requested changes, so that a slow change cannot delay
-    # a renewal.
+)
+"""Finish the membership changes that have begun, and replace the members that have lost their data.
+
+It may not assume a leader, so each rule checks for one. It precedes the spec, because a missing copy of the data is
+more urgent than anything that the user wants changed.
+"""
+
+SPEC: Phase = (
+    # A slow change must not delay a renewal.
     renew_certificates,
-    # Apply the changes that the user requested. Update pod templates and restart pods last, because the new pods
-    # depend on objects that the earlier rules apply.
     handle_transfer_request,
     undrain_members,
     scale,
     apply_objects,
+)
+"""Apply the changes that restart no pod.
+
+It assumes that no repair can advance now, and not that the members are healthy. It precedes the rollout, because the
+new pods need the objects that it applies.
+"""
+
+ROLLOUT: Phase = (
     record_good_revision,
     # This plan names the steps that give a pod room, so a rollback that waits must not replace it.
     explain_pod_not_running,
@@ -200,11 +243,17 @@ RULES: tuple[Rule, ...] = (
     allow_eviction,
     # Revoke the disruption grant only if none of the rules above has a use for it.
     finish_disruption,
-    # Handle observers after voters, because quorum does not depend on observers.
+)
+"""Choose the target revision, and stop one voter at a time, for a restart or a node's drain.
+
+It may assume neither a leader nor the objects of the spec (`rollouts/outage.py`, `missing_prerequisite`). It precedes
+the rest, because no quorum depends on that.
+"""
+
+UPKEEP: Phase = (
     remove_observers,
     add_observers,
     restart_observers,
-    # Cleanup and other low-priority work.
     retry_unscheduled,
     retire_volumes,
     delete_empty_stateful_sets,
@@ -216,21 +265,27 @@ RULES: tuple[Rule, ...] = (
     advertise_client_addresses,
     # Rebalance clients only after rollouts and scaling, which disconnect clients and would undo the balance.
     rebalance_clients,
-    # Handle imports last. An import can stay in a waiting state for days, and the status shows only one plan, so it
-    # would hide the plans of any later rules.
+    # An import can wait for days. The status shows only one plan, so it would hide those of any later rules.
     import_data,
 )
-"""The non-exclusive rules, in priority order. `decide` picks the first plan whose action is not in backoff."""
+"""Look after the observers, the volumes, the leader's zone, the clients and an import.
+
+It assumes that no work on the voters can advance now. Such work may still be waiting, so a rule that would disturb
+it must check for it.
+"""
+
+EXCLUSIVE_RULES: Phase = (*CONTROL, *IDENTITY)
+SHARED_RULES: Phase = (*QUORUM, *MEMBERSHIP, *SPEC, *ROLLOUT, *UPKEEP)
 
 
 def decide(state: ObservedState) -> Plan:
     """Return the next plan for a cluster."""
     facts = Facts(state)
-    for rule in EXCLUSIVE:
+    for rule in EXCLUSIVE_RULES:
         if plan := rule(facts):
             return plan
     waiting = backed_off = idle = None
-    for rule in RULES:
+    for rule in SHARED_RULES:
         plan = rule(facts)
         if plan is not None and plan.action is not None:
             backoff = facts.backoff(plan)
@@ -241,8 +296,12 @@ def decide(state: ObservedState) -> Plan:
             idle = idle or plan
         else:
             waiting = waiting or plan
-    if blocked := waiting or backed_off:
-        return blocked
+    return waiting or backed_off or _explain_no_work(facts, idle)
+
+
+def _explain_no_work(facts: Facts, idle: Plan | None) -> Plan:
+    """Return the plan of a cluster for which no rule acts or waits. `idle` is a rule's own report, if there is one."""
+    state = facts.state
     members = state.ensemble.members if state.ensemble is not None else ()
     needed = (m for m in members if facts.is_ours(m) or (m.is_foreign and m.votes))
     if unhealthy := [member for member in needed if not facts.healthy(member)]:

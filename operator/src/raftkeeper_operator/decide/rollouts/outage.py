@@ -1,0 +1,184 @@
+"""May the rollout stop this outdated pod now, while the ensemble has no leader? (ADR 44, ADR 50)
+
+Without a leader, nobody can grant a disruption. A restart may end the outage, or give the last healthy voter a faulty
+template. The first row that matches is the answer of `why_may_stop`:
+
+    Row            Situation                               Answer   Reason
+    ------------   -------------------------------------   ------   ---------------------------------------------------
+    local_volume   It could not return to its volume       No       Its node could be deleted. `rollout.py` checks this
+    failed_node    Its node has failed                     No       It would not stop, and so would not come back
+    starting       A pod is starting on the target         No       That pod may end the outage, or fail the rollout
+    not_running    It is not running, and is not held      Yes      It gives the quorum nothing
+    stopping       A pod on a working node is stopping     No       Running pods stop one at a time
+    isolated       The members are isolated                Yes      It serves nobody, and a forced recovery waits
+    held           It is held (see below)                  No       A restart could make the outage worse
+    election       A pod is ready, or the outage is new    No       A leader may be about to be elected
+    lasting        Otherwise                               Yes      The target is a repair, or is known to work
+
+The first row that matches here is the answer of `why_held`. The status shows the reason for a hold.
+
+    Row            Situation                               Held     Reason
+    ------------   -------------------------------------   ------   ---------------------------------------------------
+    other_sites    It runs, and there are other sites      Yes      They may have a leader that counts on it
+    no_node        It has no node                          No       It has nothing to lose
+    cordon         Its node is cordoned, and none is free  Yes      Its successor would be unschedulable
+    last_copy      A majority is gone, and it may not fit  Yes      Only this pod protects the node with the data
+    cannot_start   Its container cannot start              No       Its node is of no use to it
+    no_room        New requirements have yet to fit        Yes      Every voter could lose its node
+    change_first   The change came before the outage       Yes      The change may be the cause (`change_order.py`)
+    repair         Otherwise                               No       The change is the user's repair, or a revert
+
+Each row has a test in tests/decide/test_outage.py, whose name begins with `test_` and the name of the row.
+
+Three other rules stop pods without a leader, and none does so to apply a template: a forced recovery, `giving_way.py`,
+and `retry_unscheduled`. `rollback.py` decides when the target has failed.
+"""
+
+from typing import Final
+
+from raftkeeper_operator.decide.availability.capacity import (
+    is_held_by_cordon,
+    lacks_room_on_new_revision,
+)
+from raftkeeper_operator.decide.availability.leaderless import leaderless_too_long
+from raftkeeper_operator.decide.availability.pod_obstacles import ANTI_AFFINITY
+from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
+from raftkeeper_operator.decide.facts import Facts, quorum
+from raftkeeper_operator.decide.plan import Plan, wait
+from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
+from raftkeeper_operator.decide.rollouts.target_template import target_revision
+from raftkeeper_operator.observe.observed_state import Pod
+
+NOT_RUNNING: Final = "it is not running"
+
+
+def why_may_stop(facts: Facts, pod: Pod) -> str:
+    """Return why an outdated pod may be stopped now although there is no leader, or '' if it may not."""
+    if pod.is_on_failed_node:
+        return ""  # failed_node
+    if _starting_pod(facts):
+        return ""  # starting
+    is_held = bool(why_held(facts, pod))
+    is_down = not pod.running and not pod.terminating
+    if is_down and not is_held:
+        return NOT_RUNNING  # not_running
+    if _stopping_pod(facts):
+        return ""  # stopping
+    if facts.is_isolated:
+        # A recovery from moved volumes waits for this (`address_change.why_addresses_are_pending`).
+        return "it is isolated, and serves no clients"  # isolated
+    if is_held:
+        return ""  # held
+    if any(other.ready for other in facts.state.pods) or not leaderless_too_long(facts):
+        return ""  # election
+    return "there is no leader and no pod is ready"  # lasting
+
+
+def why_held(facts: Facts, pod: Pod) -> str:
+    """Return why an outdated pod keeps its revision however long the outage lasts, and what to do, or ''."""
+    if pod.running and facts.has_other_sites:  # other_sites
+        return "other sites may have a leader. If they have none, delete one pod at a time"
+    if not pod.node_name:  # no_node
+        return ""
+    if is_held_by_cordon(facts, pod):  # cordon
+        return f"node {pod.node_name} is cordoned, and no other is free. Uncordon it"
+    if _restart_risks_last_copy(facts, pod):  # last_copy
+        return "the last copies of the data keep their nodes until a majority of the voters is back"
+    if pod.cannot_start:  # cannot_start
+        return ""
+    if voter := _voter_that_needs_room_first(facts):  # no_room
+        return f"{voter} must first get a node with the new scheduling requirements"
+    # This is the last hold, so that the command is named only if it would apply the change.
+    if precedes_outage(facts, target_revision(facts)):  # change_first
+        return (
+            "the change came before the outage. If it is the cause, revert it. If it is the "
+            f"repair, apply it with `kubectl raftkeeper restart {facts.state.name}`"
+        )
+    return ""  # repair
+
+
+def explain_wait_in_outage(facts: Facts, outdated: list[Pod]) -> Plan | None:
+    """Report why none of the outdated pods may be stopped, or return None if only time must pass."""
+    if hold := _explain_hold(facts, [pod for pod in outdated if not pod.is_on_failed_node]):
+        return hold
+    if starting := _starting_pod(facts):
+        return wait("WaitingForPod", f"{starting.name} is starting", target=starting.name)
+    if stopping := _stopping_pod(facts):
+        return wait("PodTerminating", f"the rollout waits until {stopping.name} has stopped")
+    return None
+
+
+def _explain_hold(facts: Facts, outdated: list[Pod]) -> Plan | None:
+    """Report the first reason for which outdated pods keep their revision, or return None if none does."""
+    reasons = {pod.name: why_held(facts, pod) for pod in outdated if not pod.terminating}
+    why = next(filter(None, reasons.values()), "")
+    if not why:
+        return None
+    names = [name for name, reason in reasons.items() if reason == why]
+    message = f"the rollout is on hold for {', '.join(names)}: {why}"
+    return wait("RolloutHeld", message, target=names[0])
+
+
+def _starting_pod(facts: Facts) -> Pod | None:
+    """Return a voter's pod that is starting on the target, and is still within `progressDeadline`."""
+    target = target_revision(facts)
+    for pod in facts.voter_pods:
+        within_deadline = facts.state.now_ms - pod.created_ms < facts.desired.progress_deadline_ms
+        # A pod without a node is not starting, and may be waiting for an outdated pod to be replaced.
+        is_starting = not (pod.running or pod.unschedulable or pod.terminating)
+        if pod.revision == target and is_starting and within_deadline:
+            return pod
+    return None
+
+
+def _stopping_pod(facts: Facts) -> Pod | None:
+    """Return a voter's pod that is about to be recreated. One on a failed node stays terminating for good."""
+    stopping = (pod for pod in facts.voter_pods if pod.terminating)
+    return next((pod for pod in stopping if not pod.is_on_failed_node), None)
+
+
+def _voter_that_needs_room_first(facts: Facts) -> str:
+    """Return the name of a voter's pod that has yet to show that new scheduling requirements fit, or ''.
+
+    Even a repair may not fit. It would then cost every voter its node, and a rollback needs one on the old revision.
+    """
+    if target_revision(facts) not in facts.state.revisions.other_requirements:
+        return ""
+    if stopping := _stopping_pod(facts):
+        return stopping.name
+    for slot in facts.occupied_slots:
+        if slot.stateful_set == facts.observer_set:
+            continue
+        if slot in facts.missing_slots:
+            return slot.pod
+        if not lacks_room_on_new_revision(facts, slot):
+            continue
+        # If the spec no longer keeps the voters apart, it is the outdated pods that keep this one off their nodes.
+        other = facts.pod_at(slot)
+        is_repelled = other is not None and ANTI_AFFINITY in other.unschedulable
+        if facts.desired.requires_own_node or not is_repelled:
+            return slot.pod
+    return ""
+
+
+def _restart_risks_last_copy(facts: Facts, pod: Pod) -> bool:
+    """Return whether the pod may have the last copy of the data, and its successor may not fit on its node.
+
+    That node would look empty, so nothing would keep a drain or an autoscaler from deleting it with its local volume.
+    Unlike `why_restart_strands`, this covers what is not certain, such as larger requests.
+    """
+    if pod.cannot_start and not pod.running:
+        return False  # a forced recovery needs this pod, and the new template may be the repair
+    # A revert counts too, because the last good revision may never have run on this node.
+    revisions = {pod.revision, target_revision(facts)}
+    may_not_fit = bool(revisions & facts.state.revisions.other_requirements)
+    return may_not_fit and _too_few_remain(facts)
+
+
+def _too_few_remain(facts: Facts) -> bool:
+    """Return whether so many voters have lost their data or their node that no restart can restore the quorum."""
+    voters = known_voters(facts)
+    # A pod that has yet to start does not count, because it may only need the new template.
+    on_failed_nodes = {pod.name for pod in facts.voter_pods if pod.is_on_failed_node}
+    gone = [voter for voter in voters if voter.pod in on_failed_nodes or why_lost(facts, voter)]
+    return bool(gone) and len(voters) - len(gone) < quorum(len(voters))
