@@ -1,4 +1,4 @@
-"""May the rollout stop this outdated pod now, while the ensemble has no leader? (ADR 44, ADR 50)
+"""Whether the rollout may stop an outdated pod now, while the ensemble has no leader (ADR 44, ADR 50).
 
 Without a leader, nobody can grant a disruption. A restart may end the outage, or give the last healthy voter a faulty
 template. The first row that matches is the answer of `why_may_stop`:
