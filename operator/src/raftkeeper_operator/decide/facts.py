@@ -10,6 +10,7 @@ A question with a narrower subject is a function in that subject's module, such 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
+from operator import attrgetter
 
 from raftkeeper_operator.api.names import OBSERVERS
 from raftkeeper_operator.api.placement import members_per_zone
@@ -88,14 +89,13 @@ class Facts:
     @cached_property
     def wanted_slots(self) -> tuple[Slot, ...]:
         """The desired pod ordinals of voters, ordered round-robin across StatefulSets so that zones fill evenly."""
-        slots = (
+        sizes = {name: size for name, size in self.sizes.items() if name != self.observer_set}
+        return tuple(
             Slot(stateful_set, ordinal)
-            for stateful_set, size in self.sizes.items()
-            for ordinal in range(size)
-            if stateful_set != self.observer_set
+            for ordinal in range(max(sizes.values(), default=0))
+            for stateful_set, size in sizes.items()
+            if ordinal < size
         )
-        order = {stateful_set: position for position, stateful_set in enumerate(self.sizes)}
-        return tuple(sorted(slots, key=lambda slot: (slot.ordinal, order[slot.stateful_set])))
 
     @property
     def observer_set(self) -> str:
@@ -166,7 +166,8 @@ class Facts:
         volumes = self.volumes_at(slot)
         if len(volumes) < (2 if self.desired.log_bytes else 1):
             return None
-        return max(volumes, key=lambda volume: (volume.terminating, volume.lost, not volume.is_log))
+        # The data volume comes first, and so wins a tie.
+        return max(volumes, key=attrgetter("terminating", "lost"))
 
     def zone_of_stateful_set(self, name: str) -> str:
         """Return the zone from a StatefulSet name, `<cluster>-<zone>`, or '' if there are no zones."""
@@ -276,7 +277,7 @@ class Facts:
         orders = [self.state.previous.order, bootstrap.order if bootstrap else None]
         return max(
             (order for order in orders if order),
-            key=lambda order: (order.epoch, order.is_complete),
+            key=attrgetter("epoch", "is_complete"),
             default=None,
         )
 
@@ -369,14 +370,15 @@ class Facts:
 
         A draining member counts as healthy, because it still votes. The pod of another site's member is unknown.
         """
-        if member.fault or not member.active or not (member.caught_up or member.role == "leader"):
+        is_in_sync = member.caught_up or member.role == "leader"
+        if member.fault or not member.active or not is_in_sync:
             return False
+        if member.is_foreign:
+            return True
         pod = self.pod_of(member)
-        return member.is_foreign or (
-            pod is not None
-            and (pod.ready or (pod.node is not None and pod.node.draining))
-            and not pod.terminating
-        )
+        if pod is None or pod.terminating:
+            return False
+        return pod.ready or pod.is_draining
 
     def count_healthy(self, members: Iterable[Member]) -> int:
         return sum(self.healthy(member) for member in members)

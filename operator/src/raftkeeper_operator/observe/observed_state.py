@@ -122,6 +122,11 @@ class Pod:
     """The Secrets that the pod mounts, in the form of `StatefulSet.secret_mounts`."""
 
     @property
+    def is_draining(self) -> bool:
+        """Whether its node reports that it is moving its clients away, which makes the pod unready on purpose."""
+        return self.node is not None and self.node.draining
+
+    @property
     def is_on_failed_node(self) -> bool:
         """Whether the pod only seems to run, because no kubelet reports that its containers have stopped."""
         return self.running and bool(self.start_blocker)

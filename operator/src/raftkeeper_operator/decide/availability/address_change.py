@@ -23,21 +23,24 @@ def moved_nodes(facts: Facts) -> dict[str, NodeStatus]:
     The node with the most recent log comes first. The result is empty if the ensemble has a leader, or if any
     stored address belongs to a pod of this cluster.
     """
-    epoch = facts.order.epoch if facts.order else 0
     nodes = {
         pod.name: pod.node
         for pod in facts.voter_pods
-        if pod.node is not None
-        and pod.node.config
-        and not pod.node.corruption
-        and pod.node.recovery_epoch >= epoch
-        and facts.cluster_id in {"", pod.node.cluster_id}
+        if pod.node is not None and _has_current_log(facts, pod.node)
     }
     in_place = any(facts.is_ours(member) for node in nodes.values() for member in node.config)
     if facts.state.ensemble is not None or in_place or facts.desired.site:
         return {}
-    order = sorted(nodes, key=lambda name: (-nodes[name].last_term, -nodes[name].last_index, name))
+    # The sort is stable, so equal logs stay in the order of their names.
+    order = sorted(sorted(nodes), key=lambda name: nodes[name].log_end, reverse=True)
     return {name: nodes[name] for name in order}
+
+
+def _has_current_log(facts: Facts, node: NodeStatus) -> bool:
+    """Return whether the node has an intact log of this ensemble, which no forced recovery has replaced."""
+    epoch = facts.order.epoch if facts.order else 0
+    is_intact = bool(node.config) and not node.corruption
+    return is_intact and node.recovery_epoch >= epoch and facts.cluster_id in {"", node.cluster_id}
 
 
 def explain_moved_volumes(facts: Facts) -> Plan | None:

@@ -131,7 +131,10 @@ def _next_to_evict(facts: Facts, ensemble: Ensemble) -> Member | None:
     if not facts.desired.site or facts.state.budget is None:
         return None  # a drain needs no grant on a single site, and nothing holds it back without a budget
     for voter in ensemble.voters:
-        if (pod := facts.pod_of(voter)) and pod.cordoned and pod.ready and not pod.terminating:
+        pod = facts.pod_of(voter)
+        if pod is None or pod.terminating:
+            continue
+        if pod.cordoned and pod.ready:
             return voter
     return None
 
@@ -178,7 +181,7 @@ def _why_grant_is_needed(facts: Facts, ensemble: Ensemble, member: Member) -> st
     if facts.state.now_ms - ensemble.leader_since_ms < LEADER_SETTLE_MS:
         return "the leader was just elected"
     pod = facts.pod_of(member)
-    if pod is not None and pod.node is not None and pod.node.draining and not pod.terminating:
+    if pod is not None and pod.is_draining and not pod.terminating:
         return "it is being drained" if member.removal.safe else ""
     settled_ms = facts.state.now_ms - facts.desired.min_healthy_ms
     if pod is None or not facts.healthy(member) or pod.ready_since_ms > settled_ms:
@@ -267,7 +270,7 @@ def _why_closed(facts: Facts, ensemble: Ensemble) -> str:
     for voter in ensemble.voters:
         if not facts.healthy(voter):
             return f"{voter.pod} is not healthy"
-        if (pod := facts.pod_of(voter)) and pod.node and pod.node.draining:
+        if (pod := facts.pod_of(voter)) and pod.is_draining:
             return f"{voter.pod} is being removed"
         verdict = stop_verdict(facts, voter)
         if not verdict.safe and ensemble.granted in (None, voter):

@@ -53,7 +53,8 @@ def followed_leader(facts: Facts) -> Member | None:
             continue
         # A voter forgets a silent leader when it campaigns. Any other node remembers it, but becomes unready.
         votes = any(m.id == node.member_id and m.votes for m in node.config)
-        campaigns = votes and not (node.is_truncated or node.corruption or node.removed)
+        is_disqualified = node.is_truncated or node.corruption or node.removed
+        campaigns = votes and not is_disqualified
         leader = next((m for m in node.config if m.id == node.leader_id), None)
         if leader is not None and (pod.ready or campaigns):
             return leader

@@ -4,6 +4,7 @@ Leadership is only ever transferred to a healthy voter.
 """
 
 from collections.abc import Callable
+from typing import NamedTuple
 
 from raftkeeper_operator.decide.availability.disruptions import LEADER_SETTLE_MS, change_blockers
 from raftkeeper_operator.decide.facts import Facts, Slot
@@ -25,18 +26,28 @@ def best_new_leader(
         for member in ensemble.voters
         if member.id != ensemble.leader_id and facts.healthy(member) and eligible(member)
     ]
-    preferred = facts.desired.leader_zones
-    return max(
-        candidates,
-        key=lambda m: (
-            stays(facts, m),
-            not m.ineligible,
-            m.zone in preferred,
-            m.priority,
-            m.match_index,
-            -m.id,
-        ),
-        default=None,
+    return max(candidates, key=lambda member: _suitability(facts, member), default=None)
+
+
+class _Suitability(NamedTuple):
+    """How well a voter would lead. The highest wins, and each field decides the ties of those above it."""
+
+    stays: bool
+    is_eligible: bool
+    is_in_preferred_zone: bool
+    priority: int
+    match_index: int
+    negated_id: int
+
+
+def _suitability(facts: Facts, member: Member) -> _Suitability:
+    return _Suitability(
+        stays=stays(facts, member),
+        is_eligible=not member.ineligible,
+        is_in_preferred_zone=member.zone in facts.desired.leader_zones,
+        priority=member.priority,
+        match_index=member.match_index,
+        negated_id=-member.id,
     )
 
 
@@ -78,7 +89,9 @@ def move_leader(facts: Facts) -> Plan | None:
     """
     ensemble = facts.state.ensemble
     preferred = facts.desired.leader_zones
-    if ensemble is None or not preferred or facts.desired.site or change_blockers(ensemble):
+    if not preferred or facts.desired.site:
+        return None
+    if ensemble is None or change_blockers(ensemble):
         return None
     leader = ensemble.member(ensemble.leader_id)
     if leader is None or leader.zone in preferred:

@@ -142,8 +142,10 @@ def replaces_volume(facts: Facts, stateful_set: str) -> bool:
         if slot not in facts.occupied_slots and pods_needed(facts, ensemble) > 1:
             continue  # this is a scale-up, which can wait
         volume = facts.volume_at(slot)
+        if volume is None or volume.unbound or volume.terminating:
+            return True
         # A lost volume counts only after `replaceAfter`. Until then, one stranded pod would end the quorum.
-        if volume is None or volume.unbound or volume.terminating or is_abandoned(facts, volume):
+        if is_abandoned(facts, volume):
             return True
     return False
 

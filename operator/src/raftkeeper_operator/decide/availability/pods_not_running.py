@@ -7,6 +7,7 @@ wait, and is safe because the pod has never run.
 """
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.availability.capacity import (
@@ -74,25 +75,38 @@ def rejected_pod(facts: Facts) -> tuple[str, str] | None:
 # Pods that are refused, or have no node
 
 
+class _ReportOrder(NamedTuple):
+    """The place of a pod's lack of room in the status. The lowest comes first, and each field decides the ties."""
+
+    is_observer: bool
+    has_lost_volume: bool
+    """The operator replaces such a volume by itself."""
+    is_leaving: bool
+    """A member that is leaving matters only for a quorum, so this is False without a leader."""
+    is_new: bool
+
+
+def _report_order(facts: Facts, slot: Slot) -> _ReportOrder:
+    return _ReportOrder(
+        is_observer=slot.stateful_set == facts.observer_set,
+        has_lost_volume=any(volume.lost for volume in facts.volumes_at(slot)),
+        is_leaving=facts.state.ensemble is not None and slot not in facts.all_wanted_slots,
+        is_new=slot not in facts.occupied_slots,
+    )
+
+
 def _slots_without_room(facts: Facts) -> Iterator[Slot]:
     """Yield the slots whose pods the cluster needs, but which are refused or lack a node, the most urgent first."""
-    has_leader = facts.state.ensemble is not None
+    needed = dict.fromkeys((*facts.occupied_slots, *facts.all_wanted_slots))
+    slots = (slot for slot in needed if _is_without_room(facts, slot))
+    yield from sorted(slots, key=lambda slot: _report_order(facts, slot))
 
-    def urgency(slot: Slot) -> tuple[bool, ...]:
-        return (
-            slot.stateful_set == facts.observer_set,
-            # The operator replaces a lost volume by itself, and a member that is leaving matters only for a quorum.
-            any(volume.lost for volume in facts.volumes_at(slot)),
-            has_leader and slot not in facts.all_wanted_slots,
-            slot not in facts.occupied_slots,
-        )
 
-    slots = dict.fromkeys((*facts.occupied_slots, *facts.all_wanted_slots))
-    for slot in sorted(slots, key=urgency):
-        pod = facts.pod_at(slot)
-        lacks_node = pod is not None and (pod.unschedulable or is_held_by_cordon(facts, pod))
-        if facts.creation_error(slot) or (pod and lacks_node and not pod.terminating):
-            yield slot
+def _is_without_room(facts: Facts, slot: Slot) -> bool:
+    pod = facts.pod_at(slot)
+    if pod is None:
+        return bool(facts.creation_error(slot))
+    return not pod.terminating and (bool(pod.unschedulable) or is_held_by_cordon(facts, pod))
 
 
 def explain_lack_of_room(facts: Facts, slot: Slot) -> Plan:
@@ -234,6 +248,13 @@ def retry_unscheduled(facts: Facts) -> Plan | None:
         peers = (one for one in facts.state.pods if (one in facts.voter_pods) == is_voter)
         return max(one.scheduled_ms for one in peers)
 
+    def may_fit_now(pod: Pod) -> bool:
+        # Timestamps have one-second resolution. Use >= to cover the case where another pod was scheduled in the
+        # same second in which this pod was created.
+        have_others_moved = latest_ms(pod) >= pod.created_ms
+        return have_others_moved or not facts.volumes_at(Slot(pod.stateful_set, pod.ordinal))
+
+    unscheduled = (pod for pod in facts.state.pods if pod.unschedulable and not pod.terminating)
     return facts.first_possible(
         act(
             DeletePod(pod.name, pod.uid),
@@ -241,14 +262,6 @@ def retry_unscheduled(facts: Facts) -> Plan | None:
             f"recreating unscheduled pod {pod.name}, because other members have moved since it was created",
             pod.name,
         )
-        for pod in facts.state.pods
-        if pod.unschedulable
-        and not pod.terminating
-        and not why_restart_strands(facts, pod)
-        # Timestamps have one-second resolution. Use >= to cover the case where another pod was scheduled in the
-        # same second in which this pod was created.
-        and (
-            latest_ms(pod) >= pod.created_ms
-            or not facts.volumes_at(Slot(pod.stateful_set, pod.ordinal))
-        )
+        for pod in unscheduled
+        if not why_restart_strands(facts, pod) and may_fit_now(pod)
     )

@@ -7,6 +7,7 @@ Every action is idempotent.
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from operator import attrgetter
 from typing import Any, TypeAlias
 
 from raftkeeper_operator.api.scalars import format_duration
@@ -107,7 +108,7 @@ def next_due_ms(schedule: ObservedSchedule, now_ms: int) -> int:
 
 def _finish(observed: ObservedBackups) -> Iterator[BackupAction]:
     for backup in observed.backups:
-        if backup.ended and backup.job and (backup.job.held_by_sidecar or not backup.job.done):
+        if backup.ended and backup.job and _has_live_pod(backup.job):
             yield DeleteJob(backup.job.name, backup.job.uid)
         if backup.phase != "Running":
             continue
@@ -123,9 +124,14 @@ def _finish(observed: ObservedBackups) -> Iterator[BackupAction]:
             yield _outcome(backup, replace(backup.job, failure=failure))
 
 
+def _has_live_pod(job: ObservedJob) -> bool:
+    return job.held_by_sidecar or not job.done
+
+
 def _is_overdue(job: ObservedJob, cutoff_ms: int) -> bool:
     """Return whether a Job that started by `cutoff_ms` has no running pod. A running one detects its own stalls."""
-    return not job.running and 0 < job.started_ms <= cutoff_ms
+    has_started = job.started_ms > 0
+    return not job.running and has_started and job.started_ms <= cutoff_ms
 
 
 def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
@@ -133,7 +139,8 @@ def _outcome(backup: ObservedBackup, job: ObservedJob) -> FinishBackup:
     if job.succeeded and "sha256" in result:
         return FinishBackup(backup.name, backup.uid, result)
     # If the pod and its termination message are gone, use the last message recorded in the backup's status.
-    cause = result.get("error") or job.problem or job.termination_message or backup.message
+    reported = result.get("error") or job.problem or job.termination_message
+    cause = reported or backup.message
     message = "; ".join(str(part) for part in (cause, job.failure) if part)
     return FinishBackup(
         backup.name, backup.uid, None, message or "the backup Job reported no result"
@@ -145,7 +152,7 @@ def _start(observed: ObservedBackups) -> list[BackupAction]:
         return []
     running = sum(backup.phase == "Running" for backup in observed.backups)
     waiting = [backup for backup in observed.backups if backup.phase in {"", "Pending"}]
-    waiting.sort(key=lambda backup: (backup.created_ms, backup.name))
+    waiting.sort(key=attrgetter("created_ms", "name"))
     capacity = max(0, CONCURRENT_BACKUPS_MAX - running)
     return [StartBackup(backup.name, backup.uid) for backup in waiting[:capacity]]
 

@@ -35,6 +35,7 @@ See `restored_volumes.py` for a recovery after a restore of all volumes, ADR 9, 
 """
 
 from collections.abc import Iterator
+from operator import attrgetter
 
 from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS
 from raftkeeper_operator.api.labels import UNFINISHED, UNKNOWN_ENSEMBLE
@@ -167,12 +168,9 @@ def retained_epoch(facts: Facts) -> int | None:
         0 if there was no recovery. None if one was unfinished or the claims disagree, so that starting the members
         could revive a replaced ensemble, or set the current data aside.
     """
-    records = {
-        volume.recovery
-        for volume in facts.state.volumes
-        # A new claim, and one that was restored by hand, has neither label and says nothing.
-        if (volume.recovery or volume.member_id) and not (volume.retired_ms or volume.terminating)
-    }
+    in_use = (v for v in facts.state.volumes if not (v.retired_ms or v.terminating))
+    # A new claim, and one that was restored by hand, has neither label and says nothing.
+    records = {volume.recovery for volume in in_use if volume.recovery or volume.member_id}
     if len(records) > 1:
         return None
     record = next(iter(records), "") or "0"
@@ -184,7 +182,8 @@ def retained_epoch(facts: Facts) -> int | None:
 
 def _continue_recovery(facts: Facts, order: RecoveryOrder) -> Plan | None:
     """Restart every pod, the survivor last, so that no old member can vote once the survivor is the leader."""
-    pods = sorted(facts.state.pods, key=lambda pod: (pod.name == order.pod, pod.name))
+    by_name = sorted(facts.state.pods, key=attrgetter("name"))
+    pods = sorted(by_name, key=lambda pod: pod.name == order.pod)
     for pod in pods:
         if pod.name == order.pod and (leaving := _terminating_old_members(facts, order)):
             return wait(
@@ -237,13 +236,11 @@ def _must_restart(facts: Facts, order: RecoveryOrder, pod: Pod) -> bool:
 
 def _terminating_old_members(facts: Facts, order: RecoveryOrder) -> tuple[str, ...]:
     """Return the terminating pods that still respond as members of the old ensemble."""
+    stopping = (pod for pod in facts.state.pods if pod.terminating and pod.name != order.pod)
     return tuple(
         pod.name
-        for pod in facts.state.pods
-        if pod.name != order.pod
-        and pod.terminating
-        and pod.node is not None
-        and pod.node.recovery_epoch < order.epoch
+        for pod in stopping
+        if pod.node is not None and pod.node.recovery_epoch < order.epoch
     )
 
 
@@ -267,14 +264,10 @@ def _fence_stale_members(facts: Facts) -> Plan | None:
         # A member that is in contact with the leader belongs to the recovered ensemble, even if its pod's last
         # reported status says otherwise. Do not restart it.
         in_contact = any(member.active for member in ensemble.at(pod.name))
-        if (
-            node is not None
-            and not in_contact
-            and not pod.terminating
-            and node.state == "member"
-            and node.cluster_id != ensemble.cluster_id
-            and node.recovery_epoch < order.epoch
-        ):
+        if node is None or in_contact or pod.terminating:
+            continue
+        is_of_other_ensemble = node.state == "member" and node.cluster_id != ensemble.cluster_id
+        if is_of_other_ensemble and node.recovery_epoch < order.epoch:
             return act(
                 DeletePod(pod.name, pod.uid),
                 "Recovering",

@@ -171,7 +171,7 @@ def _read_copies(facts: Facts) -> list[_Copy]:
     pods = _expected_pods(facts) | {v.pod for v in known_voters(facts) if facts.is_ours(v)}
     # Among equal logs, prefer a voter of the newest membership, which the cluster is likely to keep.
     voting = {voter.pod for voter in logged_voters(facts)}
-    names = sorted(pods, key=lambda pod: (pod not in voting, pod))
+    names = [*sorted(pods & voting), *sorted(pods - voting)]
     copies = [_read_copy(facts, pod) for pod in names]
     copies = [replace(copy, is_superseded=_is_superseded(copy, copies)) for copy in copies]
     return sorted(copies, key=lambda copy: copy.position, reverse=True)
@@ -285,9 +285,8 @@ def _is_last_resort(facts: Facts, copy: _Copy, copies: list[_Copy], unknown: lis
     has_alternative = bool(unknown) or any(not other.problem for other in copies)
     node = facts.node_in(copy.pod)
     is_corrupt = copy.state == "Corrupt" and node is not None and bool(node.corruption)
-    return (
-        facts.is_isolated and is_corrupt and _is_voter_pod(facts, copy.pod) and not has_alternative
-    )
+    is_restored_voter = facts.is_isolated and _is_voter_pod(facts, copy.pod)
+    return is_restored_voter and is_corrupt and not has_alternative
 
 
 def _doubts(facts: Facts, copy: _Copy, copies: list[_Copy], unknown: list[_Copy]) -> list[str]:

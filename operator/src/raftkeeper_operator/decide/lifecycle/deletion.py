@@ -13,6 +13,8 @@ These rules never wait for the nodes, because a cluster must be deletable when n
 exception is one site of several, which first leaves the ensemble.
 """
 
+from collections.abc import Collection
+
 from raftkeeper_operator.decide.availability.sites import must_leave
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
@@ -26,6 +28,7 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.decide.storage.volume_states import is_awaited, volume_is_free
+from raftkeeper_operator.observe.observed_state import Volume
 
 RECHECK_MS = 1_000
 """Delay before the next reconcile, which gives the StatefulSet controller time to observe a change."""
@@ -51,10 +54,7 @@ def delete_cluster(facts: Facts) -> Plan | None:
                 volume.name,
             )
             for volume in state.volumes
-            if (volume.retired_ms or not volume.owner_uids or volume.stateful_set in retaining)
-            and not volume.terminating
-            # Until this cluster has an ensemble, any data belongs to a previous cluster of the same name.
-            and (facts.cluster_id or not (volume.retired_ms or volume.member_id))
+            if _must_be_deleted(facts, volume, retaining)
         )
     else:
         plan = detach_volumes(facts) or _retire_removed(facts)
@@ -65,6 +65,16 @@ def delete_cluster(facts: Facts) -> Plan | None:
         "Deleting",
         "cleanup is complete; Kubernetes garbage-collects the remaining objects",
     )
+
+
+def _must_be_deleted(facts: Facts, volume: Volume, retaining: Collection[str]) -> bool:
+    """Return whether the operator deletes a volume with the cluster. Kubernetes deletes those that keep an owner."""
+    if volume.terminating:
+        return False
+    has_held_data = volume.retired_ms or volume.member_id
+    if has_held_data and not facts.cluster_id:
+        return False  # until this cluster has an ensemble, any data belongs to a previous one of the same name
+    return bool(volume.retired_ms) or not volume.owner_uids or volume.stateful_set in retaining
 
 
 def _mounting_foreign_claims(facts: Facts) -> set[str]:

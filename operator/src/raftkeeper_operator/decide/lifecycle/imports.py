@@ -98,7 +98,7 @@ def released_record(facts: Facts) -> ImportRecord | None:
         return None
     job = state.imports.job(COPY)
     # The leader's status can be older than the end of the Job.
-    is_gone = job is None or 0 < job.finished_ms <= state.now_ms - RETRY_MS
+    is_gone = job is None or (job.finished_ms > 0 and job.finished_ms + RETRY_MS <= state.now_ms)
     if record.phase == "released" and is_gone:
         message = f"the importer ended before it saw the clients arrive; {record.message}"
         record = replace(record, phase="clients missing", message=message)
@@ -143,8 +143,10 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
         )
     record = facts.state.ensemble.import_record if facts.state.ensemble else None
     # Only this Job knows that the request was refused. A replacement would cut over, perhaps days later.
-    is_ending = copy is not None and (copy.finished_ms or (copy.cutover and not copy.current))
-    if is_ending and request.cutover and record is not None and record.phase == "refused":
+    is_outdated = copy is not None and copy.cutover and not copy.current
+    is_ending = copy is not None and (copy.finished_ms or is_outdated)
+    would_cut_over = is_ending and request.cutover
+    if would_cut_over and record is not None and record.phase == "refused":
         return wait(FAILED, record.message + HOW_TO_REPEAT)
     is_early = _may_be_running(facts, request)
     why = "the source may be running" if is_early else "the source has stopped"
@@ -185,7 +187,8 @@ def _delete(facts: Facts, jobs: Iterable[ImportJob], reason: str, why: str) -> P
 
 def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
     """Report the progress of the copy Job, and pass the cutover request on to its pod."""
-    if request.cutover and not request.members and job.pod and not job.cutover:
+    follows_source = bool(job.pod) and not request.members and not job.cutover
+    if request.cutover and follows_source:
         return act(
             RequestCutover(job.pod, job.pod_uid), CUTTING_OVER, "starting the cutover", job.pod
         )

@@ -146,7 +146,8 @@ def _removal_reason(facts: Facts, slot: Slot, learner: Member) -> str:
     voters = [m for m in ensemble.at(slot.pod) if m.votes] if ensemble is not None else []
     # A learner may replace a surplus voter, unless it has no node, because it would then block the scale-down.
     is_lost = any(volume.lost for volume in facts.volumes_at(slot))
-    if slot not in facts.wanted_slots and (not voters or is_lost or waits_for_room(facts, slot)):
+    can_replace_voter = bool(voters) and not is_lost and not waits_for_room(facts, slot)
+    if slot not in facts.wanted_slots and not can_replace_voter:
         return "the spec no longer requires it"
     return ""
 

@@ -13,6 +13,7 @@ only while the other observers are healthy.
 """
 
 from collections.abc import Iterator
+from operator import attrgetter
 
 from raftkeeper_operator.decide.availability.local_volumes import is_observer_held
 from raftkeeper_operator.decide.availability.rejoining import why_cannot_rejoin
@@ -102,7 +103,7 @@ def restart_observers(facts: Facts) -> Plan | None:
         )
     if why := missing_prerequisite(facts):
         return wait("ObjectMissing", f"rollout is blocked: {why}")
-    pod = min(outdated, key=lambda pod: (pod.running, pod.ready))
+    pod = min(outdated, key=attrgetter("running", "ready"))
     is_untried = facts.state.revisions.good != target and bool(facts.voter_pods)
     if facts.state.ensemble is None or (pod.running and is_untried):
         return None

@@ -28,7 +28,9 @@ def repair_lost_volumes(facts: Facts) -> Plan | None:
     for slot, members in facts.members_by_slot(ensemble).items():
         pod = facts.pod_at(slot)
         old = next((member for member in members if member.votes), None)
-        if pod is None or pod.terminating or pod.node is None or old is None:
+        if old is None:
+            continue
+        if pod is None or pod.terminating or pod.node is None:
             continue
         # Do not replace a voter that is in contact with the leader. It is working, even if a stale pod status
         # suggests otherwise.
@@ -63,10 +65,12 @@ def remove_members_with_lost_disks(facts: Facts) -> Plan | None:
     for slot, members in facts.members_by_slot(ensemble).items():
         old = next((member for member in members if member.votes), None)
         pod = facts.pod_at(slot)
-        if old is None or len(members) > 1 or pod is None or not pod.unready_since_ms:
+        if old is None or len(members) > 1:
+            continue  # it has no voter, or that voter's replacement has been added
+        if pod is None or not pod.unready_since_ms:
             continue
         mismatch = _volume_mismatch(facts, slot, pod, old)
-        problem, since_ms = _why_disk_unavailable(facts, slot, pod)
+        problem, since_ms = _disk_problem(facts, slot, pod)
         problem = mismatch or problem
         if not problem or (replace_after_ms is None and not mismatch):
             continue
@@ -100,7 +104,7 @@ def _volume_mismatch(facts: Facts, slot: Slot, pod: Pod, old: Member) -> str:
     return f"its volume {new[0].name} was replaced, and {kept[0].name} is unusable without the original"
 
 
-def _why_disk_unavailable(facts: Facts, slot: Slot, pod: Pod) -> tuple[str, int]:
+def _disk_problem(facts: Facts, slot: Slot, pod: Pod) -> tuple[str, int]:
     """Return why the pod's disk is unavailable and since when, or ('', 0) if it is available."""
     since_ms = pod.unready_since_ms
     if pod.node is not None and pod.node.corruption:

@@ -7,6 +7,7 @@ the first member, and a move adds a member before it removes one. `giving_way.py
 
 from collections import Counter
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from raftkeeper_operator.decide.availability.capacity import is_in_the_way, waits_for_room
 from raftkeeper_operator.decide.availability.disruptions import disrupt
@@ -70,6 +71,17 @@ def scale(facts: Facts) -> Plan | None:
 # Scaling up
 
 
+class _FillOrder(NamedTuple):
+    """A missing slot's place in a scale-up. The lowest comes first, and each field decides the ties."""
+
+    lacks_stateful_set: bool
+    delays_next_copy: bool
+    """After a forced recovery, all pods exist, and one that is slow to start must not delay the next copy."""
+    lacks_pod: bool
+    members_in_stateful_set: int
+    ordinal: int
+
+
 def grow(
     facts: Facts,
     ensemble: Ensemble,
@@ -95,16 +107,17 @@ def grow(
     if len(possible) < needed:
         return next(iter(blocked.values()))
     member_counts = Counter(slot.stateful_set for slot in occupied)
-    possible.sort(
-        key=lambda slot: (
-            facts.state.stateful_set(slot.stateful_set) is None,
-            # After a forced recovery, all pods exist, and one that is slow to start must not delay the next copy.
-            is_rebuilding(ensemble) and facts.node_in(slot.pod) is None,
-            facts.pod_at(slot) is None,
-            member_counts[slot.stateful_set],
-            slot.ordinal,
+
+    def fill_order(slot: Slot) -> _FillOrder:
+        return _FillOrder(
+            lacks_stateful_set=facts.state.stateful_set(slot.stateful_set) is None,
+            delays_next_copy=is_rebuilding(ensemble) and facts.node_in(slot.pod) is None,
+            lacks_pod=facts.pod_at(slot) is None,
+            members_in_stateful_set=member_counts[slot.stateful_set],
+            ordinal=slot.ordinal,
         )
-    )
+
+    possible.sort(key=fill_order)
     starting = (slot for slot in possible[:needed] if not _is_waiting_to_join(facts, slot))
     return _fill(facts, ensemble, next(starting, possible[0]))
 
@@ -213,6 +226,15 @@ def _join(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod) -> Plan | None
 # Scaling down
 
 
+class _RemovalOrder(NamedTuple):
+    """A surplus voter's place in a scale-down. The lowest comes first, and each field decides the ties."""
+
+    is_healthy: bool
+    negated_members_in_stateful_set: int
+    is_leader: bool
+    pod: str
+
+
 def _shrink(
     facts: Facts,
     ensemble: Ensemble,
@@ -225,18 +247,21 @@ def _shrink(
     # A voter that is down would block the removal of every other one, so it goes first, whatever its ordinal. Its
     # pod stays until those above it are gone.
     down = {slot for slot in extra if not any(map(facts.healthy, occupied[slot]))}
-    candidates = []
-    for slot in {*down, *highest.values()}:
-        voter = next(member for member in occupied[slot] if member.votes)
-        leads = voter.id == ensemble.leader_id
-        candidates.append(
-            (
-                (facts.healthy(voter), -member_counts[slot.stateful_set], leads, slot.pod),
-                slot,
-                voter,
-            )
+    voters = {
+        slot: next(member for member in occupied[slot] if member.votes)
+        for slot in {*down, *highest.values()}
+    }
+
+    def removal_order(slot: Slot) -> _RemovalOrder:
+        return _RemovalOrder(
+            is_healthy=facts.healthy(voters[slot]),
+            negated_members_in_stateful_set=-member_counts[slot.stateful_set],
+            is_leader=voters[slot].id == ensemble.leader_id,
+            pod=slot.pod,
         )
-    _, slot, voter = min(candidates, key=lambda item: item[0])
+
+    slot = min(voters, key=removal_order)
+    voter = voters[slot]
     plan = remove_voter(facts, ensemble, slot, voter, extra)
     if not voter.removal.safe and _removals_free_nodes(facts, ensemble, extra):
         # The leader refuses to add a disruption to a failure, but this failure ends only with the removals.
@@ -292,27 +317,23 @@ def remove_voter(
 def drain_and_remove(facts: Facts, ensemble: Ensemble, slot: Slot, member: Member) -> Plan:
     """Return the next step in removing a member other than the leader: drain its clients, then remove it."""
     pod = facts.pod_of(member)
-    serves = pod is not None and (pod.ready or facts.healthy(member))
-    if pod is not None and pod.node is not None and serves and not pod.node.draining:
-        return act(
-            DrainMember(pod.name, pod.uid, member.id),
-            "Draining",
-            f"draining {pod.node.clients} clients from {pod.name} before removing it",
-            pod.name,
-        )
-    if (
-        pod is not None
-        and pod.node is not None
-        and pod.node.clients
-        and not _drain_timed_out(facts)
-    ):
-        return wait(
-            "DrainingClients",
-            f"{pod.name} is draining and has {pod.node.clients} clients left",
-            f"clients must disconnect from {pod.name}",
-            target=pod.name,
-            recheck_ms=1_000,
-        )
+    if pod is not None and pod.node is not None:
+        serves = pod.ready or facts.healthy(member)
+        if serves and not pod.node.draining:
+            return act(
+                DrainMember(pod.name, pod.uid, member.id),
+                "Draining",
+                f"draining {pod.node.clients} clients from {pod.name} before removing it",
+                pod.name,
+            )
+        if pod.node.clients and not _drain_timed_out(facts):
+            return wait(
+                "DrainingClients",
+                f"{pod.name} is draining and has {pod.node.clients} clients left",
+                f"clients must disconnect from {pod.name}",
+                target=pod.name,
+                recheck_ms=1_000,
+            )
     return act(
         RemoveMember(member.id, ensemble.config_index),
         "ScalingDown",
@@ -342,7 +363,8 @@ def undrain_members(facts: Facts) -> Plan | None:
         votes = member is not None and member.votes
         # A manually promoted observer is removed as a surplus voter.
         is_wanted = Slot.of(pod.name) in (facts.wanted_slots if votes else facts.all_wanted_slots)
-        if not is_wanted and not (member and votes and facts.settled and not member.removal.safe):
+        is_removal_unsafe = member is not None and member.votes and not member.removal.safe
+        if not is_wanted and not (facts.settled and is_removal_unsafe):
             continue
         return act(
             UndrainMember(pod.name, pod.uid, pod.node.member_id),
@@ -392,12 +414,8 @@ def delete_empty_stateful_sets(facts: Facts) -> Plan | None:
 def _empty_stateful_sets(facts: Facts, ensemble: Ensemble) -> Iterator[Plan]:
     in_use = {slot.stateful_set for slot in facts.members_by_slot(ensemble)}
     for stateful_set in facts.state.stateful_sets:
-        if (
-            stateful_set.name in facts.sizes
-            or stateful_set.name in in_use
-            or stateful_set.replicas
-            or stateful_set.deleting
-        ):
+        is_needed = stateful_set.name in facts.sizes or stateful_set.name in in_use
+        if is_needed or stateful_set.replicas or stateful_set.deleting:
             continue
         if any(pod.stateful_set == stateful_set.name for pod in facts.state.pods):
             continue

@@ -133,7 +133,7 @@ def _loads(facts: Facts) -> list[_Load]:
     """Return the load of every serving member, or an empty list if rebalancing should not run now."""
     pods = _serving_pods(facts)
     ready_ms = facts.state.now_ms - max((pod.ready_since_ms for pod in pods), default=0)
-    if not SETTLE_MS <= ready_ms < WINDOW_MS:
+    if ready_ms < SETTLE_MS or ready_ms >= WINDOW_MS:
         return []
     loads = []
     for pod in pods:

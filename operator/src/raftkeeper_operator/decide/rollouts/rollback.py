@@ -81,7 +81,8 @@ def _why_not_roll_back(facts: Facts) -> str:
     revisions, used = facts.state.revisions, level_in_use(facts)
     if not revisions.good or revisions.good not in revisions.known:
         return "no earlier revision is known to be good"
-    if 0 < revisions.good_level < used:
+    is_level_known = revisions.good_level > 0
+    if is_level_known and revisions.good_level < used:
         return (
             f"cannot roll back to {revisions.good}, which supports feature level "
             f"{revisions.good_level} while level {used} is active"
@@ -126,15 +127,20 @@ def failed_start(facts: Facts) -> tuple[str, str] | None:
         return None
     pod = _pod_that_prolongs_outage(facts) or stalled_pod(facts) or _pod_that_never_joined(facts)
     if pod is not None:
-        crash = pod.last_crash.cause if pod.last_crash else ""
-        problem = (
-            pod.problem or why_not_running(facts, pod) or crash or (pod.node and pod.node.reason)
-        )
-        return pod.name, problem or "it did not become ready"
+        return pod.name, _describe_problem(facts, pod)
     if (slot := _voter_that_does_not_fit(facts)) is not None:
         pod = facts.pod_at(slot)
         return slot.pod, why_not_running(facts, pod) if pod else facts.creation_error(slot)
     return None
+
+
+def _describe_problem(facts: Facts, pod: Pod) -> str:
+    """Return the most specific cause that is known of a pod that has not become ready."""
+    if problem := pod.problem or why_not_running(facts, pod):
+        return problem
+    crash = pod.last_crash.cause if pod.last_crash else ""
+    reason = pod.node.reason if pod.node else ""
+    return crash or reason or "it did not become ready"
 
 
 def _trial_revision(facts: Facts, name: str) -> str:
@@ -177,57 +183,66 @@ def stalled_pod(facts: Facts) -> Pod | None:
     ensemble = facts.state.ensemble
     led_since_ms = ensemble.leader_since_ms if ensemble is not None else 0
     for pod in facts.voter_pods:
-        if (
-            not _is_on_trial(facts, pod)
-            or pod.ready
-            or pod.terminating
-            or _is_unready_for_other_reason(facts, pod)
-        ):
+        if pod.ready or pod.terminating:
+            continue
+        if not _is_on_trial(facts, pod) or _is_unready_for_other_reason(facts, pod):
             continue
         since_ms = max(pod.created_ms, pod.unready_since_ms, pod.runnable_since_ms, led_since_ms)
-        if (
-            facts.state.now_ms - max(since_ms, pod.progressed_ms)
-            >= facts.desired.progress_deadline_ms
-        ):
+        idle_ms = facts.state.now_ms - max(since_ms, pod.progressed_ms)
+        if idle_ms >= facts.desired.progress_deadline_ms:
             return pod
     return None
 
 
 def _is_unready_for_other_reason(facts: Facts, pod: Pod) -> bool:
-    """Return whether the pod is unready for a reason unrelated to its pod template.
+    """Return whether the pod is unready for a reason unrelated to its pod template."""
+    return (
+        _is_not_expected_to_serve(facts, pod)
+        or _is_blocked_by_kubernetes(facts, pod)
+        or _waits_for_leader(facts, pod)
+    )
 
-    These reasons are:
 
-    -   Its node is waiting to be added, is a learner, is draining, or has been removed.
-    -   Its disk is corrupt and it has no member.
-    -   It is running, but the ensemble has no leader. This does not apply to the only voter, unless it is isolated or
-        a forced recovery is in progress. `_pod_that_never_joined` decides whether the template is the cause.
-    -   It has no node. `_voter_that_does_not_fit` decides whether that is due to the template.
-    -   Its Kubernetes node has failed, or is setting it up again although it has been ready before, as after a reboot.
-    -   Kubernetes cannot run it, although the new template did not change the scheduling
-      requirements, or although it is not a member's pod, for which there was room before.
-    """
-    state, ensemble, node = facts.state, facts.state.ensemble, pod.node
-    if node is not None and (node.state == "waiting" or node.draining):
-        return True
-    if node is not None and node.member_id and ensemble is not None:
+def _is_not_expected_to_serve(facts: Facts, pod: Pod) -> bool:
+    """Return whether the pod's node reports that it is not a voter that accepts clients."""
+    ensemble, node = facts.state.ensemble, pod.node
+    if node is None:
+        return False
+    if node.state == "waiting" or node.draining:
+        return True  # it has yet to be added, or is being removed
+    if ensemble is None:
+        return False
+    if node.member_id:
         member = ensemble.member(node.member_id)
         if member is None or not member.votes:
-            return True
-    if node is not None and node.corruption and ensemble is not None and not ensemble.at(pod.name):
+            return True  # it has been removed, or is a learner
+    return bool(node.corruption) and not ensemble.at(pod.name)
+
+
+def _is_blocked_by_kubernetes(facts: Facts, pod: Pod) -> bool:
+    """Return whether Kubernetes is not running the pod, and the template is not the cause."""
+    if pod.unschedulable:
+        return True  # `_voter_that_does_not_fit` decides whether that is due to the template
+    if pod.is_on_failed_node:
         return True
-    if pod.unschedulable or pod.is_on_failed_node:
+    if not why_not_running(facts, pod):
+        return False
+    if pod.has_been_ready:
+        return True  # its node is setting it up again, as after a reboot
+    if pod not in facts.member_pods:
+        return True  # only a member's pod is known to have run there before
+    return pod.revision not in facts.state.revisions.other_requirements
+
+
+def _waits_for_leader(facts: Facts, pod: Pod) -> bool:
+    """Return whether the pod runs, but cannot be ready because there is no leader. See `_pod_that_never_joined`."""
+    if not pod.running:
+        return False
+    if facts.is_isolated or facts.is_recovering:
         return True
-    if why_not_running(facts, pod) and pod.has_been_ready:
-        return True
-    if why_not_running(facts, pod) and pod.revision not in state.revisions.other_requirements:
-        return True
-    if why_not_running(facts, pod) and pod not in facts.member_pods:
-        return True
-    if pod.running and (facts.is_isolated or facts.is_recovering):
-        return True
-    voters = {member.pod for member in state.previous.members if member.votes}
-    return pod.running and ensemble is None and voters != {pod.name}
+    voters = {member.pod for member in facts.state.previous.members if member.votes}
+    is_only_voter = voters == {pod.name}  # it needs nobody else to become the leader
+    return facts.state.ensemble is None and not is_only_voter
 
 
 def _pod_that_never_joined(facts: Facts) -> Pod | None:

@@ -151,7 +151,7 @@ def _unsettled(facts: Facts, ensemble: Ensemble, target: str) -> Pod | None:
     restarted. A draining pod does not have to wait, because it is unready on purpose.
     """
     for pod in facts.voter_pods:
-        drained = pod.node is not None and pod.node.draining and not pod.ready
+        drained = pod.is_draining and not pod.ready
         settled = drained or healthy_ms(facts, pod) >= facts.desired.min_healthy_ms
         if pod.revision != target and (settled or not pod.ready):
             continue

@@ -10,6 +10,8 @@ the queue. Unhealthy clusters sort last, so that they do not delay the others. R
 never queued.
 """
 
+from operator import attrgetter
+
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, wait
 
@@ -22,9 +24,12 @@ def wait_in_upgrade_queue(facts: Facts, target: str) -> Plan | None:
     state, queue = facts.state, facts.state.upgrade_queue
     started = any(stateful_set.revision == target for stateful_set in state.stateful_sets)
     is_rollback = target != facts.desired.revision
-    if queue is None or started or is_rollback or facts.desired.strategy != "Auto":
+    needs_turn = facts.desired.strategy == "Auto" and not started and not is_rollback
+    if queue is None or not needs_turn:
         return None
-    order = sorted(queue.clusters, key=lambda each: (not each.started, not each.healthy, each.name))
+    # The sort is stable, so clusters in the same state stay in the order of their names.
+    by_name = sorted(queue.clusters, key=attrgetter("name"))
+    order = sorted(by_name, key=attrgetter("started", "healthy"), reverse=True)
     names = [each.name for each in order]
     own = f"{state.namespace}/{state.name}"
     ahead = names[: names.index(own)] if own in names else names

@@ -82,12 +82,10 @@ def restart_bootstrap(facts: Facts) -> Plan | None:
 def _may_be_bootstrapped(facts: Facts) -> bool:
     """Return whether there is any sign of an ensemble: a past or current leader, a ready pod or a member ID."""
     state = facts.state
-    return (
-        bool(facts.cluster_id)
-        or state.ensemble is not None
-        or any(pod.ready or (pod.node and pod.node.member_id) for pod in state.pods)
-        or any(volume.member_id and not volume.retired_ms for volume in state.volumes)
-    )
+    has_had_leader = bool(facts.cluster_id) or state.ensemble is not None
+    has_member_pod = any(pod.ready or (pod.node and pod.node.member_id) for pod in state.pods)
+    has_member_volume = any(volume.member_id and not volume.retired_ms for volume in state.volumes)
+    return has_had_leader or has_member_pod or has_member_volume
 
 
 def _immutable_difference(facts: Facts) -> str:

@@ -134,12 +134,16 @@ def _is_ready_or_without_volume(facts: Facts, slot: Slot) -> bool:
 
 def replace_unbound(facts: Facts) -> Plan | None:
     """Delete unbound claims that differ from the spec, once their StatefulSet has the new claim templates."""
+    unbound = (
+        volume for volume in facts.state.volumes if volume.unbound and not volume.terminating
+    )
     return facts.first_possible(
         delete_empty_volume(volume)
-        for volume in facts.state.volumes
-        if volume.unbound
-        and not volume.terminating
-        and differs_from_spec(facts, volume)
-        and (stateful_set := facts.state.stateful_set(volume.stateful_set)) is not None
-        and not _has_outdated_claim_templates(facts, stateful_set)
+        for volume in unbound
+        if differs_from_spec(facts, volume) and _would_be_recreated_as_wanted(facts, volume)
     )
+
+
+def _would_be_recreated_as_wanted(facts: Facts, volume: Volume) -> bool:
+    stateful_set = facts.state.stateful_set(volume.stateful_set)
+    return stateful_set is not None and not _has_outdated_claim_templates(facts, stateful_set)

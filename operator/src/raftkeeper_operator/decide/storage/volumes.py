@@ -112,13 +112,11 @@ def wipe_removed(facts: Facts) -> Plan | None:
     for slot in facts.all_wanted_slots:
         volumes = facts.volumes_at(slot)
         pod = facts.pod_at(slot)
-        if (
-            not volumes
-            # The pod would return on the same foreign claim, however often its other volume is replaced.
-            or facts.foreign_claims_at(slot)
-            or pod is None
-            or not _belongs_to_removed_member(facts, ensemble, volumes, pod)
-        ):
+        if not volumes or pod is None:
+            continue
+        if facts.foreign_claims_at(slot):
+            continue  # the pod would return on that claim, however often its other volume is replaced
+        if not _belongs_to_removed_member(facts, ensemble, volumes, pod):
             continue
         if kept := explain_kept_volume(facts, ensemble, slot):
             blocked = blocked or kept
@@ -215,7 +213,8 @@ def _retained_at(facts: Facts, ensemble: Ensemble, slot: Slot) -> Volume | None:
     for volume in volumes:
         if volume.terminating or not volume_is_free(volume, ensemble):
             continue
-        abandoned = pod is not None and (is_corrupt or volume.lost) and not volume.retired_ms
+        is_unusable = is_corrupt or volume.lost
+        abandoned = pod is not None and is_unusable and not volume.retired_ms
         is_unused = pod is None and not volume.member_id
         if not abandoned and not is_unused:
             return volume
@@ -263,8 +262,5 @@ def _belongs_to_removed_member(
     if node is not None and node.state != "starting":
         same = node.cluster_id == ensemble.cluster_id
         return same and node.state == "member" and ensemble.member(node.member_id) is None
-    return any(
-        (v.member_id or is_abandoned(facts, v) or is_misplaced(facts, v))
-        and volume_is_free(v, ensemble)
-        for v in volumes
-    )
+    free = (volume for volume in volumes if volume_is_free(volume, ensemble))
+    return any(v.member_id or is_abandoned(facts, v) or is_misplaced(facts, v) for v in free)
