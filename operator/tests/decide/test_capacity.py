@@ -33,6 +33,7 @@ from tests.decide.states import (
     with_logs,
     without_budget,
 )
+from tests.decide.test_backoff import with_backoff
 
 from raftkeeper_operator.decide.availability.capacity import is_held_by_cordon
 from raftkeeper_operator.decide.availability.disruptions import reconcile_budget
@@ -204,6 +205,33 @@ def test_observer_that_has_just_been_added_keeps_its_claim() -> None:
     observer = make_pod("x-observer-0", make_waiting("new"), node_name="n2", scheduled_ms=NOW)
     state = add_volume(add_pod(state, observer), make_volume("x-observer-0", 0))
     assert step_to_give_way(state) == DeletePod("x-observer-0", "uid-x-observer-0")
+
+
+def with_observer(state: ObservedState, **pod: Any) -> ObservedState:
+    """Add an observer that has joined the ensemble."""
+    state = add_member(want(state, observers=1), make_member(4, "x-observer-0", "learner"))
+    return add_pod(state, make_pod("x-observer-0", make_node(4), **pod))
+
+
+def test_observer_that_is_not_in_the_way_does_not_keep_a_new_pod_from_giving_way() -> None:
+    assert step_to_give_way(with_observer(stolen(), node_name="n0")) == DELETE_CLAIM
+
+
+def test_observer_in_backoff_does_not_keep_a_new_pod_from_giving_way() -> None:
+    state = with_observer(stolen(), node_name="n2", scheduled_ms=NOW)
+    state = with_backoff(state, DeletePod("x-observer-0", "uid-x-observer-0"))
+    assert step_to_give_way(state) == DELETE_CLAIM
+
+
+def test_observer_that_is_waited_for_does_not_keep_a_new_pod_from_giving_way() -> None:
+    state = want(stolen(), observers=1)
+    state = replace(state, stateful_sets=(*state.stateful_sets, make_stateful_set("x-observer", 1)))
+    starting = make_pod("x-observer-0", None, ready=False, node_name="n2", scheduled_ms=NOW)
+    state = add_volume(add_pod(state, starting), make_volume("x-observer-0", 0))
+    alone = give_way(Facts(drop_pod(state, "x-3")))
+    assert alone is not None
+    assert (alone.action, alone.target) == (None, "x-observer-0")
+    assert step_to_give_way(state) == DELETE_CLAIM
 
 
 def test_observer_that_votes_does_not_give_way() -> None:
@@ -415,6 +443,11 @@ def test_revision_that_cannot_start_is_rolled_back_early_only_in_an_outage() -> 
     assert decide(replace(state, now_ms=NOW + 599_000)).name != "RejectRevision"
     assert decide(overdue(state)).name == "RejectRevision"
     assert decide(outage(state)).name == "RejectRevision"
+
+
+def test_revision_that_cannot_start_is_rolled_back_at_once_in_a_new_outage() -> None:
+    state = on_new_revision(cannot_start=True, problem="ErrImagePull")
+    assert decide(outage(state, NOW)).name == "RejectRevision"
 
 
 def test_revision_is_not_blamed_for_an_outage_while_it_may_still_start() -> None:

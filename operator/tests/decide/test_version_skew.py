@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 from tests.decide.states import (
+    NOW,
     add_pod,
     break_pod,
     change_member,
@@ -100,6 +101,13 @@ def test_incompatible_feature_level_rolls_back_immediately(
     assert isinstance(plan.action, RejectRevision)
     assert words in plan.action.why
     assert words in plan.message
+
+
+def test_incompatible_feature_level_rolls_back_immediately_without_a_leader() -> None:
+    state = leaderless(first_pod_updated(1, others=2), NOW)
+    for pod in state.pods:
+        state = change_pod(state, pod.name, ready=False, unready_since_ms=NOW)
+    assert decide(state).action == RejectRevision("v2")
 
 
 def test_on_failure_pause_prevents_a_feature_level_rollback() -> None:

@@ -169,8 +169,9 @@ IDENTITY: Phase = (
 )
 """Settle which ensemble the pods belong to, and whether they should run at all.
 
-It assumes that the cluster is neither paused nor being deleted. It precedes the rest, because a pod that starts too
-early could bootstrap a second ensemble, or serve the data of a replaced one.
+It assumes that the cluster is not paused, and is being deleted only if it is a site whose members must first leave. It
+precedes the rest, because a pod that starts too early could bootstrap a second ensemble, or serve the data of a
+replaced one.
 """
 
 # The shared phases. A rule that only waits, or whose action is in backoff, lets the later rules run. These phases
@@ -211,8 +212,8 @@ MEMBERSHIP: Phase = (
 )
 """Finish the membership changes that have begun, and replace the members that have lost their data.
 
-It may not assume a leader, so each rule checks for one. It precedes the spec, because a missing copy of the data is
-more urgent than anything that the user wants changed.
+It may not assume a leader, and only `reconcile_budget` acts without one. It precedes the spec, because a missing copy
+of the data is more urgent than anything that the user wants changed.
 """
 
 SPEC: Phase = (
@@ -223,7 +224,7 @@ SPEC: Phase = (
     scale,
     apply_objects,
 )
-"""Apply the changes that restart no pod.
+"""Apply the changes that need no rollout. `scale` may still remove a member, or restart a pod that has yet to join.
 
 It assumes that no repair can advance now, and not that the members are healthy. It precedes the rollout, because the
 new pods need the objects that it applies.
@@ -247,7 +248,7 @@ ROLLOUT: Phase = (
 """Choose the target revision, and stop one voter at a time, for a restart or a node's drain.
 
 It may assume neither a leader nor the objects of the spec (`rollouts/outage.py`, `missing_prerequisite`). It precedes
-the rest, because no quorum depends on that.
+the upkeep, because the voters come before the observers and the clients.
 """
 
 UPKEEP: Phase = (
@@ -268,7 +269,7 @@ UPKEEP: Phase = (
     # An import can wait for days. The status shows only one plan, so it would hide those of any later rules.
     import_data,
 )
-"""Look after the observers, the volumes, the leader's zone, the clients and an import.
+"""Retry unscheduled pods, and look after the observers, the volumes, the leader's zone, the clients and an import.
 
 It assumes that no work on the voters can advance now. Such work may still be waiting, so a rule that would disturb
 it must check for it.

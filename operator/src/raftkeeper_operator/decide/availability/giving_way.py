@@ -8,7 +8,8 @@ obvious remedies fail:
 -   Creating a pod only once there is room never completes. A Pending pod is what makes an autoscaler add a node.
 
 Instead, a non-member or an observer gives way to a pending voter. `capacity.py` defines these terms. A pod gives way
-by being *withdrawn*, which scales its StatefulSet down past it. If a member is above it, it can only be deleted.
+by being *withdrawn*, which scales its StatefulSet down past it. If a member is above it, or it is an observer
+that has joined, it can only be deleted.
 
     the voter's pod stops             Pending non-members are withdrawn, before they can take its node
     a non-member has taken the node   its empty claims are deleted, and then its pod
@@ -16,10 +17,12 @@ by being *withdrawn*, which scales its StatefulSet down past it. If a member is 
 
 Invariants:
 
-1.  The pod of a voter or a learner is never stopped here. Without a leader, the membership is not certain, so a pod
-    is a non-member only on the evidence of its own disk.
+1.  The pod of a voter, or of a learner that is to become one, is never stopped here. Without a leader, the membership
+    is not certain, so a pod is a non-member only on the evidence of its own disk.
 2.  A claim is deleted only while its node reports that it has never held data.
 3.  No non-member is created or added to the ensemble while it would have to give way. See `why_new_member_waits`.
+
+The tests are in test_capacity.py.
 """
 
 from collections.abc import Iterator

@@ -28,10 +28,13 @@ The first row that matches here is the answer of `why_held`. The status shows th
     change_first   The change came before the outage       Yes      The change may be the cause (`change_order.py`)
     repair         Otherwise                               No       The change is the user's repair, or a revert
 
+`starting` lasts for at most `progressDeadline`. `last_copy` does not hold a pod that is down and cannot start.
+
 Each row has a test in tests/decide/test_outage.py, whose name begins with `test_` and the name of the row.
 
-Three other rules stop pods without a leader, and none does so to apply a template: a forced recovery, `giving_way.py`,
-and `retry_unscheduled`. `rollback.py` decides when the target has failed.
+The tables also apply if there is a leader that the operator cannot reach. They bind only the rollout. A forced
+recovery, isolation, bootstrap, hibernation, `giving_way.py` and `retry_unscheduled` also stop pods without a leader.
+`rollback.py` decides when the target has failed.
 """
 
 from typing import Final

@@ -11,16 +11,20 @@ A rollback only records that the spec's revision is rejected. The last good revi
     It runs, but has never been ready             No        At the deadline    `_pod_that_never_joined`
     Its new scheduling requirements get no room   Either    At the deadline    `_voter_that_does_not_fit`
 
-The deadline is `upgrade.progressDeadline`. The status reports a failure even if `_why_not_roll_back` leaves it to the
-user.
+Without a leader, `stalled_pod` blames a running pod only if it is the only voter. For the others, invariant 3 applies.
+
+The deadline is `upgrade.progressDeadline`, which `advice_to_revert` also promises to the user. The status reports a
+failure even if `_why_not_roll_back` leaves the rollback to the user.
 
 A rollback drops the user's change until the spec changes again. Invariants:
 
 1.  A lack of room leads to a rollback only after `progressDeadline`, even in an outage. The change may be the repair,
     and only the scheduler knows which revision would get a node (ADR 44).
 2.  No rollback sends a voter to nodes that are gone.
-3.  Without a leader, a running pod of a larger ensemble is blamed only for a change that came first, and only if
-    nothing else explains the outage (ADR 50).
+3.  Without a leader, a running pod that is not the only voter is blamed for being unready only if the change came
+    first, and nothing else explains the outage (ADR 50).
+
+The tests are in test_target_template.py, test_capacity.py, test_change_order.py and test_version_skew.py.
 """
 
 from raftkeeper_operator.decide.availability.address_change import has_reported

@@ -68,7 +68,11 @@ def roll_out(facts: Facts) -> Plan | None:
 
 
 def _pods_to_restart(facts: Facts) -> list[Pod]:
-    """Return the outdated pods that this rollout may restart. Every restart, with or without a leader, is of these."""
+    """Return the voters' outdated pods that the rollout may restart, with or without a leader.
+
+    To exempt a pod, leave it out here and in `restart_observers`. It must still count in `Facts`, and other rules must
+    still be able to stop it, as for a forced recovery. ADR 44 lists them.
+    """
     target = target_revision(facts)
     updated_sets = {one.name for one in facts.state.stateful_sets if one.revision == target}
     pods = [
