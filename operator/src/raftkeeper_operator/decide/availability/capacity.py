@@ -2,8 +2,8 @@
 
 Nothing here plans an action. `giving_way.py` makes room for a voter, and `pods_not_running.py` reports a lack of it.
 
-A *pending voter* is a voter's slot whose pod is unschedulable, is refused by Kubernetes, or is being recreated. A
-*non-member* is a pod that is known to hold no member's data.
+A *pending voter* is a voter's slot whose pod is unschedulable, is refused by Kubernetes, or is being recreated. The
+variable `pending` is always such a slot. A *non-member* is a pod that is known to hold no member's data.
 
 Only the scheduler knows whether a pod fits. What the operator does not know therefore counts as allowed.
 """
@@ -14,7 +14,7 @@ from raftkeeper_operator.decide.availability.quorum import known_voters
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.observe.observed_state import Pod
 
-CONTEST_MS: Final = 30_000
+SCHEDULING_RACE_MS: Final = 30_000
 """A pod that was scheduled within this time of the creation of a pending voter's pod may have taken its place."""
 STOPPING_MS: Final = 60_000
 """How long a terminating pod may be unready, and still be expected to make room for its successor."""
@@ -65,6 +65,7 @@ def _has_lost_volume(facts: Facts, slot: Slot) -> bool:
 
 
 def voter_slots(facts: Facts) -> list[Slot]:
+    """Return the slots of this cluster's voters. Without a leader, these are all that may be voters."""
     ensemble = facts.state.ensemble
     voters = ensemble.voters if ensemble is not None else known_voters(facts)
     return [Slot.of(voter.pod) for voter in voters if facts.is_ours(voter)]
@@ -169,9 +170,9 @@ def has_taken_place(facts: Facts, pod: Pod, pending: Slot) -> bool:
     waiting = facts.pod_at(pending)
     if waiting is None:
         return False
-    # The bound on the creation time ends the contest, if deleting the pod does not help the pending voter.
-    was_waiting = pod.created_ms <= waiting.created_ms + CONTEST_MS
-    return was_waiting and pod.scheduled_ms >= waiting.created_ms - CONTEST_MS
+    # The bound on the creation time ends the race, if deleting the pod does not help the pending voter.
+    was_waiting = pod.created_ms <= waiting.created_ms + SCHEDULING_RACE_MS
+    return was_waiting and pod.scheduled_ms >= waiting.created_ms - SCHEDULING_RACE_MS
 
 
 # Which pods may give way
