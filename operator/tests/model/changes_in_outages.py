@@ -19,7 +19,7 @@ from raftkeeper_operator.decide.facts import quorum
 
 DEADLINE_MS = UpgradeSpec().progress_deadline_ms
 SOON_MS = 120_000
-"""Enough time to wait out `LEADERLESS_TIMEOUT_MS`, replace a few pods and elect a leader."""
+"""Enough time to wait out `LASTING_OUTAGE_MS`, replace a few pods and elect a leader."""
 REBOOT_MS = 120_000
 EVICTION_MS = 300_000
 """How long Kubernetes leaves a pod on a node that does not respond, before it deletes that pod."""

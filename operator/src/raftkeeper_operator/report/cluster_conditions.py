@@ -19,8 +19,8 @@ from raftkeeper_operator.decide.availability.disruptions import (
 )
 from raftkeeper_operator.decide.availability.fault_tolerance import can_keep_quorum, can_lose_zone
 from raftkeeper_operator.decide.availability.leaderless import (
+    is_lasting_outage,
     is_waking,
-    leaderless_too_long,
     why_leader_unreachable,
 )
 from raftkeeper_operator.decide.availability.local_volumes import (
@@ -125,7 +125,7 @@ def _phase_without_leader(facts: Facts) -> str:
         return "Bootstrapping" if facts.state.pods else "Pending"
     if is_waking(facts) and not needs_recovery(facts):
         return "Waking"
-    lost = needs_recovery(facts) or leaderless_too_long(facts)
+    lost = needs_recovery(facts) or is_lasting_outage(facts)
     return "QuorumLost" if lost and not why_leader_unreachable(facts) else "Repairing"
 
 
@@ -177,7 +177,7 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     lines += advice_on_change(facts)
     if is_waking(facts) and not needs_recovery(facts):
         return no(C.READY, R.WAKING, lines)
-    if needs_recovery(facts) or leaderless_too_long(facts):
+    if needs_recovery(facts) or is_lasting_outage(facts):
         return no(C.READY, R.QUORUM_LOST, lines)
     return no(C.READY, R.NO_LEADER, lines)
 

@@ -37,7 +37,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     usable_nodes,
     voter_slots,
 )
-from raftkeeper_operator.decide.availability.leaderless import leaderless_too_long
+from raftkeeper_operator.decide.availability.leaderless import is_lasting_outage
 from raftkeeper_operator.decide.availability.quorum import needs_recovery
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import (
@@ -210,7 +210,7 @@ def must_wake_after_pending_voters(facts: Facts, stateful_set: str) -> bool:
     """
     if facts.state.ensemble is not None:
         return False  # the membership is certain, so only members are woken
-    if leaderless_too_long(facts):
+    if is_lasting_outage(facts):
         return False  # the pending voter has had its turn, and an outdated status may omit voters
     if facts.is_isolated or facts.is_recovering or needs_recovery(facts):
         return False  # a forced recovery must see every copy of the data

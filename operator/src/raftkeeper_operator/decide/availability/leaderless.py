@@ -1,19 +1,24 @@
-"""Whether the ensemble really has no leader, and whether that has lasted long enough to be an outage.
+"""Whether the ensemble really has no leader, and for how long. `quorum.py` explains the cause.
 
-The observed membership is missing in three cases: the operator cannot reach the leader, an election is in progress,
-or there is an outage. `quorum.py` explains the cause of an outage.
+Each of these states is a special case of the one above it (docs/reference/glossary.md):
+
+    State             Test                       Meaning
+    ---------------   ------------------------   ------------------------------------------------------------------
+    No known leader   `state.ensemble is None`   No leader has answered the operator. There may still be one
+    Outage            `is_outage`                The ensemble has no leader, if only for one election
+    Lasting outage    `is_lasting_outage`        An election no longer explains that
 """
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.observe.observed_state import Pod
 
-LEADERLESS_TIMEOUT_MS = 60_000
-"""How long the ensemble may be without a leader before that counts as an outage instead of an election."""
+LASTING_OUTAGE_MS = 60_000
+"""How long an outage must go on without progress, before an election no longer explains it."""
 
 
-def is_leaderless(facts: Facts) -> bool:
-    """Return whether there is no leader. One that only the operator cannot reach still counts as a leader."""
+def is_outage(facts: Facts) -> bool:
+    """Return whether there is no leader, however briefly. One that only the operator cannot reach is still a leader."""
     return facts.state.ensemble is None and not why_leader_unreachable(facts)
 
 
@@ -61,9 +66,9 @@ def followed_leader(facts: Facts) -> Member | None:
     return None
 
 
-def leaderless_too_long(facts: Facts) -> bool:
-    """Return whether the lack of a leader has outlasted any election."""
-    return _leaderless_idle_ms(facts) >= LEADERLESS_TIMEOUT_MS
+def is_lasting_outage(facts: Facts) -> bool:
+    """Return whether an outage has outlasted any election. The caller must know that there is an outage."""
+    return _leaderless_idle_ms(facts) >= LASTING_OUTAGE_MS
 
 
 def is_waking(facts: Facts) -> bool:
@@ -83,5 +88,5 @@ def _leaderless_idle_ms(facts: Facts) -> int:
 
 def loading_pods(facts: Facts) -> tuple[Pod, ...]:
     """Return the pods that are loading their data, and still advance. An election may have to wait for them."""
-    recent_ms = facts.state.now_ms - LEADERLESS_TIMEOUT_MS
+    recent_ms = facts.state.now_ms - LASTING_OUTAGE_MS
     return tuple(pod for pod in facts.state.pods if pod.work and pod.progressed_ms > recent_ms)

@@ -29,8 +29,8 @@ from raftkeeper_operator.decide.availability.address_change import (
 )
 from raftkeeper_operator.decide.availability.leaderless import (
     followed_leader,
+    is_lasting_outage,
     is_waking,
-    leaderless_too_long,
     loading_pods,
     why_leader_unreachable,
 )
@@ -322,7 +322,7 @@ def explain_leaderless(facts: Facts) -> Plan | None:
     if loading := [f"{pod.name}: {pod.work}" for pod in loading_pods(facts)]:
         message = f"waiting for the members to load their data: {'; '.join(loading)}"
         return wait("NoLeader", message, recheck_ms=2_000)
-    if leaderless_too_long(facts):
+    if is_lasting_outage(facts):
         return wait(
             "NoLeader",
             "all voters are reachable but no leader is elected; check that they can reach each "

@@ -16,16 +16,16 @@ for it.
 """
 
 from raftkeeper_operator.decide.availability.address_change import moved_nodes
-from raftkeeper_operator.decide.availability.leaderless import is_leaderless, leaderless_too_long
+from raftkeeper_operator.decide.availability.leaderless import is_lasting_outage, is_outage
 from raftkeeper_operator.decide.facts import Facts
 
 
 def repair_revision(facts: Facts) -> str:
     """Return the spec's revision if it was requested during the present outage, or ''. The status records this."""
-    if not is_leaderless(facts):
+    if not is_outage(facts):
         return ""  # any later outage comes after this revision
     previous, revision = facts.state.previous, facts.desired.revision
-    if leaderless_too_long(facts) and moved_nodes(facts):
+    if is_lasting_outage(facts) and moved_nodes(facts):
         # A mere election does not count, because the new addresses may be a mistake.
         return revision
     is_recorded = previous.repair_revision == revision

@@ -1,4 +1,4 @@
-"""Whether the rollout may stop an outdated pod now, while the ensemble has no leader (ADR 44, ADR 50).
+"""Whether the rollout may stop an outdated pod now, while there is no known leader (ADR 44, ADR 50).
 
 Without a leader, nobody can grant a disruption. A restart may end the outage, or give the last healthy voter a faulty
 template. The first row that matches is the answer of `why_may_stop`:
@@ -32,7 +32,7 @@ The first row that matches here is the answer of `why_held`. The status shows th
 
 Each row has a test in tests/decide/test_outage.py, whose name begins with `test_` and the name of the row.
 
-The tables also apply if there is a leader that the operator cannot reach. They bind only the rollout. A forced
+The tables apply in an outage, and if the operator only cannot reach the leader. They bind only the rollout. A forced
 recovery, isolation, bootstrap, hibernation, `giving_way.py` and `retry_unscheduled` also stop pods without a leader.
 `rollback.py` decides when the target has failed.
 """
@@ -43,7 +43,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_held_by_cordon,
     lacks_room_on_new_revision,
 )
-from raftkeeper_operator.decide.availability.leaderless import leaderless_too_long
+from raftkeeper_operator.decide.availability.leaderless import is_lasting_outage
 from raftkeeper_operator.decide.availability.pod_obstacles import ANTI_AFFINITY
 from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
 from raftkeeper_operator.decide.facts import Facts, quorum
@@ -72,7 +72,7 @@ def why_may_stop(facts: Facts, pod: Pod) -> str:
         return "it is isolated, and serves no clients"  # isolated
     if is_held:
         return ""  # held
-    if any(other.ready for other in facts.state.pods) or not leaderless_too_long(facts):
+    if any(other.ready for other in facts.state.pods) or not is_lasting_outage(facts):
         return ""  # election
     return "there is no leader and no pod is ready"  # lasting
 
@@ -100,7 +100,7 @@ def why_held(facts: Facts, pod: Pod) -> str:
     return ""  # repair
 
 
-def explain_wait_in_outage(facts: Facts, outdated: list[Pod]) -> Plan | None:
+def explain_wait_without_known_leader(facts: Facts, outdated: list[Pod]) -> Plan | None:
     """Report why none of the outdated pods may be stopped, or return None if only time must pass."""
     if hold := _explain_hold(facts, [pod for pod in outdated if not pod.is_on_failed_node]):
         return hold

@@ -6,7 +6,7 @@ must still learn that it is on hold.
 
 from dataclasses import replace
 
-from raftkeeper_operator.decide.availability.leaderless import is_leaderless
+from raftkeeper_operator.decide.availability.leaderless import is_outage
 from raftkeeper_operator.decide.availability.local_volumes import explain_held_rollout
 from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
 from raftkeeper_operator.decide.facts import Facts
@@ -25,7 +25,7 @@ def explain_change_in_outage(facts: Facts) -> Plan | None:
 
 def advice_on_change(facts: Facts) -> str:
     """Return what holds a change back in an outage, and whether to revert it, as a message suffix, or ''."""
-    if not is_leaderless(facts):
+    if not is_outage(facts):
         return ""
     return _describe_holds(facts) + advice_to_revert(facts)
 

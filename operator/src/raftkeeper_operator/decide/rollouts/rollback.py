@@ -33,7 +33,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_restarting,
     lacks_room_on,
 )
-from raftkeeper_operator.decide.availability.leaderless import is_leaderless
+from raftkeeper_operator.decide.availability.leaderless import is_outage
 from raftkeeper_operator.decide.availability.local_volumes import (
     is_template_held,
     node_of_local_volume,
@@ -162,9 +162,9 @@ def _is_on_trial(facts: Facts, pod: Pod) -> bool:
     return pod.revision == _trial_revision(facts, pod.stateful_set)
 
 
-def _is_outage(facts: Facts) -> bool:
-    """Return whether an ensemble that has been running has no leader."""
-    return is_leaderless(facts) and bool(facts.state.revisions.good)
+def _is_outage_with_good_revision(facts: Facts) -> bool:
+    """Return whether there is an outage, however brief, and a revision to go back to. A new cluster has none."""
+    return is_outage(facts) and bool(facts.state.revisions.good)
 
 
 def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
@@ -172,7 +172,7 @@ def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
 
     The progress deadline protects a slow start. It is not worth an outage, and a pod that loads its data has started.
     """
-    pods = facts.voter_pods if _is_outage(facts) else ()
+    pods = facts.voter_pods if _is_outage_with_good_revision(facts) else ()
     failing = (pod for pod in pods if pod.cannot_start and not pod.terminating)
     return next((pod for pod in failing if _is_on_trial(facts, pod)), None)
 
@@ -255,7 +255,7 @@ def _pod_that_never_joined(facts: Facts) -> Pod | None:
     No pod is ready without a leader, so that counts only once a majority has had the whole deadline to elect one. It
     proves nothing that another pod has been ready on the revision, because its peers may have dialed it.
     """
-    if not _is_outage(facts) or facts.is_isolated or facts.is_recovering:
+    if not _is_outage_with_good_revision(facts) or facts.is_isolated or facts.is_recovering:
         return None
     needed = quorum(len(known_voters(facts)))
     pods = _pods_with_data(facts)
@@ -314,9 +314,9 @@ def _voters_without_room(facts: Facts) -> list[Slot]:
 def _may_run_after_rollback(facts: Facts, slot: Slot) -> bool:
     good = facts.state.revisions.good
     running = [pod for pod in facts.voter_pods if pod.running]
-    if _is_outage(facts) and all(pod.terminating for pod in running):
+    if _is_outage_with_good_revision(facts) and all(pod.terminating for pod in running):
         return False  # a pod on a dead node only seems to run, so no voter is left
-    if _is_outage(facts) and not any(pod.revision == good for pod in running):
+    if _is_outage_with_good_revision(facts) and not any(pod.revision == good for pod in running):
         # The old revision's nodes may be gone, and the new requirements may be the repair.
         return False
     # If its old nodes are cordoned, taken or gone, the old revision would not run either.
@@ -328,7 +328,7 @@ def _may_run_after_rollback(facts: Facts, slot: Slot) -> bool:
 
 def advice_to_revert(facts: Facts) -> str:
     """Return how to end an outage in which a change leaves voters without room, as a message suffix, or ''."""
-    slots = _voters_without_room(facts) if _is_outage(facts) else []
+    slots = _voters_without_room(facts) if _is_outage_with_good_revision(facts) else []
     if not slots or needs_recovery(facts):
         return ""
     pods = ", ".join(slot.pod for slot in slots)

@@ -14,7 +14,7 @@ A restarted pod must stay healthy for `minHealthySeconds` before the next restar
 no clients is deleted immediately; all others need the leader's permission (see `disruptions.py`).
 The order is recomputed in every reconcile, because leadership can change at any time.
 
-Without a leader, `outage.py` decides which pod may stop.
+Without a known leader, `outage.py` decides which pod may stop.
 
 Observers take no part in this. `observers.py` restarts them after the voters.
 
@@ -43,7 +43,7 @@ from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequis
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
 from raftkeeper_operator.decide.rollouts.outage import (
     NOT_RUNNING,
-    explain_wait_in_outage,
+    explain_wait_without_known_leader,
     why_may_stop,
 )
 from raftkeeper_operator.decide.rollouts.rollback import incompatible_new_pod
@@ -61,7 +61,7 @@ def roll_out(facts: Facts) -> Plan | None:
         return blocked
     ensemble = facts.state.ensemble
     if ensemble is None:
-        return _restart_in_outage(facts, pods)
+        return _restart_without_known_leader(facts, pods)
     if waiting := _wait_for_previous_restart(facts, ensemble, pods):
         return waiting
     return _restart_broken_pod(facts, ensemble, pods) or _restart_member(facts, ensemble, pods)
@@ -70,8 +70,9 @@ def roll_out(facts: Facts) -> Plan | None:
 def _pods_to_restart(facts: Facts) -> list[Pod]:
     """Return the voters' outdated pods that the rollout may restart, with or without a leader.
 
-    To exempt a pod, leave it out here and in `restart_observers`. It must still count in `Facts`, and other rules must
-    still be able to stop it, as for a forced recovery. ADR 44 lists them.
+    To exempt a pod in both cases, leave it out here and in `restart_observers`. It must still count in `Facts`, and
+    other rules must still be able to stop it, as for a forced recovery. ADR 44 lists them. An exemption that applies
+    only without a known leader is a row in `outage.py`.
     """
     target = target_revision(facts)
     updated_sets = {one.name for one in facts.state.stateful_sets if one.revision == target}
@@ -111,12 +112,12 @@ def _explain_blocked_rollout(facts: Facts, pods: list[Pod]) -> Plan | None:
     return None
 
 
-def _restart_in_outage(facts: Facts, pods: list[Pod]) -> Plan | None:
+def _restart_without_known_leader(facts: Facts, pods: list[Pod]) -> Plan | None:
     """Replace a pod that `outage.py` lets stop. Those that are not running come first."""
     reasons = {pod.name: why_may_stop(facts, pod) for pod in pods}
     stoppable = [pod for pod in pods if reasons[pod.name]]
     if not stoppable:
-        return explain_wait_in_outage(facts, pods)
+        return explain_wait_without_known_leader(facts, pods)
     pod = next((pod for pod in stoppable if reasons[pod.name] == NOT_RUNNING), stoppable[0])
     return _replace_broken(pod, reasons[pod.name])
 
