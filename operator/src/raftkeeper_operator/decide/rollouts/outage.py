@@ -1,19 +1,19 @@
 """Whether the rollout may stop an outdated pod now, while there is no known leader (ADR 44, ADR 50).
 
 Without a leader, nobody can grant a disruption. A restart may end the outage, or give the last healthy voter a faulty
-template. The first row that matches is the answer of `why_may_stop`:
+template. The first row that matches is the answer of `why_kept`:
 
-    Row            Situation                               Answer   Reason
+    Row            Situation                               Kept     Reason
     ------------   -------------------------------------   ------   ---------------------------------------------------
-    local_volume   It could not return to its volume       No       Its node could be deleted. `rollout.py` checks this
-    failed_node    Its node has failed                     No       It would not stop, and so would not come back
-    starting       A pod is starting on the target         No       That pod may end the outage, or fail the rollout
-    not_running    It is not running, and is not held      Yes      It gives the quorum nothing
-    stopping       A pod on a working node is stopping     No       Running pods stop one at a time
-    isolated       The members are isolated                Yes      It serves nobody, and a forced recovery waits
-    held           It is held (see below)                  No       A restart could make the outage worse
-    election       A pod is ready, or the outage is new    No       A leader may be about to be elected
-    lasting        Otherwise                               Yes      The target is a repair, or is known to work
+    local_volume   It could not return to its volume       Yes      Its node could be deleted. `rollout.py` checks this
+    failed_node    Its node has failed                     Yes      It would not stop, and so would not come back
+    starting       A pod is starting on the target         Yes      That pod may end the outage, or fail the rollout
+    not_running    It is not running, and is not held      No       It gives the quorum nothing
+    stopping       A pod on a working node is stopping     Yes      Running pods stop one at a time
+    isolated       The members are isolated                No       It serves nobody, and a forced recovery waits
+    held           It is held (see below)                  Yes      A restart could make the outage worse
+    election       A pod is ready, or the outage is new    Yes      A leader may be about to be elected
+    lasting        Otherwise                               No       The target is a repair, or is known to work
 
 The first row that matches here is the answer of `why_held`. The status shows the reason for a hold.
 
@@ -37,8 +37,6 @@ recovery, isolation, bootstrap, hibernation, `giving_way.py` and `retry_unschedu
 `rollback.py` decides when the target has failed.
 """
 
-from typing import Final
-
 from raftkeeper_operator.decide.availability.capacity import (
     is_held_by_cordon,
     lacks_room_on_new_revision,
@@ -52,29 +50,30 @@ from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
 from raftkeeper_operator.decide.rollouts.target_template import target_revision
 from raftkeeper_operator.observe.observed_state import Pod
 
-NOT_RUNNING: Final = "it is not running"
 
-
-def why_may_stop(facts: Facts, pod: Pod) -> str:
-    """Return why an outdated pod may be stopped now although there is no leader, or '' if it may not."""
-    if pod.is_on_failed_node:
-        return ""  # failed_node
-    if _starting_pod(facts):
-        return ""  # starting
-    is_held = bool(why_held(facts, pod))
-    is_down = not pod.running and not pod.terminating
-    if is_down and not is_held:
-        return NOT_RUNNING  # not_running
-    if _stopping_pod(facts):
-        return ""  # stopping
-    if facts.is_isolated:
+def why_kept(facts: Facts, pod: Pod) -> str:
+    """Return why an outdated pod must not be stopped now, or '' if it may be."""
+    if pod.is_on_failed_node:  # failed_node
+        return "its node has failed"
+    if starting := _starting_pod(facts):  # starting
+        return f"{starting.name} is starting"
+    if is_down_without_hold(facts, pod):  # not_running
+        return ""
+    if stopping := _stopping_pod(facts):  # stopping
+        return f"{stopping.name} is stopping"
+    if facts.is_isolated:  # isolated
         # A recovery from moved volumes waits for this (`address_change.why_addresses_are_pending`).
-        return "it is isolated, and serves no clients"  # isolated
-    if is_held:
-        return ""  # held
-    if any(other.ready for other in facts.state.pods) or not is_lasting_outage(facts):
-        return ""  # election
-    return "there is no leader and no pod is ready"  # lasting
+        return ""
+    if hold := why_held(facts, pod):  # held
+        return hold
+    if any(other.ready for other in facts.state.pods) or not is_lasting_outage(facts):  # election
+        return "a leader may be about to be elected"
+    return ""  # lasting
+
+
+def is_down_without_hold(facts: Facts, pod: Pod) -> bool:
+    """Return whether an outdated pod is not running, and has no reason to keep its revision."""
+    return not pod.running and not pod.terminating and not why_held(facts, pod)
 
 
 def why_held(facts: Facts, pod: Pod) -> str:

@@ -22,7 +22,7 @@ A rollback is an ordinary rollout to a different target revision.
 """
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from raftkeeper_operator.decide.availability.capacity import (
     is_held_by_cordon,
@@ -42,14 +42,16 @@ from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.lifecycle.apply_objects import missing_prerequisite
 from raftkeeper_operator.decide.plan import DeletePod, EvictPod, Plan, TransferLeadership, act, wait
 from raftkeeper_operator.decide.rollouts.outage import (
-    NOT_RUNNING,
     explain_wait_without_known_leader,
-    why_may_stop,
+    is_down_without_hold,
+    why_kept,
 )
 from raftkeeper_operator.decide.rollouts.rollback import incompatible_new_pod
 from raftkeeper_operator.decide.rollouts.target_template import healthy_ms, target_revision
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
+
+NOT_RUNNING: Final = "it is not running"
 
 
 def roll_out(facts: Facts) -> Plan | None:
@@ -114,12 +116,14 @@ def _explain_blocked_rollout(facts: Facts, pods: list[Pod]) -> Plan | None:
 
 def _restart_without_known_leader(facts: Facts, pods: list[Pod]) -> Plan | None:
     """Replace a pod that `outage.py` lets stop. Those that are not running come first."""
-    reasons = {pod.name: why_may_stop(facts, pod) for pod in pods}
-    stoppable = [pod for pod in pods if reasons[pod.name]]
+    stoppable = [pod for pod in pods if not why_kept(facts, pod)]
     if not stoppable:
         return explain_wait_without_known_leader(facts, pods)
-    pod = next((pod for pod in stoppable if reasons[pod.name] == NOT_RUNNING), stoppable[0])
-    return _replace_broken(pod, reasons[pod.name])
+    if down := [pod for pod in stoppable if is_down_without_hold(facts, pod)]:
+        return _replace_broken(down[0], NOT_RUNNING)
+    if facts.is_isolated:
+        return _replace_broken(stoppable[0], "it is isolated, and serves no clients")
+    return _replace_broken(stoppable[0], "there is no leader and no pod is ready")
 
 
 # The previous restart
