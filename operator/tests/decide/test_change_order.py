@@ -19,11 +19,11 @@ from tests.decide.states import (
     want,
 )
 from tests.decide.test_capacity import PENDING, placed
-from tests.decide.test_local_volumes import CORDONED, local, moving
+from tests.decide.test_local_volumes import CORDONED, SELECTOR, local, moving
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, RejectRevision
-from raftkeeper_operator.decide.rollouts.change_order import repair_revision
+from raftkeeper_operator.decide.rollouts.change_order import precedes_outage, repair_revision
 from raftkeeper_operator.decide.rollouts.rollback import failed_start
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
@@ -139,13 +139,28 @@ def test_repair_is_not_rolled_back_while_it_runs() -> None:
     assert failed_start(Facts(as_repair(never_ready()))) is None
 
 
-def test_one_voter_that_has_been_ready_does_not_prove_the_revision() -> None:
-    assert decide(change_pod(never_ready(), "x-0", revision="v2")).action == RejectRevision("v2")
+@pytest.mark.parametrize("shown", [{"has_been_ready": True}, {"node": None}], ids=str)
+def test_nothing_that_a_pod_shows_clears_the_change(shown: dict[str, Any]) -> None:
+    state = change_pod(never_ready(), "x-2", **shown)
+    assert decide(state).action == RejectRevision("v2")
+    assert decide(change_pod(state, "x-0", **shown)).action == RejectRevision("v2")
 
 
-def test_partition_is_not_blamed_on_a_revision_that_has_worked_or_that_no_pod_has() -> None:
-    for pod in ({"has_been_ready": True}, {"revision": "v0"}):
-        assert failed_start(Facts(change_pod(never_ready(), "x-2", **pod))) is None
+@pytest.mark.parametrize("since_ms", [0, NOW, NOW - DEADLINE_MS + 1])
+def test_deadline_begins_no_earlier_than_the_outage(since_ms: int) -> None:
+    assert failed_start(Facts(leaderless(never_ready(), NOW - DEADLINE_MS))) is not None
+    assert failed_start(Facts(leaderless(never_ready(), since_ms))) is None
+
+
+def test_change_that_no_running_voter_has_is_not_blamed() -> None:
+    assert failed_start(Facts(change_pod(never_ready(), "x-2", revision="v0"))) is None
+
+
+def test_repair_does_not_clear_an_earlier_change_that_it_is_held_behind() -> None:
+    state = as_repair(want(never_ready(), revision="v3"))
+    assert precedes_outage(Facts(state), "v2")
+    assert not precedes_outage(Facts(state), "v3")
+    assert failed_start(Facts(local(state, target_exclusions=SELECTOR))) is not None
 
 
 @pytest.mark.parametrize("name", ["x-0", "x-2"])
@@ -153,16 +168,29 @@ def test_missing_data_is_not_blamed_on_the_revision(name: str) -> None:
     for state in (
         change_node(never_ready(), name, corruption="bad CRC"),
         change_node(never_ready(), name, lost_tail=(1, 1)),
-        change_node(never_ready(), name, state="starting", config=()),
         change_pod(never_ready(), name, node=make_waiting("new")),
+        change_volume(change_pod(never_ready(), name, node=None), f"data-{name}", lost=True),
     ):
         assert failed_start(Facts(state)) is None
 
 
 @pytest.mark.parametrize("name", ["x-0", "x-2"])
+def test_load_extends_the_deadline_while_it_advances_even_after_a_restart(name: str) -> None:
+    state = change_pod(never_ready(), name, restarts=1)
+    state = change_node(state, name, state="starting", config=())
+    assert failed_start(Facts(change_node(state, name, work_idle_ms=0))) is None
+    assert failed_start(Facts(change_node(state, name, work_idle_ms=DEADLINE_MS))) is not None
+
+
+@pytest.mark.parametrize("name", ["x-0", "x-2"])
 def test_dead_node_is_not_blamed_on_the_revision(name: str) -> None:
-    for pod in ({"node": None, "start_blocker": "its node is not ready"}, {"terminating": True}):
+    failed = {"node": None, "start_blocker": "its node is not ready"}
+    for pod in (failed, {"terminating": True}):
         assert failed_start(Facts(change_pod(never_ready(), name, **pod))) is None
+
+
+def test_voter_that_is_not_running_explains_the_outage() -> None:
+    assert failed_start(Facts(change_pod(never_ready(), "x-0", **RESTARTING))) is None
 
 
 def test_dead_node_is_not_blamed_on_new_requirements_under_a_leader() -> None:
@@ -179,9 +207,15 @@ def test_dead_node_is_not_blamed_on_new_requirements_under_a_leader() -> None:
 def test_deadline_begins_when_both_the_pod_and_a_majority_are_up(start: str) -> None:
     for name in ("x-0", "x-2"):
         assert failed_start(Facts(change_pod(never_ready(), name, **{start: NOW}))) is None
-    all_respond = change_pod(never_ready(), "x-1", node=changed_before_outage().pods[1].node)
-    assert failed_start(Facts(change_pod(all_respond, "x-1", **{start: NOW}))) is not None
-    assert failed_start(Facts(change_pod(all_respond, "x-2", **{start: NOW}))) is None
+    all_run = change_pod(never_ready(), "x-1", running=True)
+    assert failed_start(Facts(change_pod(all_run, "x-1", **{start: NOW}))) is not None
+    assert failed_start(Facts(change_pod(all_run, "x-2", **{start: NOW}))) is None
+
+
+def test_crashes_of_the_changed_pod_do_not_extend_its_deadline() -> None:
+    state = change_pod(never_ready(), "x-1", running=True)
+    state = change_pod(state, "x-2", last_crash=Crash(NOW, "exit code 1"))
+    assert decide(state).action == RejectRevision("v2")
 
 
 def test_voter_that_has_just_crashed_explains_the_outage() -> None:
@@ -190,7 +224,9 @@ def test_voter_that_has_just_crashed_explains_the_outage() -> None:
 
 
 def test_learner_that_has_never_been_ready_is_not_blamed() -> None:
-    state = change_pod(never_ready(), "x-1", node=changed_before_outage().pods[1].node)
+    state = change_pod(
+        never_ready(), "x-1", running=True, node=changed_before_outage().pods[1].node
+    )
     members = (*state.previous.members[:2], make_member(3, "x-2", "learner"))
     state = replace(state, previous=replace(state.previous, members=members))
     for pod in state.pods:

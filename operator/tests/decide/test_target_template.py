@@ -171,7 +171,7 @@ def test_progress_deadline_restarts_after_an_election() -> None:
 def test_pod_unready_for_unrelated_reasons_does_not_trigger_a_rollback() -> None:
     waiting = change_pod(stalled(), "x-2", running=True, node=make_waiting("life-9"))
     assert decide(waiting).name != "RejectRevision"
-    running = change_pod(leaderless(stalled()), "x-2", running=True)
+    running = change_pod(leaderless(stalled(), NOW), "x-2", running=True)
     assert decide(running).name != "RejectRevision"
     removed = change_pod(stalled(), "x-2", running=True, node=make_node(9))
     assert decide(removed).name != "RejectRevision"

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from tests.decide.states import (
     NOW,
+    NOW,
     add_pod,
     break_pod,
     change_member,
@@ -182,7 +183,7 @@ def test_incompatible_pod_is_not_added_as_a_learner() -> None:
 
 
 def test_feature_level_check_uses_the_recorded_level_without_a_leader() -> None:
-    state = leaderless(first_pod_updated(4))
+    state = leaderless(first_pod_updated(4), NOW)
     for pod in ("x-0", "x-1"):
         state = change_node(state, pod, ensemble_feature_level=0)
     assert decide(state).name != "RejectRevision"

@@ -8,7 +8,7 @@ A rollback only records that the spec's revision is rejected. The last good revi
     Its version is incompatible with its peers    Either    At once            `incompatible_new_pod`
     It cannot start                               No        At once            `_pod_that_prolongs_outage`
     It is unready, and makes no progress          Either    At the deadline    `stalled_pod`
-    It runs, but has never been ready             No        At the deadline    `_pod_that_never_joined`
+    It runs with a majority, and nobody leads     No        At the deadline    `_pod_changed_before_outage`
     Its new scheduling requirements get no room   Either    At the deadline    `_voter_that_does_not_fit`
 
 Without a leader, `stalled_pod` blames a running pod only if it is the only voter. For the others, invariant 3 applies.
@@ -21,13 +21,12 @@ A rollback drops the user's change until the spec changes again. Invariants:
 1.  A lack of room leads to a rollback only after `progressDeadline`, even in an outage. The change may be the repair,
     and only the scheduler knows which revision would get a node (ADR 44).
 2.  No rollback sends a voter to nodes that are gone.
-3.  Without a leader, a running pod that is not the only voter is blamed for being unready only if the change came
-    first, and nothing else explains the outage (ADR 50).
+3.  Without a leader, a running pod that is not the only voter fails the rollout only if the change came before the
+    outage, and a majority of the voters has run for the deadline. Nothing that a pod shows clears the change (ADR 50).
 
 The tests are in test_target_template.py, test_capacity.py, test_change_order.py and test_version_skew.py.
 """
 
-from raftkeeper_operator.decide.availability.address_change import has_reported
 from raftkeeper_operator.decide.availability.capacity import (
     has_node_after_rollback,
     is_restarting,
@@ -129,7 +128,9 @@ def failed_start(facts: Facts) -> tuple[str, str] | None:
     """Return the name of a pod that shows that the new revision cannot start, and its problem."""
     if facts.state.revisions.good == target_revision(facts):
         return None
-    pod = _pod_that_prolongs_outage(facts) or stalled_pod(facts) or _pod_that_never_joined(facts)
+    pod = (
+        _pod_that_prolongs_outage(facts) or stalled_pod(facts) or _pod_changed_before_outage(facts)
+    )
     if pod is not None:
         return pod.name, _describe_problem(facts, pod)
     if (slot := _voter_that_does_not_fit(facts)) is not None:
@@ -239,7 +240,7 @@ def _is_blocked_by_kubernetes(facts: Facts, pod: Pod) -> bool:
 
 
 def _waits_for_leader(facts: Facts, pod: Pod) -> bool:
-    """Return whether the pod runs, but cannot be ready because there is no leader. See `_pod_that_never_joined`."""
+    """Return whether the pod runs, but cannot be ready because there is no leader. Invariant 3 covers such a pod."""
     if not pod.running:
         return False
     if facts.is_isolated or facts.is_recovering:
@@ -249,48 +250,54 @@ def _waits_for_leader(facts: Facts, pod: Pod) -> bool:
     return facts.state.ensemble is None and not is_only_voter
 
 
-def _pod_that_never_joined(facts: Facts) -> Pod | None:
-    """Return a voter's pod that has never been ready on a change that came before the outage (invariant 3).
+def _pod_changed_before_outage(facts: Facts) -> Pod | None:
+    """Return a pod with a change that came before the outage, once a majority has run for the deadline (invariant 3).
 
-    No pod is ready without a leader, so that counts only once a majority has had the whole deadline to elect one. It
-    proves nothing that another pod has been ready on the revision, because its peers may have dialed it.
+    It does not matter whether the pod has been ready, because its peers may have dialed it. Nor does it matter whether
+    it responds, because the change may cut it off from the operator too. A long partition therefore looks the same.
     """
-    if not _is_outage_with_good_revision(facts) or facts.is_isolated or facts.is_recovering:
+    if not _is_outage_with_good_revision(facts):
         return None
+    if facts.is_isolated or facts.is_recovering:
+        return None  # the administrator has asked for this outage
     needed = quorum(len(known_voters(facts)))
-    pods = _pods_with_data(facts)
+    pods = _pods_that_could_elect(facts)
     if len(pods) < needed:
         return None  # the voters that are down, or have lost their data, explain the outage
-    majority_since_ms = sorted(map(_running_since_ms, pods))[needed - 1]
+    # The time is recorded only after the first reconcile of an outage.
+    outage_since_ms = facts.state.previous.leaderless_since_ms or facts.state.now_ms
+    majority_since_ms = sorted(_running_since_ms(facts, pod) for pod in pods)[needed - 1]
     for pod in pods:
-        if pod.has_been_ready:
-            continue  # the revision has worked here, so this is more likely a partition
         if not (_is_on_trial(facts, pod) and precedes_outage(facts, pod.revision)):
             continue
         # The pod's own crashes do not extend its deadline, because the revision may be their cause.
-        since_ms = max(majority_since_ms, pod.created_ms, pod.runnable_since_ms, pod.progressed_ms)
+        started_ms = max(pod.created_ms, pod.runnable_since_ms, pod.progressed_ms)
+        since_ms = max(outage_since_ms, majority_since_ms, started_ms)
         if facts.state.now_ms - since_ms >= facts.desired.progress_deadline_ms:
             return pod
     return None
 
 
-def _pods_with_data(facts: Facts) -> list[Pod]:
-    """Return the pods of the voters that respond, and have loaded an intact log."""
+def _pods_that_could_elect(facts: Facts) -> list[Pod]:
+    """Return the voters' pods that run on a working node, and are not known to lack their data."""
+    # A pod counts once, although the known voters may include both a member and its replacement.
+    intact = {voter.pod for voter in known_voters(facts) if not why_lost(facts, voter)}
     found = []
-    for voter in known_voters(facts):
-        pod = facts.pod_of(voter)
-        if pod is None or pod.node is None or pod.terminating:
-            continue
-        is_intact = not why_lost(facts, voter) and not pod.node.is_truncated
-        if is_intact and has_reported(facts, Slot.of(pod.name)):
+    for pod in facts.voter_pods:
+        is_up = pod.running and not pod.terminating and not pod.is_on_failed_node
+        is_truncated = pod.node is not None and pod.node.is_truncated
+        if is_up and pod.name in intact and not is_truncated:
             found.append(pod)
     return found
 
 
-def _running_since_ms(pod: Pod) -> int:
+def _running_since_ms(facts: Facts, pod: Pod) -> int:
     """Return the time since which the pod's node could have taken part in an election."""
     crashed_ms = pod.last_crash.at_ms if pod.last_crash else 0
-    return max(pod.created_ms, pod.runnable_since_ms, pod.progressed_ms, crashed_ms)
+    # `progressed_ms` leaves out a container that has restarted, but the majority must wait for its load too.
+    idle_ms = pod.node.work_idle_ms if pod.node is not None else None
+    loaded_ms = pod.progressed_ms if idle_ms is None else facts.state.now_ms - idle_ms
+    return max(pod.created_ms, pod.runnable_since_ms, loaded_ms, crashed_ms)
 
 
 def _voter_that_does_not_fit(facts: Facts) -> Slot | None:
