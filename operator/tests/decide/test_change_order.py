@@ -223,6 +223,12 @@ def test_voter_that_has_just_crashed_explains_the_outage() -> None:
     assert failed_start(Facts(state)) is None
 
 
+def test_voter_is_not_taken_for_the_only_one_because_the_status_is_old() -> None:
+    state = change_pod(never_ready(), "x-0", **RESTARTING)
+    previous = replace(state.previous, members=state.previous.members[2:])
+    assert failed_start(Facts(replace(state, previous=previous))) is None
+
+
 def test_learner_that_has_never_been_ready_is_not_blamed() -> None:
     state = change_pod(
         never_ready(), "x-1", running=True, node=changed_before_outage().pods[1].node

@@ -245,7 +245,8 @@ def _waits_for_leader(facts: Facts, pod: Pod) -> bool:
         return False
     if facts.is_isolated or facts.is_recovering:
         return True
-    voters = {member.pod for member in facts.state.previous.members if member.votes}
+    # The status alone may predate a scale-up from one voter.
+    voters = {voter.pod for voter in known_voters(facts)}
     is_only_voter = voters == {pod.name}  # it needs nobody else to become the leader
     return facts.state.ensemble is None and not is_only_voter
 
