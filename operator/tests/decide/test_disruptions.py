@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from tests.decide.states import (
     NOW,
+    add_member,
     add_pod,
     break_pod,
     change_ensemble,
@@ -17,6 +18,7 @@ from tests.decide.states import (
     grant,
     healthy_cluster,
     leaderless,
+    make_member,
     make_pod,
     make_waiting,
     want,
@@ -229,3 +231,12 @@ def test_eviction_policy_is_corrected_with_and_without_a_leader() -> None:
         assert decide(one).action == SetDisruptionBudget(2, "rv-budget")
     without_count = replace(state, budget=replace(budget, min_available=-1))
     assert decide(leaderless(without_count)).action == SetDisruptionBudget(3, "rv-budget")
+
+
+def test_budget_stays_closed_while_the_replacement_of_a_disk_restarts() -> None:
+    state = break_pod(with_budget(healthy_cluster(), 3), "x-2", problem="")
+    plan = reconcile_budget(Facts(state))
+    assert plan is not None
+    assert plan.action == keep(2)
+    replacing = add_member(state, make_member(4, "x-2", "learner", active=False))
+    assert reconcile_budget(Facts(replacing)) is None

@@ -286,7 +286,11 @@ def _is_budget_spent(facts: Facts, ensemble: Ensemble) -> bool:
     """
     pods = (facts.state.pod(voter.pod) for voter in ensemble.voters)
     is_down = any(pod is None or pod.terminating or not pod.ready for pod in pods)
-    return is_down and not any(map(facts.has_other_disk, ensemble.voters))
+    # While its container restarts, such a pod reports no disk. Its learner in the membership still shows it.
+    has_new_disk = any(
+        facts.has_other_disk(voter) or len(ensemble.at(voter.pod)) > 1 for voter in ensemble.voters
+    )
+    return is_down and not has_new_disk
 
 
 def _covered_pods(facts: Facts) -> int:
