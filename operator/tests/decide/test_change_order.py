@@ -58,6 +58,14 @@ def never_ready(**spec: Any) -> ObservedState:
     return change_pod(state, "x-2", revision="v2", has_been_ready=False, **age)
 
 
+def rolled_back(**spec: Any) -> ObservedState:
+    """Return such an outage just after the rollback of v2, which x-1 and x-2 still run."""
+    state = change_stateful_set(changed_before_outage(**spec), "x", revision="v1")
+    for name in ("x-1", "x-2"):
+        state = change_pod(state, name, revision="v2")
+    return replace(state, revisions=replace(state.revisions, rejected="v2"))
+
+
 def messages(state: ObservedState) -> tuple[str, str]:
     """Return the messages of the plan and of the condition Ready."""
     plan = decide(state)

@@ -2,27 +2,36 @@
 
 import re
 from dataclasses import replace
+from typing import Any
 
+import pytest
 from tests.decide.states import (
     LONG_AGO,
     NOW,
     as_repair,
+    change_node,
     change_pod,
     change_stateful_set,
     change_volume,
     drop_pod,
     leaderless,
+    make_stateful_set,
     want,
 )
 from tests.decide.test_capacity import PENDING
-from tests.decide.test_change_order import RESTARTING, changed_before_outage
+from tests.decide.test_change_order import (
+    DEADLINE_MS,
+    RESTARTING,
+    changed_before_outage,
+    rolled_back,
+)
 from tests.decide.test_local_volumes import CORDONED, local
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod
 from raftkeeper_operator.decide.rollouts import outage
 from raftkeeper_operator.decide.rollouts.rollout import roll_out
-from raftkeeper_operator.observe.observed_state import ObservedState
+from raftkeeper_operator.observe.observed_state import Crash, ObservedState
 
 CHANGE_FIRST = changed_before_outage()
 """A long outage, in which x-0, x-1 and x-2 run on v1, and the target is v2."""
@@ -131,6 +140,48 @@ def test_last_copy_is_held_if_its_successor_may_not_fit() -> None:
 def test_cannot_start_means_no_hold_for_room_or_for_the_order() -> None:
     state = change_pod(with_new_requirements(CHANGE_FIRST), "x-2", revision="v2", **PENDING)
     assert stopped(change_pod(state, "x-1", **CANNOT_START)) == "x-1"
+
+
+def test_old_fails_holds_running_pods_in_a_rollback_but_not_in_a_revert() -> None:
+    assert stopped(rolled_back()) == "x-1"
+    state = change_pod(rolled_back(), "x-0", **CANNOT_START)
+    assert not stopped(state)
+    assert stopped(want(state, revision="v1")) == "x-1"
+    assert stopped(change_pod(state, "x-2", **RESTARTING)) == "x-2"
+
+
+def test_old_fails_ignores_a_pod_that_cannot_start_on_the_change() -> None:
+    state = local(change_pod(rolled_back(), "x-2", **CANNOT_START), "x-2", **CORDONED)
+    assert stopped(state) == "x-1"
+
+
+@pytest.mark.parametrize("attempt", [{"created_ms": NOW}, {"last_crash": Crash(NOW, "OOMKilled")}])
+def test_old_untried_holds_running_pods_until_a_pod_has_loaded_its_data(
+    attempt: dict[str, Any],
+) -> None:
+    loaded = change_pod(rolled_back(), "x-0", **attempt)
+    assert stopped(loaded) == "x-1"
+    loading = change_node(loaded, "x-0", state="starting", config=())
+    for state in (loading, change_pod(loaded, "x-0", node=None)):
+        assert not stopped(state)
+        assert stopped(want(state, revision="v1")) == "x-1"
+        assert stopped(change_pod(state, "x-2", **RESTARTING)) == "x-2"
+        assert stopped(replace(state, now_ms=NOW + DEADLINE_MS)) == "x-1"
+
+
+def test_old_untried_waits_only_for_a_pod_that_kubernetes_will_run() -> None:
+    missing = drop_pod(rolled_back(), "x-0")
+    assert not stopped(missing)
+    new = change_pod(rolled_back(), "x-0", created_ms=NOW, node=None)
+    observers = (*new.stateful_sets, make_stateful_set("x-observer", 1))
+    for state in (
+        change_stateful_set(missing, "x", creation_error="quota"),
+        change_pod(new, "x-0", **PENDING),
+        change_pod(new, "x-0", start_blocker="its node is not ready"),
+        change_pod(rolled_back(), "x-2", created_ms=NOW, node=None),
+        replace(rolled_back(), stateful_sets=observers),
+    ):
+        assert stopped(state) == "x-1"
 
 
 def test_no_room_for_one_voter_holds_the_others() -> None:

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 from tests.decide.states import (
     NOW,
-    NOW,
     add_pod,
     break_pod,
     change_member,

@@ -54,7 +54,7 @@ from raftkeeper_operator.decide.rollouts.rollback import (
     incompatible_new_pod,
     rejection_reason,
 )
-from raftkeeper_operator.decide.rollouts.target_template import target_revision
+from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import ObservedState
@@ -314,7 +314,7 @@ def _upgraded(facts: Facts) -> Verdict:
         return unknown(C.UPGRADED, facts)
     target = target_revision(facts)
     old = [pod.name for pod in facts.state.pods if pod.revision != target]
-    if target != facts.desired.revision:
+    if is_rolled_back(facts):
         why = f"revision {facts.desired.revision} failed{rejection_reason(facts)}; rolled back to {target}"
         if old and facts.desired.strategy != "Auto":
             why += f"; set upgrade.strategy to Auto to restore {', '.join(old)}"

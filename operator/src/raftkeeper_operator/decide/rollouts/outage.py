@@ -24,11 +24,15 @@ The first row that matches here is the answer of `why_held`. The status shows th
     cordon         Its node is cordoned, and none is free  Yes      Its successor would be unschedulable
     last_copy      A majority is gone, and it may not fit  Yes      Only this pod protects the node with the data
     cannot_start   Its container cannot start              No       Its node is of no use to it
+    old_fails      It runs, and the rollback cannot start  Yes      The old revision may no longer start anywhere
+    old_untried    It runs, and the rollback is starting   Yes      A container that runs may still crash as it loads
     no_room        New requirements have yet to fit        Yes      Every voter could lose its node
     change_first   The change came before the outage       Yes      The change may be the cause (`change_order.py`)
     repair         Otherwise                               No       The change is the user's repair, or a revert
 
-`starting` lasts for at most `progressDeadline`. `last_copy` does not hold a pod that is down and cannot start.
+`starting` and `old_untried` last for at most `progressDeadline` after a pod's creation or crash. `last_copy` does not
+hold a pod that is down and cannot start. `old_fails` and `old_untried` bind only the operator's own rollback, which a
+long partition can cause. They do not bind the user's revert.
 
 Each row has a test in tests/decide/test_outage.py, whose name begins with `test_` and the name of the row.
 
@@ -37,6 +41,7 @@ recovery, isolation, bootstrap, hibernation, `giving_way.py` and `retry_unschedu
 `rollback.py` decides when the target has failed.
 """
 
+from raftkeeper_operator.decide.availability.address_change import has_reported
 from raftkeeper_operator.decide.availability.capacity import (
     is_held_by_cordon,
     lacks_room_on_new_revision,
@@ -44,10 +49,10 @@ from raftkeeper_operator.decide.availability.capacity import (
 from raftkeeper_operator.decide.availability.leaderless import is_lasting_outage
 from raftkeeper_operator.decide.availability.pod_obstacles import ANTI_AFFINITY
 from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
-from raftkeeper_operator.decide.facts import Facts, quorum
+from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
-from raftkeeper_operator.decide.rollouts.target_template import target_revision
+from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.observe.observed_state import Pod
 
 
@@ -88,6 +93,10 @@ def why_held(facts: Facts, pod: Pod) -> str:
         return "the last copies of the data keep their nodes until a majority of the voters is back"
     if pod.cannot_start:  # cannot_start
         return ""
+    if pod.running and (failed := _voter_that_cannot_start_on_rollback(facts)):  # old_fails
+        return f"{failed} cannot start on the old revision, so the rollback stops no running pod"
+    if pod.running and (starting := _voter_that_is_starting_on_rollback(facts)):  # old_untried
+        return f"{starting} must first start on the old revision"
     if voter := _voter_that_needs_room_first(facts):  # no_room
         return f"{voter} must first get a node with the new scheduling requirements"
     # This is the last hold, so that the command is named only if it would apply the change.
@@ -137,6 +146,37 @@ def _stopping_pod(facts: Facts) -> Pod | None:
     """Return a voter's pod that is about to be recreated. One on a failed node stays terminating for good."""
     stopping = (pod for pod in facts.voter_pods if pod.terminating)
     return next((pod for pod in stopping if not pod.is_on_failed_node), None)
+
+
+def _voter_that_cannot_start_on_rollback(facts: Facts) -> str:
+    """Return the name of a voter's pod that cannot start on the revision of the operator's rollback, or ''."""
+    if not is_rolled_back(facts):
+        return ""
+    restored = (pod for pod in facts.voter_pods if pod.revision == target_revision(facts))
+    return next((pod.name for pod in restored if pod.cannot_start), "")
+
+
+def _voter_that_is_starting_on_rollback(facts: Facts) -> str:
+    """Return the name of a voter's pod that has yet to load its data on the revision of the operator's rollback, or ''.
+
+    If the data has outgrown the old memory limit, the container runs before its first exit, and between its exits.
+    """
+    if not is_rolled_back(facts):
+        return ""
+    for slot in facts.missing_slots:
+        # A refused pod may need the quota that the rollback frees.
+        if slot.stateful_set != facts.observer_set and slot.pod not in facts.rejections:
+            return slot.pod
+    for pod in facts.voter_pods:
+        if pod.revision != target_revision(facts):
+            continue
+        if not pod.node_name or pod.start_blocker:
+            continue  # Kubernetes does not run it, so it will show nothing
+        attempt_ms = max(pod.created_ms, pod.last_crash.at_ms if pod.last_crash else 0)
+        within_deadline = facts.state.now_ms - attempt_ms < facts.desired.progress_deadline_ms
+        if within_deadline and not has_reported(facts, Slot.of(pod.name)):
+            return pod.name
+    return ""
 
 
 def _voter_that_needs_room_first(facts: Facts) -> str:

@@ -44,7 +44,7 @@ from raftkeeper_operator.decide.availability.version_skew import incompatible_po
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, RejectRevision, act, wait
 from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
-from raftkeeper_operator.decide.rollouts.target_template import target_revision
+from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.observe.observed_state import Pod
 
 # Rolling back
@@ -360,13 +360,12 @@ def advice_to_revert(facts: Facts) -> str:
 
 def explain_rollback(facts: Facts) -> Plan | None:
     """Report a rollback, which remains in effect until the spec changes."""
-    good = target_revision(facts)
-    if good == facts.desired.revision:
+    if not is_rolled_back(facts):
         return None
     return wait(
         "RolledBack",
         f"revision {facts.desired.revision} failed{rejection_reason(facts)} and was rolled back "
-        f"to {good}; change the spec to try again",
+        f"to {target_revision(facts)}; change the spec to try again",
     )
 
 

@@ -33,6 +33,11 @@ def target_revision(facts: Facts) -> str:
     return facts.state.revisions.target(facts.desired.revision)
 
 
+def is_rolled_back(facts: Facts) -> bool:
+    """Return whether the operator has rolled the spec's revision back. A revert by the user is not a rollback."""
+    return target_revision(facts) != facts.desired.revision
+
+
 def healthy_ms(facts: Facts, pod: Pod) -> int:
     """Return how long the pod has been ready, or -1 if it is not ready."""
     if not pod.ready or pod.terminating:
