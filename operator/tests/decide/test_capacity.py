@@ -484,11 +484,11 @@ def test_outage_without_room_names_the_nodes_that_no_budget_protects() -> None:
 def test_outage_without_room_promises_no_rollback_that_will_not_come() -> None:
     state = outage(on_new_revision(**PENDING))
     for kept in (want(state, on_failure="Pause"), break_pod(state, "x-0")):
-        assert decide(kept).message.endswith("which the operator does not roll back")
+        assert "which the operator does not roll back" in decide(kept).message
         assert decide(overdue(kept)).name != "RejectRevision"
     for manual in (want(state, strategy="OnDelete"), want(state, paused=True)):
         ready, *_ = evaluate_cluster(manual, decide(manual))[1]
-        assert ready[3].endswith("upgrade.strategy set to Auto and paused set to false")
+        assert "upgrade.strategy set to Auto and paused set to false" in ready[3]
 
 
 def test_revert_is_not_advised_for_an_outage_that_it_cannot_end() -> None:

@@ -1,5 +1,6 @@
 """Tests for a change that meets an outage, in either order (ADR 50). tests/model has the complete flows."""
 
+import re
 from dataclasses import replace
 from typing import Any
 
@@ -13,8 +14,10 @@ from tests.decide.states import (
     change_pod,
     change_stateful_set,
     change_volume,
+    drop_pod,
     leaderless,
     make_member,
+    make_stateful_set,
     make_waiting,
     want,
 )
@@ -27,6 +30,7 @@ from raftkeeper_operator.decide.rollouts.change_order import precedes_outage, re
 from raftkeeper_operator.decide.rollouts.rollback import failed_start
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
+    BOOTSTRAP_SUFFIX,
     Crash,
     DriftedObject,
     ObservedState,
@@ -278,6 +282,64 @@ def test_status_says_how_to_apply_a_change_that_came_first() -> None:
         for message in messages(state):
             assert "the rollout is on hold for x-0, x-1" in message
             assert message.endswith(APPLY_ANYWAY)
+
+
+def test_status_names_the_pods_that_have_an_unproven_revision_and_advises_a_revert() -> None:
+    earlier = replace(never_ready(), now_ms=NOW - 1)
+    everywhere = changed_before_outage(on_failure="Pause")
+    for pod in everywhere.pods:
+        everywhere = change_pod(everywhere, pod.name, revision="v2")
+    refused = change_stateful_set(
+        drop_pod(changed_before_outage(), "x-1"), "x", creation_error="no"
+    )
+    for state, pods in (
+        (earlier, "x-2"),
+        (want(earlier, strategy="OnDelete"), "x-2"),
+        (everywhere, "x-0, x-1, x-2"),
+        (as_repair(everywhere), "x-0, x-1, x-2"),
+        (refused, "x-1"),
+    ):
+        for message in messages(state):
+            assert re.search(f"an unproven change has reached {pods}[.;]", message)
+            assert message.count("revert") == 1
+
+
+def test_status_names_the_restart_after_a_rollback() -> None:
+    complete = change_pod(change_pod(rolled_back(), "x-1", revision="v1"), "x-2", revision="v1")
+    held = change_pod(rolled_back(), "x-0", cannot_start=True, **RESTARTING)
+    for state, reverts in ((complete, 0), (held, 1)):
+        for message in messages(state):
+            assert message.count(APPLY_ANYWAY) == 1
+            assert message.count("revert") == reverts
+    assert all("x-0 cannot start on the old revision" in message for message in messages(held))
+
+
+def test_ways_out_come_once_and_before_the_advice_on_nodes_and_volumes() -> None:
+    state = replace(never_ready(), now_ms=NOW - 1)
+    revisions = replace(state.revisions, other_requirements=frozenset({"v2"}))
+    no_room = change_pod(replace(local(state), revisions=revisions), "x-2", **PENDING)
+    for held, later in (
+        (local(state, "x-1", **CORDONED), "uncordon or repair that node"),
+        (no_room, "Do not delete the nodes"),
+    ):
+        for message in messages(held):
+            assert message.count("revert") == 1
+            assert message.rfind(APPLY_ANYWAY) < message.index(later)
+            assert message.index("revert") < message.index(later)
+
+
+def test_status_advises_no_revert_that_would_change_nothing_or_cannot_help() -> None:
+    state = replace(never_ready(strategy="OnDelete"), now_ms=NOW - 1)
+    observers = (*state.stateful_sets, make_stateful_set("x-observer", 1, revision="v2"))
+    moved = want(state, address_suffix=".x-members.ns.svc.new.test:2888")
+    for one in (
+        change_stateful_set(want(state, revision="v1"), "x", revision="v1"),
+        replace(state, revisions=Revisions()),
+        change_pod(state, "x-2", revision="v1" + BOOTSTRAP_SUFFIX),
+        replace(change_pod(state, "x-2", revision="v1"), stateful_sets=observers),
+        moved,
+    ):
+        assert not any("revert" in message for message in messages(one))
 
 
 def test_status_names_every_other_hold_and_no_command_that_would_not_help() -> None:

@@ -41,6 +41,8 @@ recovery, isolation, bootstrap, hibernation, `giving_way.py` and `retry_unschedu
 `rollback.py` decides when the target has failed.
 """
 
+from typing import Final
+
 from raftkeeper_operator.decide.availability.address_change import has_reported
 from raftkeeper_operator.decide.availability.capacity import (
     is_held_by_cordon,
@@ -54,6 +56,9 @@ from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
 from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.observe.observed_state import Pod
+
+CHANGE_CAME_FIRST: Final = "the change came before the outage"
+"""The one hold that the user may overrule. `outage_advice.py` says how."""
 
 
 def why_kept(facts: Facts, pod: Pod) -> str:
@@ -82,7 +87,7 @@ def is_down_without_hold(facts: Facts, pod: Pod) -> bool:
 
 
 def why_held(facts: Facts, pod: Pod) -> str:
-    """Return why an outdated pod keeps its revision however long the outage lasts, and what to do, or ''."""
+    """Return why an outdated pod keeps its revision however long the outage lasts, or ''."""
     if pod.running and facts.has_other_sites:  # other_sites
         return "other sites may have a leader. If they have none, delete one pod at a time"
     if not pod.node_name:  # no_node
@@ -99,12 +104,9 @@ def why_held(facts: Facts, pod: Pod) -> str:
         return f"{starting} must first start on the old revision"
     if voter := _voter_that_needs_room_first(facts):  # no_room
         return f"{voter} must first get a node with the new scheduling requirements"
-    # This is the last hold, so that the command is named only if it would apply the change.
+    # This is the last hold, so that `kubectl raftkeeper restart` is advised only if it would apply the change.
     if precedes_outage(facts, target_revision(facts)):  # change_first
-        return (
-            "the change came before the outage. If it is the cause, revert it. If it is the "
-            f"repair, apply it with `kubectl raftkeeper restart {facts.state.name}`"
-        )
+        return CHANGE_CAME_FIRST
     return ""  # repair
 
 
@@ -127,7 +129,7 @@ def _explain_hold(facts: Facts, outdated: list[Pod]) -> Plan | None:
         return None
     names = [name for name, reason in reasons.items() if reason == why]
     message = f"the rollout is on hold for {', '.join(names)}: {why}"
-    return wait("RolloutHeld", message, target=names[0])
+    return wait("RolloutHeld", message, why, target=names[0])
 
 
 def _starting_pod(facts: Facts) -> Pod | None:

@@ -13,8 +13,8 @@ A rollback only records that the spec's revision is rejected. The last good revi
 
 Without a leader, `stalled_pod` blames a running pod only if it is the only voter. For the others, invariant 3 applies.
 
-The deadline is `upgrade.progressDeadline`, which `advice_to_revert` also promises to the user. The status reports a
-failure even if `_why_not_roll_back` leaves the rollback to the user.
+The deadline is `upgrade.progressDeadline`, which `advice_on_lack_of_room` also promises to the user. The status reports
+a failure even if `_why_not_roll_back` leaves the rollback to the user.
 
 A rollback drops the user's change until the spec changes again. Invariants:
 
@@ -39,7 +39,7 @@ from raftkeeper_operator.decide.availability.local_volumes import (
 )
 from raftkeeper_operator.decide.availability.pod_obstacles import why_not_running
 from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
-from raftkeeper_operator.decide.availability.quorum import known_voters, needs_recovery, why_lost
+from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
 from raftkeeper_operator.decide.availability.version_skew import incompatible_pod, level_in_use
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
 from raftkeeper_operator.decide.plan import Plan, RejectRevision, act, wait
@@ -334,19 +334,15 @@ def _may_run_after_rollback(facts: Facts, slot: Slot) -> bool:
 # Reporting
 
 
-def advice_to_revert(facts: Facts) -> str:
-    """Return how to end an outage in which a change leaves voters without room, as a message suffix, or ''."""
-    slots = _voters_without_room(facts) if _is_outage_with_good_revision(facts) else []
-    if not slots or needs_recovery(facts):
+def advice_on_lack_of_room(facts: Facts) -> str:
+    """Return how to end an outage in which a change leaves voters without room, or '' if it leaves none."""
+    slots = _voters_without_room_in_outage(facts)
+    if not slots:
         return ""
     pods = ", ".join(slot.pod for slot in slots)
-    advice = f"; the new scheduling requirements have found no room for {pods}. "
-    if nodes := {node_of_local_volume(facts, slot) for slot in slots} - {""}:
-        # These nodes have no voter's pod now, so the disruption budget does not hold up their drains.
-        advice += f"Do not delete the nodes that have their volumes ({', '.join(sorted(nodes))}). "
-    advice += (
-        "Unless the other voters can form a quorum, writes wait until there is room, "
-        "or you revert the change"
+    advice = (
+        f"the new scheduling requirements have found no room for {pods}. Unless the other voters "
+        "can form a quorum, writes wait until there is room, or you revert the change"
     )
     if facts.desired.paused or facts.desired.strategy != "Auto":
         # Neither a revert nor a rollback would replace a pod.
@@ -356,6 +352,20 @@ def advice_to_revert(facts: Facts) -> str:
         deadline_s = facts.desired.progress_deadline_ms // 1000
         return f"{advice}, or it is rolled back after upgrade.progressDeadline ({deadline_s}s)"
     return f"{advice}, which the operator does not roll back"
+
+
+def warning_on_empty_nodes(facts: Facts) -> str:
+    """Return which nodes to keep in such an outage, because they have local volumes, or '' if there are none."""
+    slots = _voters_without_room_in_outage(facts)
+    nodes = {node_of_local_volume(facts, slot) for slot in slots} - {""}
+    if not nodes:
+        return ""
+    # These nodes have no voter's pod now, so the disruption budget does not hold up their drains.
+    return f"Do not delete the nodes that have their volumes ({', '.join(sorted(nodes))})"
+
+
+def _voters_without_room_in_outage(facts: Facts) -> list[Slot]:
+    return _voters_without_room(facts) if _is_outage_with_good_revision(facts) else []
 
 
 def explain_rollback(facts: Facts) -> Plan | None:
