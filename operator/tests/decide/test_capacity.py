@@ -92,6 +92,11 @@ def displace(state: ObservedState, pod: str, *nodes: str) -> ObservedState:
     return change_volume(state, f"data-{pod}", node_names=frozenset(nodes))
 
 
+def excluding(state: ObservedState, *nodes: str) -> ObservedState:
+    """Let these open nodes not admit the voters' next pods."""
+    return change_stateful_set(state, "x", excluded_nodes=frozenset(nodes))
+
+
 def with_new_pod(state: ObservedState, **pod: Any) -> ObservedState:
     state = change_stateful_set(want(state, replicas=5), "x", replicas=4)
     state = add_pod(state, make_pod("x-3", None, ready=False))
@@ -297,6 +302,19 @@ def test_replacement_is_not_added_on_the_node_of_another_voter() -> None:
     )
 
 
+def test_pod_is_not_in_the_way_on_a_node_that_would_not_admit_the_voter() -> None:
+    state = change_pod(replacement_on_n2(), "x-2", created_ms=NOW)
+    assert step_to_give_way(state) == DeletePod("x-1", "uid-x-1")
+    assert step_to_give_way(excluding(state, "n2")) is None
+
+
+def test_replacement_does_not_wait_for_a_leaving_voter_because_of_a_tainted_node() -> None:
+    state = change_pod(break_pod(placed(), "x-2", problem=""), "x-2", **PENDING)
+    state = replace(want(state, zones=("a",), requires_zones=False), open_nodes={"spare": ""})
+    assert why_new_member_waits(Facts(state), Slot("x-a", 0)) == "x-2 must run first"
+    assert not why_new_member_waits(Facts(excluding(state, "spare")), Slot("x-a", 0))
+
+
 def test_replacements_do_not_give_way_to_each_other() -> None:
     assert step_to_give_way(change_volume(replacement_on_n2(), "data-x-2", unbound=True)) is None
 
@@ -462,6 +480,13 @@ def test_lack_of_room_gets_the_whole_deadline_even_in_an_outage() -> None:
     for state in (pending, outage(pending)):
         assert decide(replace(state, now_ms=NOW + 599_000)).action is None
         assert decide(overdue(state)).name == "RejectRevision"
+
+
+def test_rollback_needs_a_node_that_admits_the_old_revision_and_not_the_new_one() -> None:
+    state = overdue(on_new_revision(**PENDING))
+    assert decide(excluding(state, "n2")).name == "RejectRevision"
+    under_pressure = replace(on_nodes("n0", "n1", "n2"), excluded_nodes=frozenset({"n2"}))
+    assert decide(replace(state, rollback_placement=under_pressure)).name != "RejectRevision"
 
 
 def test_outage_without_room_names_the_revert_at_once() -> None:

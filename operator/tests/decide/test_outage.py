@@ -18,7 +18,7 @@ from tests.decide.states import (
     make_stateful_set,
     want,
 )
-from tests.decide.test_capacity import PENDING
+from tests.decide.test_capacity import PENDING, excluding
 from tests.decide.test_change_order import (
     DEADLINE_MS,
     RESTARTING,
@@ -126,6 +126,7 @@ def test_cordon_holds_a_pod_unless_another_node_is_free() -> None:
     state = change_pod(REPAIR, "x-0", cordoned=True, **CANNOT_START)
     assert stopped(replace(state, open_nodes={"n1": "", "n2": ""})) == "x-1"
     assert stopped(replace(state, open_nodes={"spare": ""})) == "x-0"
+    assert stopped(excluding(replace(state, open_nodes={"spare": ""}), "spare")) == "x-1"
 
 
 def test_last_copy_is_held_if_its_successor_may_not_fit() -> None:

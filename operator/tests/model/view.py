@@ -114,12 +114,21 @@ def _exclusions(node: ModelNode, revision: str, zones: tuple[str, ...]) -> froze
     return frozenset(() if is_allowed else {"the node selector or affinity"})
 
 
+def _excluded_nodes(world: "World", revision: str, zones: tuple[str, ...]) -> frozenset[str]:
+    nodes = world.kube.pool.nodes.values() if world.kube.pool is not None else ()
+    return frozenset(node.name for node in nodes if _exclusions(node, revision, zones))
+
+
 def _rollback_placement(world: "World") -> RollbackPlacement | None:
     pool, good = world.kube.pool, world.revisions.good
     if pool is None or world.desired.revision not in world.kube.other_requirements(good):
         return None
     nodes = {node.name: node.added_ms for node in pool.nodes.values() if node.is_selected_by(good)}
-    return RollbackPlacement(nodes, requires_own_node=good != SHARING_REVISION)
+    return RollbackPlacement(
+        nodes,
+        requires_own_node=good != SHARING_REVISION,
+        excluded_nodes=_excluded_nodes(world, good, ()),
+    )
 
 
 def _is_cordoned(world: "World", pod: ModelPod) -> bool:
@@ -167,6 +176,7 @@ def _observe_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> Sta
         observed=stateful_set.observed,
         data_class=stateful_set.storage_class,
         creation_error=stateful_set.creation_error,
+        excluded_nodes=_excluded_nodes(world, stateful_set.revision, stateful_set.allowed_zones),
     )
 
 

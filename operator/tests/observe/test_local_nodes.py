@@ -9,8 +9,12 @@ import pytest
 from tests.fake_api.objects import ApiError, Object
 from tests.flow.test_flow import KEY, World, world
 
+from raftkeeper_operator.decide.availability.capacity import has_node_after_rollback
+from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.manifests.observer_placement import REQUIRED
 from raftkeeper_operator.observe.infrastructure import read_node
+from raftkeeper_operator.observe.observed_state import ObservedState
 
 __all__ = ["world"]
 
@@ -112,3 +116,57 @@ async def test_target_allows_no_node_only_if_it_excludes_all(
     observation = await world.start("")._observer.observe(*KEY)
     assert observation is not None
     assert observation.state.local_nodes["zoo-0"].target_allows_no_node == allows_no_node
+
+
+PRESSURE = TAINT | {"key": "node.kubernetes.io/disk-pressure"}
+
+
+async def observe_change(world: World, other_nodes: Object, **pod_spec: Any) -> ObservedState:
+    """Cordon node1, give the other nodes this spec, and observe a change once the StatefulSet has it."""
+    await world.settle("")
+    world.controllers.now_ms += 60_000
+    await world.settle("")
+    for node in world.api.objects.of("nodes", ""):
+        is_own = node["metadata"]["name"] == "node1"
+        node["spec"] = {"unschedulable": True} if is_own else other_nodes
+    world.want(podTemplate={"spec": pod_spec}, version="1.0.1")
+    await world.run_until("its pods will be restarted")
+    observation = await world.start("")._observer.observe(*KEY)
+    assert observation is not None
+    return observation.state
+
+
+@pytest.mark.parametrize(
+    ("taint", "pod_spec", "is_held"),
+    [
+        (TAINT, {}, True),
+        (PRESSURE, {}, True),
+        (TAINT | {"effect": "PreferNoSchedule"}, {"nodeSelector": {"pool": "new"}}, True),
+        (TAINT | {"effect": "PreferNoSchedule"}, {}, False),
+        (TAINT, {"tolerations": [TOLERATION]}, False),
+    ],
+    ids=["tainted", "disk pressure", "not selected", "preference", "tolerated"],
+)
+async def test_sole_voter_leaves_a_cordoned_node_only_for_one_that_admits_it(
+    world: World, taint: Object, pod_spec: Object, is_held: bool
+) -> None:
+    world.want(replicas=1)
+    state = await observe_change(world, {"taints": [taint]}, **pod_spec)
+    assert (decide(state).name != "DeletePod") == is_held
+
+
+async def test_nodes_admit_a_toleration_that_admission_adds(world: World) -> None:
+    world.want(replicas=1)
+    await world.settle("")
+    world.controllers.of("pods")["zoo-0"]["spec"]["tolerations"] = [TOLERATION]
+    state = await observe_change(world, {"taints": [TAINT]}, priorityClassName="high")
+    assert decide(state).name == "DeletePod"
+    assert has_node_after_rollback(Facts(state), Slot("zoo", 0))
+
+
+async def test_node_under_pressure_takes_no_rollback_and_no_new_volume(world: World) -> None:
+    await start_with_local_volume(world)
+    state = await observe_change(world, {"taints": [PRESSURE]}, priorityClassName="high")
+    assert not state.local_nodes["zoo-0"].alternatives
+    assert state.rollback_placement is not None
+    assert state.rollback_placement.excluded_nodes == {"node2", "node3"}

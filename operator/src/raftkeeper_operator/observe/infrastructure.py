@@ -81,6 +81,10 @@ class KubernetesNode:
         keys = untolerated(pod_spec, self.temporary_taints)
         return f"has the taint {keys[0]}" if keys else ""
 
+    def admits(self, pod_spec: Body) -> bool:
+        """Return whether a new pod could run on this node now. Resources, volumes and other pods are not considered."""
+        return self.schedulable and not self.exclusions(pod_spec) and not self.why_closed(pod_spec)
+
 
 @dataclass(frozen=True, slots=True)
 class KubernetesNodes:
@@ -101,6 +105,11 @@ class KubernetesNodes:
         schedulable = (node for node in self.nodes if node.schedulable)
         return {node.name: node.labels.get(topology_key, "") for node in schedulable}
 
+    def excluded_nodes(self, pod_spec: Body) -> frozenset[str]:
+        """Return those of the open nodes that do not admit a pod, such as the ones with a taint."""
+        schedulable = (node for node in self.nodes if node.schedulable)
+        return frozenset(node.name for node in schedulable if not node.admits(pod_spec))
+
     def live_zones(self, topology_key: str) -> frozenset[str]:
         """Return the zones that have at least one ready, schedulable node."""
         return frozenset((self.open_nodes(topology_key) or {}).values()) - {""}
@@ -116,7 +125,9 @@ class KubernetesNodes:
         allowed = (node for node in self.nodes if not node.exclusions(pod_spec))
         nodes = {node.name: node.host.since_ms for node in allowed}
         repelled = get_field(pod_spec, "affinity", "podAntiAffinity", REQUIRED)
-        return RollbackPlacement(nodes, requires_own_node=bool(repelled))
+        return RollbackPlacement(
+            nodes, requires_own_node=bool(repelled), excluded_nodes=self.excluded_nodes(pod_spec)
+        )
 
     def states(self) -> dict[str, NodeReadiness] | None:
         """Return the readiness of each node by name, or None if unknown."""

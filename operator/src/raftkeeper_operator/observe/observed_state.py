@@ -56,6 +56,8 @@ class StatefulSet:
     """Why the controller cannot create a missing pod or claim, such as an admission error. Empty if it can."""
     secret_mounts: frozenset[str] = frozenset()
     """The Secrets that the pod template mounts, as `<name>`, or `<name>/<key>` for a single key."""
+    excluded_nodes: frozenset[str] = frozenset()
+    """The open nodes that would not admit its next pod. They are determined only while some pod may need a node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -306,6 +308,8 @@ class RollbackPlacement:
     """The nodes that it selects and tolerates, even if they are cordoned, and when each last changed its readiness."""
     requires_own_node: bool
     """Whether it keeps the voters on separate nodes."""
+    excluded_nodes: frozenset[str] = frozenset()
+    """The open nodes that would not admit its pods now."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -486,7 +490,10 @@ class ObservedState:
     live_zones: frozenset[str] = frozenset()
     """Zones that have at least one ready, schedulable node."""
     open_nodes: Mapping[str, str] | None = None
-    """The zone, or '', of each ready and schedulable Kubernetes node. None if the operator cannot list nodes."""
+    """The zone, or '', of each ready and schedulable Kubernetes node. None if the operator cannot list nodes.
+
+    An open node may still not admit a given pod. `capacity.usable_nodes` answers that.
+    """
     local_nodes: Mapping[str, LocalNode] = field(default_factory=dict)
     """The node of each local volume, by the name of its pod. Empty if the operator cannot list nodes."""
     rollback_placement: RollbackPlacement | None = None

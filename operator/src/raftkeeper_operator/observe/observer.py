@@ -27,6 +27,7 @@ from raftkeeper_operator.clients.resources import (
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, OperatorContext
 from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
 from raftkeeper_operator.manifests.supporting_objects import UNHEALTHY_POD_EVICTION_POLICY
+from raftkeeper_operator.observe.admission import as_admitted, injected_tolerations
 from raftkeeper_operator.observe.claim_ownership import read_claims
 from raftkeeper_operator.observe.client_addresses import read_assigned_hosts, read_client_addresses
 from raftkeeper_operator.observe.credentials import read_credentials
@@ -304,6 +305,7 @@ class Observer:
             ensemble = replace(ensemble, leader_since_ms=since_ms)
         ids = {str(member.id): member.pod for member in ensemble.members} if ensemble else {}
         parsed = _pods(observation, pods, zones, kube_nodes.states())
+        stateful_sets = await self._stateful_sets(observation, pods)
         return ObservedState(
             now_ms=now_ms,
             uid=cluster.uid,
@@ -312,7 +314,7 @@ class Observer:
             generation=int(get_field(body, "metadata", "generation") or 0),
             desired=read_desired(cluster, observation.template.revision),
             deleting=is_deleting(body),
-            stateful_sets=await self._stateful_sets(observation, pods),
+            stateful_sets=_with_excluded_nodes(observation, stateful_sets, parsed, kube_nodes),
             pods=self._with_progress(cluster.uid, parsed, now_ms),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
@@ -447,13 +449,31 @@ def _endpoint(pod: Mapping[str, Any]) -> str:
     return admin_endpoint(address)
 
 
+def _with_excluded_nodes(
+    observation: Observation,
+    stateful_sets: tuple[StatefulSet, ...],
+    pods: tuple[Pod, ...],
+    kube_nodes: KubernetesNodes,
+) -> tuple[StatefulSet, ...]:
+    if all(pod.ready and not (pod.cordoned or pod.terminating) for pod in pods):
+        return stateful_sets  # there may be thousands of nodes, and no pod needs another
+    injected = injected_tolerations(observation.cluster, observation.objects)
+    bodies = observation.objects.of(STATEFUL_SETS)
+    found = []
+    for stateful_set in stateful_sets:
+        pod_spec = as_admitted(bodies[stateful_set.name]["spec"]["template"], injected)
+        found.append(replace(stateful_set, excluded_nodes=kube_nodes.excluded_nodes(pod_spec)))
+    return tuple(found)
+
+
 def _rollback_placement(
     observation: Observation, revisions: Revisions, kube_nodes: KubernetesNodes
 ) -> RollbackPlacement | None:
     is_moving = observation.template.revision in revisions.other_requirements
     if not is_moving or observation.last_good is None:
         return None  # a rollback would not change where the pods may run
-    return kube_nodes.placement_of(observation.last_good["spec"])
+    injected = injected_tolerations(observation.cluster, observation.objects)
+    return kube_nodes.placement_of(as_admitted(observation.last_good, injected))
 
 
 def _budget(body: Mapping[str, Any] | None) -> DisruptionBudget | None:

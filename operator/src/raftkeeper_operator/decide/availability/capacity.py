@@ -102,11 +102,22 @@ def is_taken(facts: Facts, node: str, *, ignoring: Pod | None = None) -> bool:
 
 
 def usable_nodes(facts: Facts, slot: Slot) -> set[str] | None:
-    """Return the ready, uncordoned nodes that the slot's volumes and zone allow, or None if the nodes are unknown."""
+    """Return the nodes on which the slot's next pod could run, or None if the nodes are unknown.
+
+    Such a node admits the pod (`KubernetesNode.admits`), and the slot's volumes and zone allow it. It may be full, or
+    taken by another voter.
+    """
+    stateful_set = facts.state.stateful_set(slot.stateful_set)
+    excluded = stateful_set.excluded_nodes if stateful_set is not None else frozenset()
+    return _usable_nodes_except(facts, slot, excluded)
+
+
+def _usable_nodes_except(facts: Facts, slot: Slot, excluded: frozenset[str]) -> set[str] | None:
+    """Return `usable_nodes` for a pod template that these open nodes do not admit."""
     nodes = facts.state.open_nodes
     if nodes is None:
         return None
-    return {node for node, zone in nodes.items() if _could_use(facts, slot, node, zone)}
+    return {node for node, zone in nodes.items() if _could_use(facts, slot, node, zone)} - excluded
 
 
 def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
@@ -145,7 +156,8 @@ def has_node_after_rollback(facts: Facts, slot: Slot) -> bool:
     created_ms = pod.created_ms if pod is not None else facts.state.now_ms
     # A node that is newer than the pod may be the very one that it waits for, and is no reason to give up.
     older = {node for node, since_ms in old.nodes.items() if since_ms <= created_ms}
-    return bool(older.intersection(usable_nodes(facts, slot) or ()) - taken)
+    usable = _usable_nodes_except(facts, slot, old.excluded_nodes)
+    return bool(older.intersection(usable or ()) - taken)
 
 
 def is_in_the_way(facts: Facts, pod: Pod, pending: Slot) -> bool:
@@ -158,9 +170,11 @@ def is_in_the_way(facts: Facts, pod: Pod, pending: Slot) -> bool:
     zone = pod.zone or facts.pinned_zone(Slot.of(pod.name))
     if not pod.node_name or not _could_use(facts, pending, pod.node_name, zone):
         return False
-    # A cordoned node would not take the pending voter either. The cached state of the node may be outdated, though, and
-    # a pod that was scheduled after the pending voter's creation shows that the node was open.
-    if pod.cordoned and not has_taken_place(facts, pod, pending):
+    # A cordoned or tainted node would not take the pending voter either. The cached state of the node may be outdated,
+    # though, and a pod that was scheduled after the pending voter's creation shows that the node was open.
+    usable = usable_nodes(facts, pending)
+    is_closed = pod.cordoned or (usable is not None and pod.node_name not in usable)
+    if is_closed and not has_taken_place(facts, pod, pending):
         return False
     return not is_taken(facts, pod.node_name, ignoring=pod)
 
