@@ -416,6 +416,18 @@ def test_cluster_is_not_stalled_while_a_learner_catches_up() -> None:
     assert not stall(add_member(state, make_member(4, "x-4", "learner", caught_up=False)), 600_000)
 
 
+def test_stalled_learner_stalls_the_cluster_and_names_the_way_out() -> None:
+    state = with_new_pod(placed(), node=make_waiting("life-4"), node_name="n3")
+    state = add_member(state, make_member(4, "x-3", "learner", active=False, caught_up=False))
+    assert not stall(change_pod(state, "x-3", progressed_ms=NOW), 600_000)
+    assert stall(state, 600_000).startswith("LearnerStalled: member 4 of x-3")
+    changed = change_pod(want(state, revision="v2"), "x-3", revision="v2")
+    assert stall(changed, 600_000).endswith("If it is the cause, revert it")
+    for without_change in (want(state, revision="v2"), want(changed, revision="v1")):
+        assert stall(without_change, 600_000).endswith("learner-stalled.md")
+    assert stall(displace(state, "x-3", "n3"), 600_000).startswith("PodUnschedulable: x-3")
+
+
 def test_refused_learner_stalls_a_rollout_that_the_budget_would_block() -> None:
     state = want(healthy_cluster(), replicas=5, revision="v2")
     state = change_stateful_set(state, "x", replicas=4, revision="v2", creation_error="quota")

@@ -314,8 +314,16 @@ class ScarceRun(Run):
     def _check_stall(self) -> None:
         assert self.stall is not None
         self._check_voters_have_their_nodes()
+        if self.stall[0] == "LearnerStalled" and self._has_faulty_learner():
+            return  # no room would help
         if self.stall[0] not in {"RolledBack", "VolumeRetained"} and self._has_room_for_spec():
             self.note_dead_end(f"Stalled, although the nodes have room: {self.stall[1]}")
+
+    def _has_faulty_learner(self) -> bool:
+        kube = self.world.kube
+        learners = {member.pod for member in self.world.ensemble.members if not member.votes}
+        pods = (pod for pod in kube.pods.values() if pod.name in learners and not pod.is_observer)
+        return any(pod.revision in kube.faulty_revisions for pod in pods)
 
     def _has_room_for_spec(self) -> bool:
         """Return whether the pods that the spec lacks can be placed without moving a pod that it keeps.
@@ -403,7 +411,7 @@ class ScarceRun(Run):
 
     def _follow(self, reason: str, message: str) -> None:
         """Take the first step that the message names."""
-        if reason in {"RolledBack", "UpgradeStalled"}:
+        if reason in {"RolledBack", "UpgradeStalled"} or "If it is the cause, revert it" in message:
             self.change(revision=self.world.revisions.good)
         elif "Raise the ResourceQuota" in message:
             self.set_quota("", 0)

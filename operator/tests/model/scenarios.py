@@ -40,21 +40,12 @@ class AcceptedFailure:
     reason: str
 
 
-CUT_OFF_LEARNER = AcceptedFailure(
-    "stall: neither done nor Stalled: MemberUnhealthy",
-    "the replacement of a lost volume is the first pod on a template that reaches no peer, and a "
-    "learner fails no rollout (docs/runbook/learner-stalled.md)",
-)
 QUOTA_TAKEN_IN_OUTAGE = AcceptedFailure(
     "a voter is down, although there is room for it",
     "without a leader, new pods keep the sole voter's share of the quota (docs/runbook/quorum-lost.md)",
 )
 ACCEPTED_FAILURES: Mapping[int, AcceptedFailure] = {
     12200009: QUOTA_TAKEN_IN_OUTAGE,
-    **dict.fromkeys(
-        (13000139, 13000256, 13000345, 13000389, 13000448, 13000617, 13000885, 13000979),
-        CUT_OFF_LEARNER,
-    ),
     13000575: AcceptedFailure(
         "stall: Stalled names no step",
         "two voters have their volumes on one node, and after a rollback to Preferred, the one that "

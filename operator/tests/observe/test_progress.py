@@ -18,10 +18,13 @@ from tests.decide.states import (
     want,
 )
 from tests.decide.states import decide_after_budget as decide
+from tests.flow.test_flow import KEY, STEPS_MAX, World, world
 
 from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.workloads import read_pod, with_progress_time
-from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
+from raftkeeper_operator.report.cluster_conditions import LEARNER_STALLED_MS, evaluate_cluster
+
+__all__ = ["world"]
 
 WORK = "loading the snapshot (42%)"
 
@@ -74,3 +77,21 @@ def test_learner_is_stalled_only_without_progress(progressed_ms: int, reason: st
     state = add_member(state, make_member(4, "x-3", "learner", caught_up=False))
     _, verdicts = evaluate_cluster(state, decide(state))
     assert [found for kind, _, found, _ in verdicts if kind == "SizeAligned"] == [reason]
+
+
+async def test_learner_is_not_stalled_because_its_pod_has_long_waited_to_be_added(
+    world: World,
+) -> None:
+    await world.settle("")
+    world.want(replicas=5)
+    reconcile = world.start("")
+    for _ in range(STEPS_MAX):
+        await reconcile(KEY)
+        if world.plan()["reason"] == "AddingLearner":
+            break
+        await world.controllers.tick()
+    world.controllers.now_ms += LEARNER_STALLED_MS
+    await reconcile(KEY)
+    status = world.cluster()["status"]
+    assert "learner" in {member["role"] for member in status["members"]}
+    assert "LearnerStalled" not in {condition["reason"] for condition in status["conditions"]}

@@ -32,6 +32,7 @@ from raftkeeper_operator.observe.claim_ownership import read_claims
 from raftkeeper_operator.observe.client_addresses import read_assigned_hosts, read_client_addresses
 from raftkeeper_operator.observe.credentials import read_credentials
 from raftkeeper_operator.observe.drift import Applied, find_drift, is_current
+from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
@@ -56,6 +57,7 @@ from raftkeeper_operator.observe.observed_state import (
     DisruptionBudget,
     ObservedState,
     Pod,
+    PreviousStatus,
     Revisions,
     RollbackPlacement,
     StatefulSet,
@@ -306,6 +308,7 @@ class Observer:
         ids = {str(member.id): member.pod for member in ensemble.members} if ensemble else {}
         parsed = _pods(observation, pods, zones, kube_nodes.states())
         stateful_sets = await self._stateful_sets(observation, pods)
+        previous = read_previous_status(body, names)
         return ObservedState(
             now_ms=now_ms,
             uid=cluster.uid,
@@ -315,7 +318,9 @@ class Observer:
             desired=read_desired(cluster, observation.template.revision),
             deleting=is_deleting(body),
             stateful_sets=_with_excluded_nodes(observation, stateful_sets, parsed, kube_nodes),
-            pods=self._with_progress(cluster.uid, parsed, now_ms),
+            pods=self._with_progress(
+                cluster.uid, parsed, _new_learners(ensemble, previous), now_ms
+            ),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
             budget=_budget(objects.get(BUDGETS, names.disruption_budget)),
@@ -332,13 +337,16 @@ class Observer:
             upgrade_queue=await self._pending_upgrades.queue_of(
                 body, objects.of(STATEFUL_SETS).values()
             ),
-            previous=read_previous_status(body, names),
+            previous=previous,
             client_addresses=read_client_addresses(cluster, objects),
             imports=await read_import(self._kube, cluster, observation.working_template),
         )
 
-    def _with_progress(self, uid: str, pods: tuple[Pod, ...], now_ms: int) -> tuple[Pod, ...]:
-        known = self._progress.get(uid, {})
+    def _with_progress(
+        self, uid: str, pods: tuple[Pod, ...], added: set[str], now_ms: int
+    ) -> tuple[Pod, ...]:
+        # Being added to the ensemble is progress. The pod may have waited for hours for the rest of its scale-up.
+        known = self._progress.get(uid, {}) | {pod.uid: now_ms for pod in pods if pod.name in added}
         pods = tuple(with_progress_time(pod, known.get(pod.uid, 0), now_ms) for pod in pods)
         self._progress[uid] = {pod.uid: pod.progressed_ms for pod in pods}
         return pods
@@ -447,6 +455,13 @@ def _endpoint(pod: Mapping[str, Any]) -> str:
     if not address or get_field(pod, "status", "phase") != "Running":
         return ""
     return admin_endpoint(address)
+
+
+def _new_learners(ensemble: Ensemble | None, previous: PreviousStatus) -> set[str]:
+    """Return the pods of the learners that have been added since the last status."""
+    listed = {member.id for member in previous.members}
+    members = ensemble.members if ensemble is not None else ()
+    return {member.pod for member in members if not member.votes and member.id not in listed}
 
 
 def _with_excluded_nodes(

@@ -56,7 +56,7 @@ from raftkeeper_operator.decide.rollouts.rollback import (
 )
 from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
-from raftkeeper_operator.observe.ensemble import Ensemble
+from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp
 from raftkeeper_operator.report.import_status import import_status
@@ -276,7 +276,7 @@ def _size(facts: Facts) -> Verdict:
                 C.SIZE_ALIGNED,
                 R.LEARNER_STALLED,
                 f"member {learner.id} of {learner.pod} has {learner.match_index} of "
-                f"{ensemble.commit_index} entries and is not catching up",
+                f"{ensemble.commit_index} entries and is not catching up{_advice_on_learner(facts, learner)}",
             )
     if missing or learners:
         joining = ", ".join([*(learner.pod for learner in learners), *missing])
@@ -288,6 +288,14 @@ def _size(facts: Facts) -> Verdict:
         R.SIZE_REACHED,
         f"{len(facts.own_voters(ensemble))} voters, matching the spec",
     )
+
+
+def _advice_on_learner(facts: Facts, learner: Member) -> str:
+    """Return the way out for a stalled learner, as a message suffix. A learner fails no rollout while it runs."""
+    pod, good = facts.state.pod(learner.pod), facts.state.revisions.good
+    if pod is not None and pod.revision != good and good not in {"", facts.desired.revision}:
+        return f"; an unproven change has reached {pod.name}. If it is the cause, revert it"
+    return "; see docs/runbook/learner-stalled.md"
 
 
 def _observers(facts: Facts) -> Verdict:

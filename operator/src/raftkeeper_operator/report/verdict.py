@@ -29,7 +29,7 @@ STALLING = frozenset(
         *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED, Reason.RECONCILE_FAILED),
         *(Reason.LOG_TRUNCATED, Reason.RECOVERY_STALLED, Reason.OBJECT_NOT_APPLIED),
         *(Reason.POD_UNSCHEDULABLE, Reason.POD_REJECTED, Reason.VOLUME_RETAINED),
-        Reason.HELD_BY_LOCAL_VOLUME,
+        *(Reason.HELD_BY_LOCAL_VOLUME, Reason.LEARNER_STALLED),
     }
 )
 """The reasons for which a resource cannot reach its spec until someone intervenes."""
@@ -64,10 +64,11 @@ def with_stalled(verdicts: Sequence[Verdict]) -> list[Verdict]:
     """Add Stalled if a condition has a `STALLING` reason. Reconciling becomes False, or kstatus would keep waiting."""
     reconciling = ConditionType.RECONCILING.value
     # The reasons of Reconciling come last. A pod without a node may follow from a lost quorum or a failed rollout.
-    # Only a rejected object is less urgent, because it stops no running member.
+    # Only two are less urgent. A rejected object stops no running member, and a stalled learner may lack a node.
+    least_urgent = {Reason.OBJECT_NOT_APPLIED, Reason.LEARNER_STALLED}
     ordered = sorted(
         verdicts,
-        key=lambda verdict: (verdict[2] == Reason.OBJECT_NOT_APPLIED, verdict[0] == reconciling),
+        key=lambda verdict: (verdict[2] in least_urgent, verdict[0] == reconciling),
     )
     cause = next((verdict[2:] for verdict in ordered if verdict[2] in STALLING), None)
     if cause is None:
