@@ -10,6 +10,7 @@ MESSAGE_LENGTH_MAX = 500
 OOM_KILLED = "OOMKilled"
 ERROR_PREFIX = "raftkeeper: "
 """Prefix of the errors that the `raftkeeper` command prints."""
+BACKOFF = "CrashLoopBackOff"
 STARTING = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
@@ -30,20 +31,29 @@ def cannot_start(pod: Mapping[str, Any]) -> bool:
     """Return whether the kubelet has failed to pull or create a container, or a container keeps crashing.
 
     A single exit does not count, because every container has one after a reboot of its node. Neither does the end of
-    a run in which the pod was ready, because the exit before it may be months old.
+    a run in which the pod was ready, because that run shows that it can start.
     """
     unready_since_ms = milliseconds(condition(pod, "Ready").get("lastTransitionTime"))
     for kind in ("initContainerStatuses", "containerStatuses"):
         for status in get_field(pod, "status", kind) or []:
-            if str(get_field(status, "state", "waiting", "reason") or "") not in STARTING:
+            reason = str(get_field(status, "state", "waiting", "reason") or "")
+            if reason not in {*STARTING, BACKOFF}:
                 return True
-            states = ("state", "lastState")
-            exit_codes = (get_field(status, state, "terminated", "exitCode") for state in states)
-            started_ms = milliseconds(get_field(status, "state", "terminated", "startedAt"))
-            was_ready = unready_since_ms > started_ms
-            if all(exit_codes) and not was_ready:
-                return True
+            run = _run_before_repeated_exit(status)
+            if run is not None and unready_since_ms <= milliseconds(run.get("startedAt")):
+                return True  # the pod has not been ready since that run began
     return False
+
+
+def _run_before_repeated_exit(status: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    """Return the `terminated` state of a container's last run, if it is down after at least two exits, or None."""
+    last, earlier = (
+        get_field(status, state, "terminated") or {} for state in ("state", "lastState")
+    )
+    if get_field(status, "state", "waiting", "reason") == BACKOFF:
+        # The kubelet backs off from the second exit within ten minutes, and then reports that exit as the last state.
+        return earlier
+    return last if last.get("exitCode") and earlier.get("exitCode") else None
 
 
 def container_status(pod: Mapping[str, Any], name: str) -> Mapping[str, Any]:
@@ -89,7 +99,7 @@ def _container_error(pod: Mapping[str, Any], status: Mapping[str, Any]) -> str:
         return describe_exit(pod, name, get_field(status, "state", "terminated") or {})
     # In CrashLoopBackOff, `lastState` holds the cause of the crash. If the container is waiting for any other
     # reason, `lastState` describes an earlier, unrelated exit, so ignore it.
-    crash = get_field(status, "lastState", "terminated") if reason == "CrashLoopBackOff" else None
+    crash = get_field(status, "lastState", "terminated") if reason == BACKOFF else None
     detail = describe_exit(pod, name, crash or {})
     detail = detail or str(waiting.get("message") or "").strip().partition("\n")[0]
     return f"{reason}: {detail}" if detail else reason
