@@ -206,7 +206,7 @@ OTHERS = (
     Stage(
         "scarcity-new",
         "1,000 seeds of the operator's model, which change every day",
-        (f"{WHEEL} scarcity NAME=seeds ARGS=--first={FIRST_SEED}",),
+        (f"{WHEEL} scarcity NAME=seeds ARGS='--first={FIRST_SEED} --allow-stalls'",),
         BASIC,
     ),
     Stage(

@@ -56,6 +56,17 @@ def test_listed_seed_must_keep_failing_in_the_same_way(
     assert judge([(Seed(seed), violation)], accepted) == passes
 
 
+def test_new_seeds_list_their_stalls_and_fail_for_every_other_violation(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    stalled = (Seed(7), Stall("it waits for x-0"))
+    assert judge([stalled], {}, allows_stalls=True)
+    assert "Seed(number=7) is listed: stall: it waits for x-0" in capsys.readouterr().out
+    assert not judge(
+        [stalled, (Seed(8), InvariantViolation("an outage lasts"))], {}, allows_stalls=True
+    )
+
+
 def test_endless_wait_is_a_stall() -> None:
     run = start(replicas=1)
     run.decide = lambda _: WAITING
