@@ -9,7 +9,13 @@ from dataclasses import dataclass
 from typing import Literal, TypeAlias, get_args
 
 from tests.model.ensemble import InvariantViolation
-from tests.model.kubernetes import CUT_OFF_REVISION, UNMOUNTABLE_REVISION, ModelPod
+from tests.model.kubernetes import (
+    CUT_OFF_REVISION,
+    NO_DNS_REVISION,
+    SILENT_REVISION,
+    UNMOUNTABLE_REVISION,
+    ModelPod,
+)
 from tests.model.run import Decide
 from tests.model.scarcity import ZONES, ScarceRun, explained, start
 
@@ -23,6 +29,7 @@ SOON_MS = 120_000
 REBOOT_MS = 120_000
 EVICTION_MS = 300_000
 """How long Kubernetes leaves a pod on a node that does not respond, before it deletes that pod."""
+RESTART = "`kubectl raftkeeper restart x`"
 STEP_MS = 10_000
 """The time that passes while the operator only waits. Shorter steps would find nothing more."""
 
@@ -34,7 +41,7 @@ Cause: TypeAlias = Literal["old revision", "network"]
 
 @dataclass(frozen=True)
 class FailedChange:
-    """A faulty template has reached one voter, and then as many others fail as end the quorum."""
+    """A faulty template has gone as far as it can, and then as many other voters fail as end the quorum."""
 
     revision: str
     failure: Failure
@@ -47,11 +54,10 @@ class FailedChange:
         world = run.world
         with explained(run):
             run.change(revision=self.revision)
-            _pass_time(run, 100_000)
-            old = [pod for pod in _voter_pods(run) if pod.revision != self.revision]
-            self._fail(run, old[quorum(world.desired.replicas) - 1 :])
+            self._fail(run, self._roll_out(run))
             if self.on_failure == "Pause" and self.failure in {"pod", "dead node"}:
                 # The faulty pods are needed for a quorum, and only the user may take the change back.
+                _expect_advice(run, "revert")
                 run.change(revision=world.revisions.good)
                 _expect_leader(run, SOON_MS)
             else:
@@ -60,6 +66,25 @@ class FailedChange:
             if self.on_failure == "Pause":
                 run.change(revision=world.revisions.good)
             run.settle_with_help()
+
+    def _roll_out(self, run: ScarceRun) -> list[ModelPod]:
+        """Let the rollout proceed, and return the old pods whose failure would then end the quorum."""
+
+        def old_pods() -> list[ModelPod]:
+            return [pod for pod in _voter_pods(run) if pod.revision != self.revision]
+
+        if self.revision != NO_DNS_REVISION:
+            _pass_time(run, 100_000)
+            return old_pods()[quorum(run.world.desired.replicas) - 1 :]
+        # Every follower becomes ready. A real leader then refuses to stop, because they have no link to each other.
+        _pass_time(
+            run,
+            DEADLINE_MS,
+            lambda: len(old_pods()) == 1 and all(pod.ready_since_ms for pod in _voter_pods(run)),
+        )
+        if len(old_pods()) != 1:
+            raise InvariantViolation("the followers have not become ready without DNS")
+        return old_pods()
 
     def _fail(self, run: ScarceRun, pods: list[ModelPod]) -> None:
         kube = run.world.kube
@@ -107,7 +132,7 @@ class Repair:
             world.tick()
             _pass_time(run, SOON_MS)
             if self.is_change_first:
-                _expect_advice(run, "`kubectl raftkeeper restart x`")
+                _expect_advice(run, RESTART)
             run.change(revision="v3")  # that command makes a new revision too
             if self.cause == "network":
                 _pass_time(run, DEADLINE_MS + SOON_MS)
@@ -120,15 +145,88 @@ class Repair:
                 raise InvariantViolation(f"the repair needs a human: {run.stall}")
 
 
-def changes_in_outages() -> Iterator[FailedChange | Repair]:
+@dataclass(frozen=True)
+class PartitionInUpgrade:
+    """The old revision can no longer start, and the network fails for long while a voter gets the working one."""
+
+    updated: int
+    """The number of voters that have the new revision when the partition begins."""
+    is_production: bool = False
+
+    def play(self, decide: Decide) -> None:
+        """Raise `InvariantViolation` unless the needless rollback leaves a quorum, and its advice ends the upgrade."""
+        run = _start(decide, self.is_production)
+        world, kube = run.world, run.world.kube
+        with explained(run):
+            run.change(revision="v2")
+            kube.bad_revisions.add("v1")
+            _pass_time(run, DEADLINE_MS, lambda: _count_pods(run, "v2") == self.updated)
+            kube.cut_off_revisions |= {"v1", "v2"}
+            world.tick()
+            # The rollback needs one deadline, and each pod that it has replaced gets another to start.
+            _pass_time(run, 3 * DEADLINE_MS)
+            if not world.revisions.rejected:
+                raise InvariantViolation(
+                    "the change that came before the outage was not rolled back"
+                )
+            _expect_advice(run, RESTART)
+            kube.cut_off_revisions -= {"v1", "v2"}
+            _expect_leader(run, SOON_MS)
+            run.change(revision="v3")  # that command makes a new revision too
+            if not run.settle():
+                raise InvariantViolation(f"the restart does not end the upgrade: {run.stall}")
+
+
+@dataclass(frozen=True)
+class WrongGuess:
+    """The order of a change and an outage misleads the operator, so that only the user can end the outage."""
+
+    change: Literal["faulty repair", "early repair"]
+    is_production: bool = False
+
+    def play(self, decide: Decide) -> None:
+        """Raise `InvariantViolation` unless the status names the step that ends the outage."""
+        run = _start(decide, self.is_production)
+        kube = run.world.kube
+        with explained(run):
+            if self.change == "faulty repair":
+                kube.cut_off_revisions.add("v1")
+                _pass_time(run, SOON_MS)
+                run.change(revision=CUT_OFF_REVISION)
+                _pass_time(run, DEADLINE_MS + SOON_MS)
+                kube.cut_off_revisions.remove("v1")
+                _expect_advice(run, "revert")
+                run.change(revision="v1")
+            else:
+                run.change(revision="v2")
+                _pass_time(run, SOON_MS, lambda: _count_pods(run, "v2") == 1)
+                # The new pod reaches no peer either, because they all have the old revision.
+                kube.cut_off_revisions |= {"v1", "v2"}
+                _pass_time(run, DEADLINE_MS + SOON_MS)
+                _expect_advice(run, RESTART)
+                run.change(revision="v3")  # that command makes a new revision too
+            _expect_leader(run, SOON_MS)
+            if not run.settle():
+                raise InvariantViolation(f"the way out needs more help: {run.stall}")
+
+
+ChangeInOutage: TypeAlias = FailedChange | Repair | PartitionInUpgrade | WrongGuess
+
+
+def changes_in_outages() -> Iterator[ChangeInOutage]:
     """Yield every combination."""
     both = (False, True)
-    faults = ("bad", UNMOUNTABLE_REVISION, CUT_OFF_REVISION)
+    faults = ("bad", UNMOUNTABLE_REVISION, CUT_OFF_REVISION, SILENT_REVISION, NO_DNS_REVISION)
     for revision, failure, is_production in itertools.product(faults, get_args(Failure), both):
         yield FailedChange(revision, failure, "Rollback", is_production)
         yield FailedChange(revision, failure, "Pause", is_production)
     for how in itertools.product(get_args(Cause), both, both, both):
         yield Repair(*how)
+    for updated, is_production in itertools.product((1, 2, 3), both):
+        yield PartitionInUpgrade(updated, is_production)
+    for is_production in both:
+        yield WrongGuess("faulty repair", is_production)
+        yield WrongGuess("early repair", is_production)
 
 
 def _start(decide: Decide, is_production: bool, on_failure: str = "Rollback") -> ScarceRun:
@@ -144,6 +242,10 @@ def _start(decide: Decide, is_production: bool, on_failure: str = "Rollback") ->
 
 def _voter_pods(run: ScarceRun) -> list[ModelPod]:
     return [pod for _, pod in sorted(run.world.kube.pods.items()) if not pod.is_observer]
+
+
+def _count_pods(run: ScarceRun, revision: str) -> int:
+    return sum(pod.revision == revision for pod in _voter_pods(run))
 
 
 def _power_on(run: ScarceRun) -> None:

@@ -154,6 +154,23 @@ def check_no_spread(world: "World", pod: ModelPod) -> None:
         )
 
 
+def check_rollback_can_start(world: "World", pod: ModelPod) -> None:
+    """Check that a rollback stops no running voter while another has failed to start on the old revision (ADR 50)."""
+    kube, revisions = world.kube, world.revisions
+    if revisions.rejected != world.desired.revision or revisions.good not in kube.bad_revisions:
+        return
+    if not pod.running or pod.is_observer:
+        return
+    for other in kube.pods.values():
+        has_failed = (
+            other.revision == revisions.good and other.runnable_since_ms and not other.running
+        )
+        if has_failed and not other.is_observer:
+            raise InvariantViolation(
+                f"a rollback stops {pod.name}, although {other.name} cannot start on it"
+            )
+
+
 def check_commitment(world: "World", pod: ModelPod) -> None:
     """Check that a pod is not stopped while its vote may be needed to commit its own removal."""
     ensemble, member = world.ensemble, world.member_of(pod)

@@ -22,7 +22,11 @@ OBSERVER_ZONE = "d"
 UNMOUNTABLE_REVISION = "unmountable"
 """A revision with a volume that never mounts. Its pods get a node, and stay in ContainerCreating."""
 CUT_OFF_REVISION = "cut-off"
-"""A revision whose pods run and answer the operator, but reach no peer, as with a wrong `dnsConfig`."""
+"""A revision whose pods run and answer the operator, but reach no peer, as when a NetworkPolicy selects them."""
+SILENT_REVISION = "silent"
+"""A revision whose pods run, but which neither a peer nor the operator reaches, as behind a strict mesh sidecar."""
+NO_DNS_REVISION = "no-dns"
+"""A revision whose pods dial no peer, as with a wrong `dnsConfig`. They are ready while another voter dials them."""
 
 
 @dataclass
@@ -158,9 +162,10 @@ class ModelKubernetes:
     """The UIDs of the pods whose nodes are cordoned. A new pod is scheduled elsewhere."""
     budget_version: int = 1
     bad_revisions: set[str] = field(default_factory=set)
+    """Revisions whose containers cannot start. If one is added later, those that are running go on."""
     oversized_revisions: set[str] = field(default_factory=set)
     """Revisions that request more resources than any node has."""
-    cut_off_revisions: set[str] = field(default_factory=lambda: {CUT_OFF_REVISION})
+    cut_off_revisions: set[str] = field(default_factory=lambda: {CUT_OFF_REVISION, SILENT_REVISION})
     """Revisions whose pods reach no peer. A change outside the cluster can add one that used to work."""
     full_zones: set[str] = field(default_factory=set)
     """Zones whose nodes accept no more pods. Running pods stay."""
@@ -332,8 +337,8 @@ class ModelKubernetes:
 
     @property
     def faulty_revisions(self) -> set[str]:
-        """The revisions whose pods get a node, but never become ready."""
-        return {*self.bad_revisions, *self.cut_off_revisions, UNMOUNTABLE_REVISION}
+        """The revisions whose pods get a node, but cannot form a quorum."""
+        return {*self.bad_revisions, *self.cut_off_revisions, UNMOUNTABLE_REVISION, NO_DNS_REVISION}
 
     def other_requirements(self, good: str) -> frozenset[str]:
         """Return the revisions whose scheduling requirements differ from those of `good`, the last healthy revision."""

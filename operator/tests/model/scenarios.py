@@ -10,7 +10,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from tests.model.changes_in_outages import FailedChange, Repair, changes_in_outages
+from tests.model.changes_in_outages import ChangeInOutage, changes_in_outages
 from tests.model.ensemble import InvariantViolation
 from tests.model.node_pools import PoolUpgrade, pool_upgrades
 from tests.model.pairs import Pair, pairs
@@ -55,7 +55,7 @@ ACCEPTED_FAILURES: Mapping[int, AcceptedFailure] = {
 }
 """The seeds that must keep failing in a known way. They run with the fixed seeds, whatever their numbers."""
 
-Scenario: TypeAlias = FailedChange | Repair | PoolUpgrade | Pair | Seed
+Scenario: TypeAlias = ChangeInOutage | PoolUpgrade | Pair | Seed
 
 
 def describe(violation: InvariantViolation) -> str:
@@ -67,9 +67,14 @@ def describe(violation: InvariantViolation) -> str:
 def judge(
     results: Iterable[tuple[Scenario, InvariantViolation | None]],
     accepted_failures: Mapping[int, AcceptedFailure],
+    *,
+    allows_stalls: bool = False,
 ) -> bool:
-    """Print each violation, and return whether every scenario has passed, or failed in its accepted way."""
-    passed = accepted = failed = 0
+    """Print each violation, and return whether every scenario has passed, or failed in its accepted way.
+
+    With `allows_stalls`, a stall is listed without failing the run.
+    """
+    passed = accepted = stalled = failed = 0
     for scenario, violation in results:
         expected = accepted_failures.get(scenario.number) if isinstance(scenario, Seed) else None
         outcome = describe(violation) if violation else "it passes"
@@ -78,6 +83,9 @@ def judge(
         elif expected is not None and outcome.startswith(expected.error):
             print(f"{scenario} fails as accepted: {expected.reason}", flush=True)
             accepted += 1
+        elif allows_stalls and isinstance(violation, Stall):
+            print(f"{scenario} is listed: {outcome}", flush=True)
+            stalled += 1
         else:
             expectation = f"; expected {expected.error!r} (ACCEPTED_FAILURES)" if expected else ""
             print(f"{scenario} failed: {outcome}{expectation}", flush=True)
@@ -85,7 +93,8 @@ def judge(
                 # Only the first failure comes with its last events.
                 print(str(violation).partition("\n")[2], flush=True)
             failed += 1
-    print(f"{passed} passed, {accepted} failed as accepted, {failed} failed")
+    tolerated = f"{stalled} stalled" if allows_stalls else f"{accepted} failed as accepted"
+    print(f"{passed} passed, {tolerated}, {failed} failed")
     return not failed
 
 
@@ -116,13 +125,18 @@ def main() -> int:
     parser.add_argument("--first", type=int, help="the first seed (default: the fixed seeds)")
     parser.add_argument("--seeds", type=int, default=FIXED_SEEDS, help="the number of seeds")
     parser.add_argument("--jobs", type=int, help="the number of processes (default: one per CPU)")
+    parser.add_argument(
+        "--allow-stalls",
+        action="store_true",
+        help="list stalls, and fail only for other violations",
+    )
     options = parser.parse_args()
     scenarios = list(_scenarios(options))
     # A seed that is asked for by its number shows its failure.
     accepted_failures = ACCEPTED_FAILURES if options.first is None else {}
     with ProcessPoolExecutor(options.jobs) as processes:
         results = zip(scenarios, processes.map(_violation, scenarios), strict=True)
-        return 0 if judge(results, accepted_failures) else 1
+        return 0 if judge(results, accepted_failures, allows_stalls=options.allow_stalls) else 1
 
 
 if __name__ == "__main__":

@@ -4,8 +4,19 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from tests.model.changes_in_outages import FailedChange, Repair
-from tests.model.kubernetes import CUT_OFF_REVISION, UNMOUNTABLE_REVISION
+from tests.model.changes_in_outages import (
+    ChangeInOutage,
+    FailedChange,
+    PartitionInUpgrade,
+    Repair,
+    WrongGuess,
+)
+from tests.model.kubernetes import (
+    CUT_OFF_REVISION,
+    NO_DNS_REVISION,
+    SILENT_REVISION,
+    UNMOUNTABLE_REVISION,
+)
 from tests.model.scarcity import ROOMY, ZONES, ScarceRun, start
 from tests.model.scheduler import LARGE_REVISION, PRIORITY_REVISION, ModelNode
 
@@ -132,15 +143,18 @@ def test_last_local_volumes_stay_protected_when_the_other_nodes_are_deleted(
     "scenario",
     [
         FailedChange(CUT_OFF_REVISION, "container"),
-        FailedChange(CUT_OFF_REVISION, "dead node"),
+        FailedChange(NO_DNS_REVISION, "dead node"),
+        FailedChange(SILENT_REVISION, "dead node"),
         FailedChange(CUT_OFF_REVISION, "pod", is_production=True),
         FailedChange(UNMOUNTABLE_REVISION, "reboot"),
         FailedChange("bad", "reboot", on_failure="Pause"),
         Repair("old revision"),
         Repair("old revision", is_change_first=True),
         Repair("network"),
+        PartitionInUpgrade(2),
+        WrongGuess("faulty repair"),
     ],
     ids=str,
 )
-def test_sample_of_the_changes_in_outages(scenario: FailedChange | Repair) -> None:
+def test_sample_of_the_changes_in_outages(scenario: ChangeInOutage) -> None:
     scenario.play(decide)

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from tests.model.kubernetes import (
     OBSERVER_SET,
+    SILENT_REVISION,
     ModelClaim,
     ModelPod,
     ModelStatefulSet,
@@ -182,7 +183,8 @@ def _observe_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> Sta
 
 def _observe_pod(world: "World", pod: ModelPod) -> Pod:
     why = world.kube.why_no_volume(pod) or world.kube.why_unschedulable(pod)
-    bad = pod.revision in world.kube.bad_revisions and not why
+    bad = pod.revision in world.kube.bad_revisions and not why and not pod.running
+    responds = pod.running and not world.unreachable_ticks and pod.revision != SILENT_REVISION
     return Pod(
         pod.name,
         pod.stateful_set,
@@ -208,7 +210,7 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
         zone=pod.zone,
         cordoned=_is_cordoned(world, pod),
         placement=",".join(pod.allowed_zones),
-        node=_observe_node(world, pod) if pod.running and not world.unreachable_ticks else None,
+        node=_observe_node(world, pod) if responds else None,
     )
 
 

@@ -20,9 +20,11 @@ from tests.model.invariants import (
     check_observer_restart,
     check_removal,
     check_roles,
+    check_rollback_can_start,
     check_way_back,
 )
 from tests.model.kubernetes import (
+    NO_DNS_REVISION,
     OBSERVER_SET,
     ModelClaim,
     ModelKubernetes,
@@ -204,8 +206,14 @@ class World:
         """Return whether the pod's node can take part in an ensemble."""
         if pod.is_isolated or pod.revision in self.kube.cut_off_revisions:
             return False
+        if pod.revision == NO_DNS_REVISION and not self._has_voter_with_dns():
+            return False
         corruption = corruption_reason(self.claim_of(pod), self.log_of(pod))
         return not corruption and is_compatible(pod.revision, self.level_in_use)
+
+    def _has_voter_with_dns(self) -> bool:
+        pods = (pod for pod in self.kube.pods.values() if pod.running and not pod.is_observer)
+        return any(pod.revision != NO_DNS_REVISION and self.is_operational(pod) for pod in pods)
 
     def _apply_recovery(self, pod: ModelPod) -> None:
         """Apply a pending forced recovery to a node that is starting.
@@ -563,6 +571,7 @@ class World:
             check_observer_restart(self, pod)
             check_way_back(self, pod)
             check_no_spread(self, pod)
+            check_rollback_can_start(self, pod)
         self.kube.stop(pod)
         # The administrator has consented to the outage of a forced recovery.
         if not serving or self.is_isolated or self.is_recovering:
