@@ -412,7 +412,7 @@ def test_lost_volume_that_will_be_replaced_stalls_nothing() -> None:
 
 def test_cluster_is_not_stalled_while_a_learner_catches_up() -> None:
     state = change_stateful_set(with_new_pod(placed(), **PENDING), "x", replicas=5)
-    state = add_pod(state, make_pod("x-4", make_node(4), ready=False))
+    state = add_pod(state, make_pod("x-4", make_node(4), ready=False, progressed_ms=NOW))
     assert not stall(add_member(state, make_member(4, "x-4", "learner", caught_up=False)), 600_000)
 
 

@@ -8,6 +8,7 @@ import pytest
 from tests.decide.states import (
     LONG_AGO,
     NOW,
+    add_pod,
     as_repair,
     change_node,
     change_pod,
@@ -15,6 +16,8 @@ from tests.decide.states import (
     change_volume,
     drop_pod,
     leaderless,
+    make_node,
+    make_pod,
     make_stateful_set,
     want,
 )
@@ -103,6 +106,12 @@ def test_held_pod_is_passed_over_whether_or_not_it_runs() -> None:
 def test_election_is_not_disturbed() -> None:
     assert not stopped(leaderless(REPAIR, NOW - 59_999))
     assert not stopped(change_pod(REPAIR, "x-2", ready=True))
+
+
+def test_election_may_be_over_if_an_observer_is_ready() -> None:
+    observer = make_pod("x-observer-0", make_node(4))
+    assert not stopped(add_pod(REPAIR, observer))
+    assert stopped(add_pod(REPAIR, replace(observer, ready=False))) == "x-0"
 
 
 def test_lasting_outage_restarts_running_pods() -> None:
@@ -202,7 +211,8 @@ def test_change_first_holds_every_pod_that_has_a_node_and_can_start() -> None:
     assert not stopped(change_pod(CHANGE_FIRST, "x-1", **RESTARTING))
 
 
-def test_repair_and_revert_are_not_held() -> None:
+def test_repair_revert_and_rollback_are_not_held() -> None:
     revert = replace(CHANGE_FIRST, revisions=replace(CHANGE_FIRST.revisions, good="v2"))
     assert stopped(REPAIR) == "x-0"
     assert stopped(revert) == "x-0"
+    assert stopped(rolled_back()) == "x-1"
