@@ -1,5 +1,6 @@
 """Tests of a change that meets an outage, in either order (ADR 50)."""
 
+import json
 import time
 
 import pytest
@@ -35,6 +36,28 @@ def wait_for_outage(ensemble: Ensemble) -> None:
     ensemble.wait("the outage", lambda: ensemble.condition("Ready")["status"] == "False")
 
 
+def kill_container(ensemble: Ensemble, provider: Provider, name: str) -> None:
+    kubectl = (*provider.kubectl, "--kubeconfig", provider.kubeconfig, "-n", ensemble.namespace)
+    # The exit status means nothing, because the command may die with its container.
+    succeeds(*kubectl, "exec", name, "--", "pkill", "-KILL", "-P", "1")
+
+
+def kept_pod(ensemble: Ensemble, name: str, uid: str) -> Object:
+    """Return a pod, and fail the test if the operator has replaced it."""
+    pod = ensemble.api.get("pods", ensemble.namespace, name)
+    if pod["metadata"]["uid"] != uid or "deletionTimestamp" in pod["metadata"]:
+        pytest.fail(f"the operator has given the faulty template to {name}")
+    return pod
+
+
+def wait_for_return(ensemble: Ensemble, name: str, uid: str, *, restarts: int) -> None:
+    def has_returned() -> bool:
+        pod = kept_pod(ensemble, name, uid)
+        return is_ready(pod) and pod["status"]["containerStatuses"][0]["restartCount"] >= restarts
+
+    ensemble.wait(f"{name} to return in the same pod", has_returned)
+
+
 def cut_off_every_voter(ensemble: Ensemble) -> None:
     """Set a template without DNS, and delete all pods at once, so that none can dial another."""
     ensemble.change(podTemplate=WITHOUT_DNS)
@@ -59,17 +82,8 @@ def test_failed_rollout_survives_the_restart_of_another_voter(
     ensemble.change(podTemplate=WITHOUT_DNS)
     ensemble.wait("two pods without DNS", lambda: sum(map(lacks_dns, ensemble.pods())) == 2)
     (old,) = (name_of(pod) for pod in ensemble.pods() if not lacks_dns(pod))
-    kubectl = (*provider.kubectl, "--kubeconfig", provider.kubeconfig, "-n", ensemble.namespace)
-    # The exit status means nothing, because the command may die with its container.
-    succeeds(*kubectl, "exec", old, "--", "pkill", "-KILL", "-P", "1")
-
-    def has_restarted() -> bool:
-        pod = ensemble.api.get("pods", ensemble.namespace, old)
-        if pod["metadata"]["uid"] != before[old] or "deletionTimestamp" in pod["metadata"]:
-            pytest.fail(f"the operator has given the faulty template to {old}")
-        return is_ready(pod) and pod["status"]["containerStatuses"][0]["restartCount"] > 0
-
-    ensemble.wait(f"{old} to return in the same pod", has_restarted)
+    kill_container(ensemble, provider, old)
+    wait_for_return(ensemble, old, before[old], restarts=1)
     load.wait_for_progress()
     # Whether a rollback follows depends on who leads now, because the old pod can dial both others.
     time.sleep(PATIENCE_S)
@@ -107,8 +121,61 @@ def test_failed_rollout_survives_the_reboot_of_a_node(
     ensemble.wait_settled(3, timeout_s=300)
 
 
+def test_failed_rollout_survives_the_second_exit_of_another_voter(
+    ensemble: Ensemble, provider: Provider
+) -> None:
+    """operator/tests/observe/kubelet_statuses.yaml has the status that this test prints."""
+    with provider.default_restart_backoff():
+        before = begin(ensemble, progressDeadline="15s", onFailure="Pause")
+        ensemble.change(image={"tag": "no-such-image"})
+        ensemble.wait_for_message("Stalled", "no-such-image")
+        old = next(name_of(pod) for pod in ensemble.pods() if image_of(pod) == NODE_IMAGE)
+        kill_container(ensemble, provider, old)
+        wait_for_return(ensemble, old, before[old], restarts=1)
+        time.sleep(2)  # the kubelet's timestamps have whole seconds
+        kill_container(ensemble, provider, old)
+
+        def status_in_backoff() -> Object | None:
+            status: Object = kept_pod(ensemble, old, before[old])["status"]
+            waiting = status["containerStatuses"][0]["state"].get("waiting", {})
+            return status if waiting.get("reason") == "CrashLoopBackOff" else None
+
+        print(json.dumps(ensemble.wait(f"the backoff of {old}", status_in_backoff)))
+        wait_for_return(ensemble, old, before[old], restarts=2)
+    ensemble.change(image={"tag": NODE_IMAGE.rpartition(":")[2]})
+    ensemble.wait_settled(3, timeout_s=300)
+
+
+@pytest.mark.power
+def test_change_on_ready_followers_is_rolled_back_once_the_leader_is_lost(
+    ensemble: Ensemble, provider: Provider
+) -> None:
+    """Both followers become ready without DNS, because the leader dials them. They cannot dial each other."""
+    # The second follower waits a minute for its missing link, before it becomes ready.
+    begin(ensemble, progressDeadline="120s")
+    ensemble.change(podTemplate=WITHOUT_DNS)
+
+    def followers_are_ready() -> bool:
+        return sum(lacks_dns(pod) and is_ready(pod) for pod in ensemble.pods()) == 2
+
+    ensemble.wait("two ready pods without DNS", followers_are_ready, 300)
+    (old,) = (name_of(pod) for pod in ensemble.pods() if not lacks_dns(pod))
+    zone = next(member.zone for member in ensemble.members() if member.pod == old)
+    provider.stop_zone(zone)
+    try:
+        stopped_s = time.monotonic()
+        ensemble.wait_for_message("Ready", "an unproven change has reached")
+        print(ensemble.status()["plan"]["message"])
+        ensemble.wait("a leader", lambda: ensemble.condition("Ready")["status"] == "True", 420)
+        print(f"a leader was reported {time.monotonic() - stopped_s:.0f} s after the power failure")
+        assert ensemble.condition("Upgraded")["reason"] == "RolledBack"
+    finally:
+        provider.start_zone(zone)
+    ensemble.change(podTemplate=None)
+    ensemble.wait_settled(3, timeout_s=300)
+
+
 def test_change_that_cuts_off_every_voter_is_rolled_back(ensemble: Ensemble) -> None:
-    """This also checks that the kubelet's timestamps show that a pod has never been ready."""
     begin(ensemble, progressDeadline="60s")
     cut_off_every_voter(ensemble)
     ensemble.wait_for_message("Upgraded", "rolled back")

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Protocol
 
@@ -65,6 +66,9 @@ class Provider(Protocol):
 
     def start_zone(self, zone: str) -> None:
         """Start a stopped zone and wait until its nodes are ready."""
+
+    def default_restart_backoff(self) -> AbstractContextManager[None]:
+        """Let the kubelets restart containers with their default backoff meanwhile, or raise Unsupported."""
 
     def collect_logs(self, target: Path) -> None:
         """Write the logs of the cluster's components to `target`."""

@@ -4,6 +4,7 @@ It cannot stop nodes or load images. The nodes pull the images from RAFTKEEPER_E
 """
 
 import os
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
 from e2e.framework.images import REGISTRY
@@ -93,6 +94,9 @@ class ExistingCluster:
 
     def start_zone(self, zone: str) -> None:
         raise Unsupported(f"cannot start {zone} in an external cluster")
+
+    def default_restart_backoff(self) -> AbstractContextManager[None]:
+        return nullcontext()
 
     def collect_logs(self, target: Path) -> None:
         """Do nothing, because an external cluster's component logs are not accessible."""

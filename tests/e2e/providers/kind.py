@@ -1,9 +1,11 @@
 """The `kind` provider. It requires Docker, kind, kubectl and Helm."""
 
 import json
+from contextlib import AbstractContextManager
 from pathlib import Path
 
 from e2e.framework.cache import home, progress
+from e2e.framework.provider import Unsupported
 from e2e.framework.shell import MissingTool, require, run
 from harness.polling import wait_until
 
@@ -104,6 +106,11 @@ class KindCluster:
             timeout_s=READY_TIMEOUT_S,
             interval_s=1,
             retry_on=(AssertionError,),
+        )
+
+    def default_restart_backoff(self) -> AbstractContextManager[None]:
+        raise Unsupported(
+            "the kubelets of a kind cluster keep the backoff that it was created with"
         )
 
     def collect_logs(self, target: Path) -> None:

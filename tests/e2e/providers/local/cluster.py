@@ -116,6 +116,16 @@ class LocalCluster(binaries.ClientPrograms):
                 retry_on=(AssertionError,),
             )
 
+    @contextmanager
+    def default_restart_backoff(self) -> Iterator[None]:
+        try:
+            for item in NODES:
+                node.restart_kubelet(item, self._processes, caps_backoff=False)
+            yield
+        finally:
+            for item in NODES:
+                node.restart_kubelet(item, self._processes, caps_backoff=True)
+
     def address_of_zone(self, zone: str) -> str:
         """Return the pod CIDR of a zone."""
         return _node_of(zone).pod_network

@@ -22,6 +22,11 @@ CONTAINERD_TIMEOUT_S = 30.0
 # Maximum length of containerd's socket path. A Unix socket path has at most 107 characters, and
 # containerd also opens the same path with ".ttrpc" appended.
 SOCKET_PATH_MAX = 100
+# The tests kill containers often, so the kubelets normally cap the restart backoff at one second.
+SHORT_BACKOFF = {
+    "featureGates": {"KubeletCrashLoopBackOffMax": True},
+    "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
+}
 
 
 def start(node: Node, processes: Processes) -> None:
@@ -55,10 +60,12 @@ def start_containerd(node: Node, processes: Processes) -> None:
             time.sleep(0.2)
 
 
-def start_kubelet(node: Node, processes: Processes) -> None:
+def start_kubelet(node: Node, processes: Processes, *, caps_backoff: bool = True) -> None:
     """Start the kubelet. The node's containerd must be running."""
     config = node.directory / "kubelet.json"
-    config.write_text(json.dumps(_kubelet_config(node), indent=1))
+    config.write_text(
+        json.dumps(_kubelet_config(node) | (SHORT_BACKOFF if caps_backoff else {}), indent=1)
+    )
     node.volumes.mkdir(parents=True, exist_ok=True)
     processes.start(
         f"{node.name}-kubelet",
@@ -74,6 +81,12 @@ def start_kubelet(node: Node, processes: Processes) -> None:
         ],
         cgroup=node.daemons_cgroup,
     )
+
+
+def restart_kubelet(node: Node, processes: Processes, *, caps_backoff: bool) -> None:
+    """Restart the kubelet with or without `SHORT_BACKOFF`. The containers keep running."""
+    processes.stop(f"{node.name}-kubelet")
+    start_kubelet(node, processes, caps_backoff=caps_backoff)
 
 
 def power_off(node: Node, processes: Processes) -> None:
@@ -178,9 +191,6 @@ def _kubelet_config(node: Node) -> dict[str, object]:
         "serializeImagePulls": False,
         "registerWithTaints": [],
         "maxPods": 110,
-        # The tests kill containers often, so cap the restart backoff at one second.
-        "featureGates": {"KubeletCrashLoopBackOffMax": True},
-        "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
     }
 
 
