@@ -1,5 +1,4 @@
 # The CRDs have their own chart because Helm never upgrades CRDs in a chart's crds/ directory.
-# templates/ is a symlink to the repository's crds/.
 apiVersion: v2
 name: raftkeeper-crds
 description: RaftKeeper CustomResourceDefinitions. Install and upgrade this chart before raftkeeper-operator.
