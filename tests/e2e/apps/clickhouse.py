@@ -4,7 +4,6 @@ Both replicas are on the same server, but they replicate through RaftKeeper.
 """
 
 import functools
-import re
 import threading
 import time
 from collections.abc import Callable
@@ -211,7 +210,8 @@ class Inserter:
 
 
 def _configuration(host: str) -> dict[str, str]:
-    """Return the configuration files by name."""
+    """Return the configuration files by name. `host` may list several hosts, separated by commas."""
+    nodes = (f"<node><host>{one}</host><port>2181</port></node>" for one in host.split(","))
     text = (CONFIGURATION / "config.xml").read_text()
     configuration = text.format(
         listen_host="0.0.0.0",
@@ -220,15 +220,10 @@ def _configuration(host: str) -> dict[str, str]:
         http_port=HTTP_PORT,
         interserver_port=9009,
         data="/data",
-        keeper_host=host,
-        keeper_port=2181,
+        keeper_nodes="".join(nodes),
         session_timeout_ms=clickhouse_session_timeout_ms(),
         replica=POD,
     )
-    # `host` may list several hosts, each of which needs its own element.
-    node = re.findall(r"<node .*</node>", configuration)[0]
-    nodes = "".join(node.replace(host, one) for one in host.split(","))
-    configuration = configuration.replace(node, nodes)
     return {"config.xml": configuration, "users.xml": (CONFIGURATION / "users.xml").read_text()}
 
 

@@ -1,5 +1,6 @@
 <?xml version="1.0"?>
 <!-- Configuration template for a ClickHouse server under test. The launcher fills in the placeholders. -->
+<!-- It must suit both a current server and 18.16, whose root element is yandex. -->
 <yandex>
   <logger><level>information</level><console>1</console></logger>
   <listen_host>{listen_host}</listen_host>
@@ -14,8 +15,10 @@
   <default_profile>default</default_profile>
   <default_database>default</default_database>
   <mark_cache_size>67108864</mark_cache_size>
+  <!-- By default, a current server keeps a dropped table and its znodes for eight minutes. -->
+  <database_atomic_delay_before_drop_table_sec>0</database_atomic_delay_before_drop_table_sec>
   <zookeeper>
-    <node index="1"><host>{keeper_host}</host><port>{keeper_port}</port></node>
+    {keeper_nodes}
     <session_timeout_ms>{session_timeout_ms}</session_timeout_ms>
   </zookeeper>
   <macros><replica>{replica}</replica></macros>

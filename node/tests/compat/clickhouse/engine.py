@@ -9,7 +9,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.compat.clickhouse.server import QueryError
+from tests.compat.clickhouse.server import NODE, QueryError
 
 from harness.cluster.environments import environment
 from harness.cluster.ports import HOST, free_port
@@ -29,7 +29,6 @@ CONFIGURATION = """
 </clickhouse>
 """
 KEEPER_ERROR = re.compile(r"Coordination::Exception|KEEPER_EXCEPTION|Finalizing session")
-NODE = "<node><host>{host}</host><port>{port}</port></node>"
 
 
 def engine_python() -> Path:

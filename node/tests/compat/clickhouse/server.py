@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import shutil
+import textwrap
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -23,10 +24,13 @@ MISSING = "clickhouse-server not found. Install it with: apt-get install -y clic
 QUERY_DEADLINE_S = 30.0
 RETRY_DEADLINE_S = 90.0
 """How long to retry a query. After a Keeper restart, tables stay read-only until ClickHouse's old session expires."""
+QUERY_SHOWN_MAX = 120
+"""How much of a query an error repeats, so that the rows of an insert do not hide the reason."""
 
 HERE = Path(__file__).parent
 CONFIGURATION = (HERE / "config.xml").read_text()
 USERS = (HERE / "users.xml").read_text()
+NODE = "<node><host>{host}</host><port>{port}</port></node>"
 
 
 class QueryError(Exception):
@@ -38,11 +42,13 @@ class ClickHouse(Process):
 
     kind = "clickhouse"
 
-    def __init__(self, name: str, directory: Path, keeper_port: int) -> None:
+    def __init__(self, name: str, directory: Path, keeper_ports: Sequence[int]) -> None:
         self.name = name
         super().__init__(directory)
         self.environment["TZ"] = "UTC"
-        self._keeper_port = keeper_port
+        # Otherwise a current server runs as the child of a watchdog, and the signals would not go to it directly.
+        self.environment["CLICKHOUSE_WATCHDOG_ENABLE"] = "0"
+        self._keeper_ports = keeper_ports
         self._http_port = free_port()
 
     @staticmethod
@@ -54,6 +60,7 @@ class ClickHouse(Process):
         for directory in (data, data / "tmp", data / "schemas"):
             directory.mkdir(parents=True)
         (self.directory / "users.xml").write_text(USERS)
+        nodes = (NODE.format(host=HOST, port=port) for port in self._keeper_ports)
         configuration = self.directory / "config.xml"
         configuration.write_text(
             CONFIGURATION.format(
@@ -63,8 +70,7 @@ class ClickHouse(Process):
                 http_port=self._http_port,
                 interserver_port=free_port(),
                 data=data,
-                keeper_host=HOST,
-                keeper_port=self._keeper_port,
+                keeper_nodes="".join(nodes),
                 session_timeout_ms=clickhouse_session_timeout_ms(),
                 replica=self.name,
             )
@@ -86,17 +92,18 @@ class ClickHouse(Process):
             with urllib.request.urlopen(request, timeout=QUERY_DEADLINE_S) as response:
                 lines = response.read().decode().splitlines()
         except TimeoutError as error:
-            raise QueryError(f"{self.name}: {text}: timed out") from error
+            raise QueryError(f"{self.name}: {_shorten(text)}: timed out") from error
         except urllib.error.HTTPError as error:
             with error:
-                raise QueryError(f"{self.name}: {text}: {error.read().decode().strip()}") from error
+                reason = error.read().decode().strip()
+            raise QueryError(f"{self.name}: {_shorten(text)}: {reason}") from error
         return [line.split("\t") for line in lines]
 
     def query_until_accepted(self, text: str) -> None:
         """Retry a query until it succeeds, for example while ClickHouse reconnects to ZooKeeper or RaftKeeper."""
         wait_until(
             lambda: self.query(text) is not None,
-            f"{self.name} accepts {text}",
+            f"{self.name} accepts {_shorten(text)}",
             timeout_s=RETRY_DEADLINE_S,
             interval_s=0.2,
             retry_on=(QueryError,),
@@ -123,3 +130,7 @@ class ClickHouse(Process):
             return self.query("SELECT 1") == [["1"]]
         except (urllib.error.URLError, ConnectionError):
             return False
+
+
+def _shorten(query: str) -> str:
+    return textwrap.shorten(query, QUERY_SHOWN_MAX)
