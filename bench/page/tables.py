@@ -228,7 +228,6 @@ def readme(
     *,
     inserts: clickhouse_report.Data,
     peaks: Part,
-    availability: Data,
 ) -> str:
     znodes = _largest(zookeeper)
     # A JVM's resident memory includes garbage, and depends on its heap limit.
@@ -250,7 +249,6 @@ def readme(
             "Failover of a frozen leader with default timeouts, median / worst",
             *_gaps(gaps, "freezes"),
         ],
-        _downtime_row(availability),
         [f"Memory for {_millions(znodes)} znodes", *memory],
     ]
     return _table(["Three members, in three zones unless noted", *SYSTEMS], rows)
@@ -278,16 +276,6 @@ def _latencies(part: Part, title: str) -> list[str]:
 def _gaps(data: dict[str, Any], fault: str) -> list[str]:
     measured = (data[system][fault]["raw"] for system in SYSTEMS)
     return [format_spread(gaps_ms) if gaps_ms else "not measured" for gaps_ms in measured]
-
-
-def _downtime_row(data: Data) -> list[str]:
-    downtime_s = budget.estimate_year(data).downtime_s
-    applications = list(data["session_timeouts_s"])
-    cells = (
-        " / ".join(f"{downtime_s[system][name]:.0f}" for name in applications) + " s"
-        for system in SYSTEMS
-    )
-    return [f"Estimated downtime per year: {' / '.join(applications)}", *cells]
 
 
 def _longest_stalls(data: Data, event: str, application: str) -> str:

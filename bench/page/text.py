@@ -100,7 +100,6 @@ def render(runs: Runs) -> dict[Path, str]:
         zookeeper,
         inserts=data["clickhouse"],
         peaks=data["sweep"],
-        availability=data["availability"],
     )
     return {PAGE: page, README: README_TABLE.sub(f"{table}\n", README.read_text("utf-8"))}
 
