@@ -1,7 +1,7 @@
 <?xml version="1.0"?>
 <!-- Configuration template for a ClickHouse server under test. The launcher fills in the placeholders. -->
-<!-- It must suit both a current server and 18.16, whose root element is yandex. -->
-<yandex>
+<!-- It must suit both a current server and 18.16. -->
+<clickhouse>
   <logger><level>information</level><console>1</console></logger>
   <listen_host>{listen_host}</listen_host>
   <tcp_port>{tcp_port}</tcp_port>
@@ -22,4 +22,4 @@
     <session_timeout_ms>{session_timeout_ms}</session_timeout_ms>
   </zookeeper>
   <macros><replica>{replica}</replica></macros>
-</yandex>
+</clickhouse>

@@ -1,6 +1,6 @@
 <?xml version="1.0"?>
 <!-- No access control: the server exists only for the duration of a test. -->
-<yandex>
+<clickhouse>
   <profiles><default/></profiles>
   <quotas><default/></quotas>
   <users>
@@ -11,4 +11,4 @@
       <quota>default</quota>
     </default>
   </users>
-</yandex>
+</clickhouse>
