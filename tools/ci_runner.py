@@ -31,8 +31,8 @@ EXIT_UNSUPPORTED = 3
 STOP_TIMEOUT_S = 120
 # These would make a stage run something other than what it says, so they are removed from the environment.
 NARROWING = (
-    "ARCHIVES ARGS K MAKEFLAGS MAKELEVEL MARK MINUTES PROFILE PYTEST_ADDOPTS PYTHON RAFTKEEPER_PYTHON"
-    " RUSTUP_TOOLCHAIN SEED SEEDS SKIP STEPS T"
+    "ARCHIVES ARGS K MAKEFLAGS MAKELEVEL MARK MINUTES PROFILE PYTEST_ADDOPTS PYTHON"
+    " RAFTKEEPER_CURRENT_CLICKHOUSE RAFTKEEPER_PYTHON RUSTUP_TOOLCHAIN SEED SEEDS SKIP STEPS T"
 ).split()
 # These adapt a stage to the machine. They are passed on, and recorded with its result.
 ADAPTING = "ARCHES BASE HELM RAFTKEEPER_E2E_PROVIDER REGISTRY WHEELS_PYTHON".split()
@@ -113,8 +113,15 @@ def run_commands(root: Path, stage: Stage, result: Result) -> None:
     elif status != 0 and not result.failures:
         problem = f"exited with {status}" if status else f"did not finish in {stage.timeout_s:g} s"
         result.failures.append("\n".join([f"`{command}` {problem}", *tail]))
+    elif stage.requires_every_test and not result.failures and not has_run_every_test(result):
+        counts = f"{result.passed} passed and {result.skipped} skipped"
+        result.failures.append(f"{counts}; expected at least one test, and no skip")
     elif result.skipped and not result.passed:  # pytest also succeeds if it skips every test
         result.outcome = "skipped"
+
+
+def has_run_every_test(result: Result) -> bool:
+    return result.passed > 0 and result.skipped == 0
 
 
 def run_command(root: Path, command: str, log: Path, timeout_s: float) -> int | None:

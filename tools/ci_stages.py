@@ -15,7 +15,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "raftkeeper" / "ci"
-"""The programs that CI installs for itself. Each has a directory here, and a link in `bin`."""
+"""The programs that CI installs for itself. Each has a directory here, and those for PATH a link in `bin`."""
 
 OLDEST, *_, NEWEST = re.findall(r'Python :: (3\.\d+)"', (ROOT / "node/pyproject.toml").read_text())
 PYTHONS = {f"python{version}": f"python={version}.* python-gil" for version in (OLDEST, NEWEST)}
@@ -58,6 +58,8 @@ class Stage:
     """The stage whose artifacts this one tests."""
     is_gate: bool = False
     """Whether a failure ends the run."""
+    requires_every_test: bool = False
+    """Whether the stage fails if it skips a test, or runs none."""
     rewrites: str | None = None
     """A tracked file that the stage generates. The new version is moved to the stage's output."""
     timeout_s: float = 4 * 3600
@@ -80,6 +82,8 @@ FOR_KUBERNETES = (
 )
 INSTALL_WHEEL = tuple(f"tests/wheel/run {python}" for python in PYTHONS)
 UNIT_TESTS = "node/tests/unit node/tests/scenarios operator/tests"
+CLICKHOUSE = shlex.quote(str(CACHE / "clickhouse-lts"))
+CLICKHOUSE_TESTS = "node/tests/compat/clickhouse/test_clickhouse.py"
 SEEDS = 10_000
 FIRST_SEED = date.today().toordinal() % 10_000 * SEEDS
 
@@ -208,6 +212,16 @@ OTHERS = (
         "1,000 seeds of the operator's model, which change every day",
         (f"{WHEEL} scarcity NAME=seeds ARGS='--first={FIRST_SEED} --allow-stalls'",),
         BASIC,
+    ),
+    Stage(
+        "clickhouse",
+        "Two replicas on ClickHouse's current LTS release",
+        (
+            f"tools/unpack-clickhouse {CLICKHOUSE}",
+            f"RAFTKEEPER_CURRENT_CLICKHOUSE={CLICKHOUSE}/clickhouse-server {SOURCES} test T={CLICKHOUSE_TESTS}",
+        ),
+        f"{BASIC} curl gpg javac mvn",
+        requires_every_test=True,
     ),
     Stage(
         "coverage",

@@ -15,6 +15,7 @@ REST = "rest"
 PARTS = {
     # The suites that run real processes, simulations or models, and their samples.
     "node/tests/compat": REST,
+    "node/tests/compat/clickhouse/test_server.py": QUICK,
     "node/tests/explorer": REST,
     "node/tests/faults": REST,
     "node/tests/faults/test_diagnosis_table.py": QUICK,

@@ -81,6 +81,20 @@ def test_stage_can_fail_without_a_failed_test(root: Path, script: str, reason: s
     assert reason in result.failures[0]
 
 
+@pytest.mark.parametrize(
+    ("script", "outcome"),
+    [
+        (f"{PYTEST} -k passes", "passed"),
+        (f"{PYTEST} -k 'passes or skips'", "failed"),
+        (f"{PYTEST} -k skips", "failed"),
+        ("true", "failed"),
+    ],
+    ids=["no skip", "one skip", "only skips", "no test"],
+)
+def test_stage_can_require_every_test_to_run(root: Path, script: str, outcome: str) -> None:
+    assert outcomes(root, stage("a", script, requires_every_test=True)) == outcome
+
+
 def test_stage_that_hangs_is_stopped(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ci_runner, "STOP_TIMEOUT_S", 1)
     assert "did not finish" in summary(root, stage("a", "exec sleep 600", timeout_s=0.1))
@@ -156,7 +170,8 @@ def test_oldest_tested_python_is_the_declared_one(member: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("workflow", "stages"), [("test", ci_stages.EVERY_CHANGE[1:]), ("nightly", ci_stages.LONG)]
+    ("workflow", "stages"),
+    [("test", ci_stages.EVERY_CHANGE[1:]), ("nightly", (*ci_stages.LONG, *ci_stages.OTHERS))],
 )
 def test_workflows_run_every_stage(workflow: str, stages: tuple[Stage, ...]) -> None:
     jobs = yaml.safe_load((ROOT / f".github/workflows/{workflow}.yml").read_text())["jobs"]

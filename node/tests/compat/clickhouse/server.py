@@ -1,4 +1,4 @@
-"""Runs the system's ClickHouse server (Debian's 18.16) as a client of the server under test.
+"""Runs a ClickHouse server as a client of the server under test: Debian's 18.16, or a current one.
 
 Its configuration template, config.xml, is shared with the end-to-end tests.
 """
@@ -6,20 +6,28 @@ Its configuration template, config.xml, is shared with the end-to-end tests.
 from __future__ import annotations
 
 import contextlib
+import os
 import shutil
 import textwrap
 import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Sequence
+from datetime import date
 from pathlib import Path
+from typing import Self
 
 from harness.cluster.ports import HOST, free_port
 from harness.cluster.process import Process, ProcessError
 from harness.guides import clickhouse_session_timeout_ms
 from harness.polling import wait_until
 
+PROGRAM = "clickhouse-server"
 MISSING = "clickhouse-server not found. Install it with: apt-get install -y clickhouse-server"
+CURRENT_VARIABLE = "RAFTKEEPER_CURRENT_CLICKHOUSE"
+"""The variable with the path of a current `clickhouse-server`, which then runs instead of the one in PATH."""
+CURRENT_MONTHS_MAX = 12
+"""How long ClickHouse supports an LTS release. There is a new one every six months."""
 
 QUERY_DEADLINE_S = 30.0
 RETRY_DEADLINE_S = 90.0
@@ -53,7 +61,19 @@ class ClickHouse(Process):
 
     @staticmethod
     def installed() -> bool:
-        return shutil.which("clickhouse-server") is not None
+        return CURRENT_VARIABLE in os.environ or shutil.which(PROGRAM) is not None
+
+    def start(self) -> Self:
+        """Start the server and wait until it is ready. Raises ProcessError if it should be current, but is not."""
+        super().start()
+        if CURRENT_VARIABLE in os.environ:
+            ((version,),) = self.query("SELECT version()")
+            if not is_current(version, date.today()):
+                raise ProcessError(
+                    f"{CURRENT_VARIABLE} names ClickHouse {version};"
+                    f" expected a release of the last {CURRENT_MONTHS_MAX} months"
+                )
+        return self
 
     def command(self) -> Sequence[str]:
         data = self.directory / "data"
@@ -75,7 +95,7 @@ class ClickHouse(Process):
                 replica=self.name,
             )
         )
-        return ["clickhouse-server", f"--config-file={configuration}"]
+        return [os.environ.get(CURRENT_VARIABLE, PROGRAM), f"--config-file={configuration}"]
 
     def close(self) -> None:
         # If ZooKeeper has already stopped, ClickHouse may hang during shutdown. The base class then kills it and
@@ -130,6 +150,13 @@ class ClickHouse(Process):
             return self.query("SELECT 1") == [["1"]]
         except (urllib.error.URLError, ConnectionError):
             return False
+
+
+def is_current(version: str, today: date) -> bool:
+    """Return whether a release is current. Its version starts with its year and month, as in 26.8.1.1."""
+    year, month = map(int, version.split(".")[:2])
+    age_months = 12 * (today.year - 2000 - year) + today.month - month
+    return age_months <= CURRENT_MONTHS_MAX
 
 
 def _shorten(query: str) -> str:
