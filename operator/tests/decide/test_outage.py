@@ -40,6 +40,11 @@ CHANGE_FIRST = changed_before_outage()
 """A long outage, in which x-0, x-1 and x-2 run on v1, and the target is v2."""
 REPAIR = as_repair(CHANGE_FIRST)
 CANNOT_START = {**RESTARTING, "cannot_start": True}
+NEVER_STARTED = {
+    **RESTARTING,
+    "has_been_ready": False,
+    "start_blocker": "its volume is not mounted",
+}
 
 
 def stopped(state: ObservedState) -> str:
@@ -157,7 +162,15 @@ def test_old_fails_holds_running_pods_in_a_rollback_but_not_in_a_revert() -> Non
     state = change_pod(rolled_back(), "x-0", **CANNOT_START)
     assert not stopped(state)
     assert stopped(want(state, revision="v1")) == "x-1"
-    assert stopped(change_pod(state, "x-2", **RESTARTING)) == "x-2"
+    assert stopped(change_pod(state, "x-2", **NEVER_STARTED)) == "x-2"
+
+
+@pytest.mark.parametrize(
+    "pod", [{"has_been_ready": False}, {"start_blocker": "its node has rebooted"}], ids=str
+)
+def test_old_fails_holds_a_pod_between_two_runs_of_its_container(pod: dict[str, Any]) -> None:
+    state = change_pod(rolled_back(), "x-0", **CANNOT_START)
+    assert not stopped(change_pod(state, "x-2", **RESTARTING, **pod))
 
 
 def test_old_fails_ignores_a_pod_that_cannot_start_on_the_change() -> None:
@@ -175,7 +188,7 @@ def test_old_untried_holds_running_pods_until_a_pod_has_loaded_its_data(
     for state in (loading, change_pod(loaded, "x-0", node=None)):
         assert not stopped(state)
         assert stopped(want(state, revision="v1")) == "x-1"
-        assert stopped(change_pod(state, "x-2", **RESTARTING)) == "x-2"
+        assert stopped(change_pod(state, "x-2", **NEVER_STARTED)) == "x-2"
         assert stopped(replace(state, now_ms=NOW + DEADLINE_MS)) == "x-1"
 
 

@@ -24,8 +24,8 @@ The first row that matches here is the answer of `why_held`. The status shows th
     cordon         Its node is cordoned, and none is free  Yes      Its successor would be unschedulable
     last_copy      A majority is gone, and it may not fit  Yes      Only this pod protects the node with the data
     cannot_start   Its container cannot start              No       Its node is of no use to it
-    old_fails      It runs, and the rollback cannot start  Yes      The old revision may no longer start anywhere
-    old_untried    It runs, and the rollback is starting   Yes      A container that runs may still crash as it loads
+    old_fails      It can run, and the rollback cannot     Yes      The old revision may no longer start anywhere
+    old_untried    It can run, and the rollback is untried Yes      A container that runs may still crash as it loads
     no_room        New requirements have yet to fit        Yes      Every voter could lose its node
     change_first   The change came before the outage       Yes      The change may be the cause (`change_order.py`)
     repair         Otherwise                               No       The change is the user's repair, or a revert
@@ -98,9 +98,11 @@ def why_held(facts: Facts, pod: Pod) -> str:
         return "the last copies of the data keep their nodes until a majority of the voters is back"
     if pod.cannot_start:  # cannot_start
         return ""
-    if pod.running and (failed := _voter_that_cannot_start_on_rollback(facts)):  # old_fails
+    # A container that has exited once is back within seconds, unless its pod gets a revision that cannot start.
+    can_run = pod.running or pod.has_been_ready or not pod.start_blocker
+    if can_run and (failed := _voter_that_cannot_start_on_rollback(facts)):  # old_fails
         return f"{failed} cannot start on the old revision, so the rollback stops no running pod"
-    if pod.running and (starting := _voter_that_is_starting_on_rollback(facts)):  # old_untried
+    if can_run and (starting := _voter_that_is_starting_on_rollback(facts)):  # old_untried
         return f"{starting} must first start on the old revision"
     if voter := _voter_that_needs_room_first(facts):  # no_room
         return f"{voter} must first get a node with the new scheduling requirements"
