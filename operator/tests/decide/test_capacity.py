@@ -480,6 +480,15 @@ def test_revision_that_cannot_start_is_rolled_back_at_once_in_a_new_outage() -> 
     assert decide(outage(state, NOW)).name == "RejectRevision"
 
 
+def test_revision_that_is_ready_between_its_crashes_is_rolled_back_at_the_third_in_an_outage() -> (
+    None
+):
+    state = outage(on_new_revision(problem="CrashLoopBackOff", restarts=2), NOW)
+    assert decide(state).name == "RejectRevision"
+    for pod in ({"restarts": 1}, {"problem": "", "running": True}):
+        assert decide(change_pod(state, "x-2", **pod)).name != "RejectRevision"
+
+
 def test_revision_is_not_blamed_for_an_outage_while_it_may_still_start() -> None:
     loading = on_new_revision(running=True, node=replace(make_node(3), state="starting"))
     rebooted = on_new_revision(problem="exit code 255")

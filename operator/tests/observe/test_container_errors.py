@@ -69,3 +69,14 @@ def test_second_exit_does_not_count_if_the_pod_was_ready_in_between(
     container = {"name": "raftkeeper", "state": run, "lastState": EXITED}
     body = {"status": {"conditions": [ready], "containerStatuses": [container]}}
     assert read_pod(body, {}, None).cannot_start is cannot_start
+
+
+def test_container_whose_process_never_began_cannot_start() -> None:
+    run = {"exitCode": 128, "reason": "StartError", "startedAt": "1970-01-01T00:00:00Z"}
+    ready = {"type": "Ready", "lastTransitionTime": "2026-01-01T01:00:00Z"}
+    container = {
+        "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+        "lastState": {"terminated": run},
+    }
+    body = {"status": {"conditions": [ready], "containerStatuses": [container]}}
+    assert read_pod(body, {}, None).cannot_start

@@ -40,8 +40,12 @@ def cannot_start(pod: Mapping[str, Any]) -> bool:
             if reason not in {*STARTING, BACKOFF}:
                 return True
             run = _run_before_repeated_exit(status)
-            if run is not None and unready_since_ms <= milliseconds(run.get("startedAt")):
-                return True  # the pod has not been ready since that run began
+            if run is None:
+                continue
+            # The start time is zero if the runtime could not even start the process, as with a wrong command.
+            was_ready = 0 < milliseconds(run.get("startedAt")) < unready_since_ms
+            if not was_ready:
+                return True
     return False
 
 

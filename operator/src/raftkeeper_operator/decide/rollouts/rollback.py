@@ -6,7 +6,7 @@ A rollback only records that the spec's revision is rejected. The last good revi
     Failure                                       Leader    When               Function
     -------------------------------------------   -------   ----------------   ---------------------------
     Its version is incompatible with its peers    Either    At once            `incompatible_new_pod`
-    It cannot start                               No        At once            `_pod_that_prolongs_outage`
+    It cannot start, or keeps crashing            No        At once            `_pod_that_prolongs_outage`
     It is unready, and makes no progress          Either    At the deadline    `stalled_pod`
     It runs with a majority, and nobody leads     No        At the deadline    `_pod_changed_before_outage`
     Its new scheduling requirements get no room   Either    At the deadline    `_voter_that_does_not_fit`
@@ -27,6 +27,8 @@ A rollback drops the user's change until the spec changes again. Invariants:
 The tests are in test_target_template.py, test_capacity.py, test_change_order.py and test_version_skew.py.
 """
 
+from typing import Final
+
 from raftkeeper_operator.decide.availability.capacity import (
     has_node_after_rollback,
     is_restarting,
@@ -46,6 +48,10 @@ from raftkeeper_operator.decide.plan import Plan, RejectRevision, act, wait
 from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
 from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.observe.observed_state import Pod
+
+CRASH_LOOP_RESTARTS: Final = 2
+"""A new pod whose container exits again after this many restarts is in a crash loop, even if it was ready between."""
+
 
 # Rolling back
 
@@ -174,8 +180,16 @@ def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
     The progress deadline protects a slow start. It is not worth an outage, and a pod that loads its data has started.
     """
     pods = facts.voter_pods if _is_outage_with_good_revision(facts) else ()
-    failing = (pod for pod in pods if pod.cannot_start and not pod.terminating)
-    return next((pod for pod in failing if _is_on_trial(facts, pod)), None)
+    for pod in pods:
+        # A pod that is briefly ready in each run can start, but renews its deadline every time.
+        keeps_crashing = bool(pod.problem) and pod.restarts >= CRASH_LOOP_RESTARTS
+        if (
+            (pod.cannot_start or keeps_crashing)
+            and not pod.terminating
+            and _is_on_trial(facts, pod)
+        ):
+            return pod
+    return None
 
 
 def stalled_pod(facts: Facts) -> Pod | None:
