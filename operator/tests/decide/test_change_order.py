@@ -168,6 +168,13 @@ def test_change_that_no_running_voter_has_is_not_blamed() -> None:
     assert failed_start(Facts(change_pod(never_ready(), "x-2", revision="v0"))) is None
 
 
+def test_second_edit_before_the_outage_does_not_clear_the_first() -> None:
+    state = change_stateful_set(want(never_ready(), revision="v3"), "x", revision="v3")
+    assert decide(state).action == RejectRevision("v3")
+    assert "x-2 failed to start on revision v2" in decide(state).message
+    assert failed_start(Facts(as_repair(state))) is None
+
+
 def test_repair_does_not_clear_an_earlier_change_that_it_is_held_behind() -> None:
     state = as_repair(want(never_ready(), revision="v3"))
     assert precedes_outage(Facts(state), "v2")

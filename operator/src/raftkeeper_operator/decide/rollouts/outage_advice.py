@@ -22,6 +22,7 @@ from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollouts.outage import CHANGE_CAME_FIRST
 from raftkeeper_operator.decide.rollouts.rollback import (
     advice_on_lack_of_room,
+    rejection_reason,
     warning_on_empty_nodes,
 )
 from raftkeeper_operator.decide.rollouts.rollout import roll_out
@@ -60,7 +61,9 @@ def _ways_out(facts: Facts, order_hold: Plan | None) -> str:
     changed = ", ".join(_voters_with_unproven_revision(facts))
     lack_of_room = advice_on_lack_of_room(facts)
     findings = (
-        f"revision {facts.desired.revision} was rolled back" if is_rolled_back(facts) else "",
+        f"revision {facts.desired.revision} was rolled back{rejection_reason(facts)}"
+        if is_rolled_back(facts)
+        else "",
         f"an unproven change has reached {changed}" if changed else "",
         order_hold.message if order_hold else "",
         lack_of_room,

@@ -67,7 +67,8 @@ def roll_back(facts: Facts) -> Plan | None:
 
 
 def _abort_rollout(facts: Facts, pod: str, problem: str, reason: str, symptom: str) -> Plan:
-    revision = _trial_revision(facts, Slot.of(pod).stateful_set)
+    found = facts.state.pod(pod)
+    revision = found.revision if found else _trial_revision(facts, Slot.of(pod).stateful_set)
     failure = f"{pod} {symptom} on revision {revision} ({problem})"
     revisions, why = facts.state.revisions, _why_not_roll_back(facts)
     if not why:
@@ -134,11 +135,11 @@ def failed_start(facts: Facts) -> tuple[str, str] | None:
     """Return the name of a pod that shows that the new revision cannot start, and its problem."""
     if facts.state.revisions.good == target_revision(facts):
         return None
-    pod = (
-        _pod_that_prolongs_outage(facts) or stalled_pod(facts) or _pod_changed_before_outage(facts)
-    )
-    if pod is not None:
+    if (pod := _pod_that_prolongs_outage(facts) or stalled_pod(facts)) is not None:
         return pod.name, _describe_problem(facts, pod)
+    if (pod := _pod_changed_before_outage(facts)) is not None:
+        deadline_s = facts.desired.progress_deadline_ms // 1000
+        return pod.name, f"a majority of the voters has run for {deadline_s}s without a leader"
     if (slot := _voter_that_does_not_fit(facts)) is not None:
         pod = facts.pod_at(slot)
         return slot.pod, why_not_running(facts, pod) if pod else facts.creation_error(slot)
@@ -283,8 +284,12 @@ def _pod_changed_before_outage(facts: Facts) -> Pod | None:
     outage_since_ms = facts.state.previous.leaderless_since_ms or facts.state.now_ms
     majority_since_ms = sorted(_running_since_ms(facts, pod) for pod in pods)[needed - 1]
     for pod in pods:
-        if not (_is_on_trial(facts, pod) and precedes_outage(facts, pod.revision)):
+        # The pod may have an earlier step of the same unfinished change, if the spec was edited again.
+        is_changed = _is_on_trial(facts, pod) or pod.revision in facts.state.revisions.known
+        if not (is_changed and precedes_outage(facts, pod.revision)):
             continue
+        if not precedes_outage(facts, _trial_revision(facts, pod.stateful_set)):
+            continue  # the pod is about to get the repair
         # The pod's own crashes do not extend its deadline, because the revision may be their cause.
         started_ms = max(pod.created_ms, pod.runnable_since_ms, pod.progressed_ms)
         since_ms = max(outage_since_ms, majority_since_ms, started_ms)
