@@ -13,6 +13,7 @@ from tests.decide.states import (
     as_repair,
     break_pod,
     change_ensemble,
+    change_member,
     change_pod,
     change_stateful_set,
     change_volume,
@@ -421,6 +422,9 @@ def test_stalled_learner_stalls_the_cluster_and_names_the_way_out() -> None:
     state = add_member(state, make_member(4, "x-3", "learner", active=False, caught_up=False))
     assert not stall(change_pod(state, "x-3", progressed_ms=NOW), 600_000)
     assert stall(state, 600_000).startswith("LearnerStalled: member 4 of x-3")
+    caught_up = change_member(state, 4, active=True, caught_up=True)
+    assert stall(caught_up, 600_000)
+    assert not stall(change_pod(caught_up, "x-3", ready=True), 600_000)
     changed = change_pod(want(state, revision="v2"), "x-3", revision="v2")
     assert stall(changed, 600_000).endswith("If it is the cause, revert it")
     for without_change in (want(state, revision="v2"), want(changed, revision="v1")):

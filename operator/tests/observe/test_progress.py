@@ -42,6 +42,11 @@ def test_progress_survives_a_missed_status_and_ends_with_a_restart(
     assert with_progress_time(pod, known_ms=50, now_ms=100).progressed_ms == expected_ms
 
 
+def test_idle_node_does_not_undo_the_progress_of_being_added() -> None:
+    pod = make_pod("x-3", read_status({"progress": {"work": "", "idle_ms": 90}}))
+    assert with_progress_time(pod, known_ms=100, now_ms=100).progressed_ms == 100
+
+
 @pytest.mark.parametrize(("was_asleep", "phase"), [(False, "Repairing"), (True, "Waking")])
 def test_quorum_is_not_lost_while_a_member_loads_its_data(was_asleep: bool, phase: str) -> None:
     state = change_node(leaderless(healthy_cluster()), "x-0", work=WORK)

@@ -146,7 +146,7 @@ def _is_running(body: Mapping[str, Any]) -> bool:
 
 
 def with_progress_time(pod: Pod, known_ms: int, now_ms: int) -> Pod:
-    """Return the pod with the time of its last progress. `known_ms` is that time from the previous observation."""
+    """Return the pod with the time of its last progress. `known_ms` is the latest such time that is known."""
     idle_ms = pod.node.work_idle_ms if pod.node is not None else None
     if idle_ms is None:
         # One unanswered request must not make a long load look stalled.
@@ -154,7 +154,7 @@ def with_progress_time(pod: Pod, known_ms: int, now_ms: int) -> Pod:
     if pod.restarts:
         # A node that is killed during every load would otherwise advance forever.
         return replace(pod, progressed_ms=known_ms)
-    return replace(pod, progressed_ms=now_ms - idle_ms)
+    return replace(pod, progressed_ms=max(known_ms, now_ms - idle_ms))
 
 
 def _last_crash(body: Mapping[str, Any]) -> Crash | None:

@@ -270,7 +270,9 @@ def _size(facts: Facts) -> Verdict:
     learners = facts.learners(ensemble)
     for learner in learners:
         pod = facts.state.pod(learner.pod)
-        since_ms = max(pod.created_ms, pod.progressed_ms) if pod is not None else 0
+        if pod is None or (learner.caught_up and pod.ready):
+            continue  # it has no pod to wait for, or only waits for its promotion
+        since_ms = max(pod.created_ms, pod.progressed_ms)
         if since_ms and facts.state.now_ms - since_ms >= LEARNER_STALLED_MS:
             return no(
                 C.SIZE_ALIGNED,
