@@ -118,17 +118,20 @@ async def test_target_allows_no_node_only_if_it_excludes_all(
     assert observation.state.local_nodes["zoo-0"].target_allows_no_node == allows_no_node
 
 
+CORDON: Object = {"unschedulable": True}
 PRESSURE = TAINT | {"key": "node.kubernetes.io/disk-pressure"}
 
 
-async def observe_change(world: World, other_nodes: Object, **pod_spec: Any) -> ObservedState:
-    """Cordon node1, give the other nodes this spec, and observe a change once the StatefulSet has it."""
+async def observe_change(
+    world: World, other_nodes: Object, own_node: Object = CORDON, **pod_spec: Any
+) -> ObservedState:
+    """Give node1 and the other nodes these specs, and observe a change once the StatefulSet has it."""
     await world.settle("")
     world.controllers.now_ms += 60_000
     await world.settle("")
     for node in world.api.objects.of("nodes", ""):
         is_own = node["metadata"]["name"] == "node1"
-        node["spec"] = {"unschedulable": True} if is_own else other_nodes
+        node["spec"] = own_node if is_own else other_nodes
     world.want(podTemplate={"spec": pod_spec}, version="1.0.1")
     await world.run_until("its pods will be restarted")
     observation = await world.start("")._observer.observe(*KEY)
@@ -153,6 +156,25 @@ async def test_sole_voter_leaves_a_cordoned_node_only_for_one_that_admits_it(
     world.want(replicas=1)
     state = await observe_change(world, {"taints": [taint]}, **pod_spec)
     assert (decide(state).name != "DeletePod") == is_held
+
+
+@pytest.mark.parametrize(
+    ("own_node", "pod_spec", "is_held"),
+    [
+        ({"taints": [TAINT]}, {}, True),
+        ({"taints": [PRESSURE]}, {}, True),
+        ({"taints": [TAINT]}, {"tolerations": [TOLERATION]}, False),
+        ({}, {"nodeSelector": {"pool": "scales-from-zero"}}, False),
+    ],
+    ids=["tainted", "disk pressure", "tolerated", "other pool"],
+)
+async def test_new_taint_on_the_node_of_a_sole_voter_counts_as_a_cordon(
+    world: World, own_node: Object, pod_spec: Object, is_held: bool
+) -> None:
+    world.want(replicas=1)
+    plan = decide(await observe_change(world, CORDON, own_node, **pod_spec))
+    assert (plan.name != "DeletePod") == is_held
+    assert ("node node1 has a new taint" in plan.message) == is_held
 
 
 async def test_nodes_admit_a_toleration_that_admission_adds(world: World) -> None:

@@ -110,6 +110,11 @@ class KubernetesNodes:
         schedulable = (node for node in self.nodes if node.schedulable)
         return frozenset(node.name for node in schedulable if not node.admits(pod_spec))
 
+    def no_longer_admits(self, pod_spec: Body) -> bool:
+        """Return whether a pod is on an open node that would not admit it again."""
+        node = next((node for node in self.nodes if node.name == pod_spec.get("nodeName")), None)
+        return node is not None and node.schedulable and not node.admits(pod_spec)
+
     def live_zones(self, topology_key: str) -> frozenset[str]:
         """Return the zones that have at least one ready, schedulable node."""
         return frozenset((self.open_nodes(topology_key) or {}).values()) - {""}

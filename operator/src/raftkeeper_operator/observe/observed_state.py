@@ -109,6 +109,8 @@ class Pod:
     """Zone of the pod's Kubernetes node."""
     cordoned: bool = False
     """Whether the pod's Kubernetes node is cordoned, or tainted by an autoscaler, as before a drain."""
+    is_no_longer_admitted: bool = False
+    """Whether its Kubernetes node is open, but would not admit the same pod again, as after a new taint."""
     node: NodeStatus | None = None
     """The RaftKeeper node's /v1/status, or None if it did not respond."""
     status_error: str = ""

@@ -65,7 +65,6 @@ from raftkeeper_operator.observe.observed_state import (
     is_import_complete,
 )
 from raftkeeper_operator.observe.pending_upgrades import PendingUpgrades
-from raftkeeper_operator.observe.pod_scheduling import NodeReadiness
 from raftkeeper_operator.observe.referenced_objects import (
     ReferencedSecrets,
     find_restore,
@@ -306,7 +305,7 @@ class Observer:
             since_ms = self._leader_since(cluster.uid, ensemble.term, ensemble.leader_id, body)
             ensemble = replace(ensemble, leader_since_ms=since_ms)
         ids = {str(member.id): member.pod for member in ensemble.members} if ensemble else {}
-        parsed = _pods(observation, pods, zones, kube_nodes.states())
+        parsed = _pods(observation, pods, zones, kube_nodes)
         stateful_sets = await self._stateful_sets(observation, pods)
         previous = read_previous_status(body, names)
         return ObservedState(
@@ -433,14 +432,16 @@ def _pods(
     observation: Observation,
     pods: Mapping[str, Object],
     zones: Mapping[str, str],
-    hosts: Mapping[str, NodeReadiness] | None,
+    kube_nodes: KubernetesNodes,
 ) -> tuple[Pod, ...]:
     responses, stateful_sets = observation.responses, observation.objects.of(STATEFUL_SETS)
+    hosts = kube_nodes.states()
     return tuple(
         replace(
             read_pod(body, zones, responses.nodes.get(name), hosts),
             revision=revision_of(body, stateful_sets.get(name.rpartition("-")[0], {})),
             status_error=responses.unresponsive.get(name, ""),
+            is_no_longer_admitted=kube_nodes.no_longer_admits(body["spec"]),
         )
         for name, body in pods.items()
     )
@@ -470,7 +471,8 @@ def _with_excluded_nodes(
     pods: tuple[Pod, ...],
     kube_nodes: KubernetesNodes,
 ) -> tuple[StatefulSet, ...]:
-    if all(pod.ready and not (pod.cordoned or pod.terminating) for pod in pods):
+    is_leaving = any(pod.cordoned or pod.is_no_longer_admitted or pod.terminating for pod in pods)
+    if all(pod.ready for pod in pods) and not is_leaving:
         return stateful_sets  # there may be thousands of nodes, and no pod needs another
     injected = injected_tolerations(observation.cluster, observation.objects)
     bodies = observation.objects.of(STATEFUL_SETS)

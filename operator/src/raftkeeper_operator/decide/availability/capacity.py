@@ -123,12 +123,16 @@ def _usable_nodes_except(facts: Facts, slot: Slot, excluded: frozenset[str]) -> 
 def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
     """Return whether an outdated pod that the quorum needs cannot be restarted, because it would get no node again.
 
+    A new taint on its node counts as a cordon. A spec that selects other nodes does not, because the Pending pod may
+    be what makes an autoscaler add them.
+
     This protects the quorum, with any kind of volume. `local_volumes.py` protects the data.
     """
     ensemble, revisions = facts.state.ensemble, facts.state.revisions
     is_needed = ensemble is None or [voter.pod for voter in ensemble.voters] == [pod.name]
     is_outdated = pod.revision != revisions.target(facts.desired.revision)
-    if not (pod.cordoned and is_needed and is_outdated):
+    is_closed = pod.cordoned or pod.is_no_longer_admitted
+    if not (is_closed and is_needed and is_outdated):
         return False
     nodes = usable_nodes(facts, Slot.of(pod.name))
     if nodes is None:
@@ -136,6 +140,16 @@ def is_held_by_cordon(facts: Facts, pod: Pod) -> bool:
     if pod.stateful_set == facts.observer_set:
         return not nodes  # an observer may share a voter's node
     return all(is_taken(facts, node, ignoring=pod) for node in nodes)
+
+
+def describe_cordon(pod: Pod) -> str:
+    """Return what keeps the successor of a pod that `is_held_by_cordon` off its node."""
+    state = (
+        "is cordoned"
+        if pod.cordoned
+        else "has a new taint, or has lost a label that the pod selects"
+    )
+    return f"node {pod.node_name} {state}"
 
 
 def pod_competing_for_quota(facts: Facts, pod: Pod) -> str:

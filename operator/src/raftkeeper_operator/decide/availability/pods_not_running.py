@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.availability.capacity import (
+    describe_cordon,
     is_held_by_cordon,
     is_taken,
     lacks_room_on_new_revision,
@@ -117,9 +118,7 @@ def explain_lack_of_room(facts: Facts, slot: Slot) -> Plan:
         problem = f"{slot.pod} cannot be created: {facts.creation_error(slot)}"
     elif is_held_by_cordon(facts, pod):
         reason = Reason.POD_UNSCHEDULABLE
-        problem = (
-            f"{slot.pod} cannot be restarted: node {pod.node_name} is cordoned, and it has no other"
-        )
+        problem = f"{slot.pod} cannot be restarted: {describe_cordon(pod)}, and it has no other"
     else:
         reason = Reason.POD_UNSCHEDULABLE
         problem = f"{slot.pod} cannot run: {why_not_running(facts, pod)}"

@@ -45,6 +45,7 @@ from typing import Final
 
 from raftkeeper_operator.decide.availability.address_change import has_reported
 from raftkeeper_operator.decide.availability.capacity import (
+    describe_cordon,
     is_held_by_cordon,
     lacks_room_on_new_revision,
 )
@@ -93,7 +94,8 @@ def why_held(facts: Facts, pod: Pod) -> str:
     if not pod.node_name:  # no_node
         return ""
     if is_held_by_cordon(facts, pod):  # cordon
-        return f"node {pod.node_name} is cordoned, and no other is free. Uncordon it"
+        step = "Uncordon it" if pod.cordoned else "Undo that, or add a node"
+        return f"{describe_cordon(pod)}, and no other is free. {step}"
     if _restart_risks_last_copy(facts, pod):  # last_copy
         return "the last copies of the data keep their nodes until a majority of the voters is back"
     if pod.cannot_start:  # cannot_start

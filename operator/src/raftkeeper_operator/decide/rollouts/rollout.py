@@ -25,6 +25,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from raftkeeper_operator.decide.availability.capacity import (
+    describe_cordon,
     is_held_by_cordon,
     is_restarting,
     pod_competing_for_quota,
@@ -313,7 +314,7 @@ def _restart_only_voter(facts: Facts, pod: Pod, member: Member) -> Plan:
     if blocker := why_cannot_rejoin(facts, member):
         return _blocked(pod, blocker)
     if is_held_by_cordon(facts, pod):
-        return _blocked(pod, f"it is the only voter, and node {pod.node_name} is cordoned")
+        return _blocked(pod, f"it is the only voter, and {describe_cordon(pod)}")
     if competitor := pod_competing_for_quota(facts, pod):
         # That pod could take the voter's share of the quota, and without a leader it may never give way.
         return _blocked(pod, f"it is the only voter, and {competitor} cannot be created")
