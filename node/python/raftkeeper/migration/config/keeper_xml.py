@@ -1,7 +1,7 @@
 """Read the XML configuration of ClickHouse Keeper or RaftKeeper 2.x (C++) into a flat mapping.
 
-The reader follows the rules of those servers. It merges the files in conf.d and <name>.d, honors the `replace` and
-`remove` attributes, and resolves `incl`, `from_env` and <include>.
+The reader follows the rules of those servers. It merges the files in conf.d and <name>.d, except hidden ones, honors
+the `replace` and `remove` attributes, and resolves `incl`, `from_env` and <include>.
 
 Values stored in znodes, YAML files and encrypted values cannot be read, and are reported instead. Document type
 declarations are rejected to prevent entity expansion attacks.
@@ -60,6 +60,8 @@ def read_keeper_xml(
     root = parse_xml(_read(file), str(file))
     for directory in sorted({file.with_suffix(".d"), file.with_name("conf.d")}):
         for part in sorted(directory.glob("*")):
+            if part.name.startswith("."):
+                continue
             if part.suffix in {".xml", ".conf"}:
                 _merge(root, parse_xml(_read(part), str(part)))
             elif part.suffix in {".yaml", ".yml"}:

@@ -133,6 +133,17 @@ def test_translation_merges_override_files_and_resolves_includes(
     assert "b.yaml: YAML is not supported" in result.comment
 
 
+def test_translation_skips_hidden_files(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    file.write_text(CLICKHOUSE)
+    expected = translate(file, capsys).text
+    directory = file.with_name("conf.d")
+    directory.mkdir()
+    (directory / ".gitkeep.xml").touch()
+    (directory / ".old.xml").write_text(CLICKHOUSE.replace("9181", "9182"))
+    (directory / ".old.yaml").write_text("keeper_server:\n  client_password: secret\n")
+    assert translate(file, capsys).text == expected
+
+
 def test_translation_preserves_raftkeeper_v2_defaults(
     file: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
