@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from raftkeeper.migration.config.translation import Translation
-from raftkeeper.protocol.addresses import format_address, is_loopback, is_wildcard
+from raftkeeper.protocol.addresses import ANY_ADDRESS, format_address, is_loopback, is_wildcard
 
 SECRET_FILE = "/etc/raftkeeper/secret"  # noqa: S105  a file path, not a secret
 TOKEN_FILE = "/etc/raftkeeper/token"  # noqa: S105  a file path, not a secret
@@ -103,7 +103,8 @@ def _put_peer(
     authenticates: bool,
 ) -> None:
     is_local = all(is_loopback(member.host) for member in members)
-    listen = "127.0.0.1" if is_local else wildcard_address(members)
+    # A name may have only IPv6 addresses. The node falls back to IPv4 on a host without IPv6.
+    listen = own.host if is_local else ANY_ADDRESS
     translation.put("peer.listen", listen, origin)
     translation.put("peer.port", own.port, origin)
     translation.put("admin.token_file", TOKEN_FILE, "enables the admin API")

@@ -135,6 +135,17 @@ def test_ipv6_members_listen_on_ipv6_wildcard(server: ServerFiles) -> None:
     assert (result["peer.listen"], result["client.listen"]) == ("::", "::")
 
 
+@pytest.mark.parametrize(
+    ("host", "listen"),
+    [("zoo", "::"), ("[::1]", "::1"), ("localhost", "localhost"), ("127.0.0.1", "127.0.0.1")],
+)
+def test_peer_port_accepts_every_address_that_the_host_may_have(
+    server: ServerFiles, host: str, listen: str
+) -> None:
+    result = server.translate(f"server.1={host}:2888:3888\nserver.2={host}:2889:3889\n", 1)
+    assert result["peer.listen"] == listen
+
+
 def test_out_of_range_member_ids_are_renumbered(server: ServerFiles) -> None:
     text = "clientPort=2181\nserver.0=a:2888:3888\nserver.700=[::1]:2888:3888\n"
     result = server.translate(text, 700)
