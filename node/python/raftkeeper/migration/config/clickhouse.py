@@ -228,12 +228,19 @@ def _put_members(translation: Translation, reader: SettingReader) -> None:
     for server in [name for name in servers if name.endswith(".")]:
         number = reader.number(f"{server}id", 0)
         host = reader.text(f"{server}hostname").strip("[]")
-        members.append(Member(number, host, reader.number(f"{server}port", 9234)))
-        can_lead = reader.flag(f"{server}can_become_leader", default=True)
-        priority = reader.number(f"{server}priority", 1) if can_lead else 0
+        port = reader.number(f"{server}port", 9234)
+        # Despite its name, this setting decides whether the server votes. One with priority 0 still does.
+        votes = reader.flag(f"{server}can_become_leader", default=True)
+        members.append(Member(number, host, port, votes=votes))
+        priority = reader.number(f"{server}priority", 1)
         if number == own_number and priority != 1:
-            translation.put("ensemble.priority", priority, "priority, or can_become_leader")
+            translation.put("ensemble.priority", priority, "priority")
     put_members(translation, members, own_number, "raft_configuration", data_advice=DATA_ADVICE)
+    if translation.get("features.reconfig"):
+        translation.add_task(
+            "with enable_reconfiguration, Keeper's voters and learners may differ from raft_configuration: compare "
+            "it with the znode /keeper/config, and translate a corrected copy if they differ"
+        )
 
 
 # Settings that have no RaftKeeper equivalent

@@ -56,7 +56,7 @@ def put_members(
         translation.put("peer.address", own.address, origin)
         translation.put("ensemble.join", True, f"{origin}: this member does not vote")
         translation.add_task(
-            f"this member does not vote: once it runs, add it on a voter's host with `raftkeeper member add "
+            f"this member does not vote: once it runs, add it on the leader's host with `raftkeeper member add "
             f"{own.address} --token-file {TOKEN_FILE}`, with its peer.address if you change that"
         )
         return

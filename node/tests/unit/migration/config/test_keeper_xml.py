@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from tests.unit.migration.config.translated import translate
+from tests.unit.migration.config.translated import Translated, translate
 
 from raftkeeper.cli.main import main
 
@@ -77,6 +77,58 @@ def test_translates_clickhouse_keeper_ensemble(
     assert "rqld" in result.text
     assert "force_sync = false: every write is synced to disk" in result.comment
     assert "unknown ClickHouse Keeper setting" not in result.text
+
+
+def with_server_setting(source: str, number: int, setting: str) -> str:
+    """Return the configuration of server 2, in which server `number` has one more setting."""
+    text = source.replace("<priority>3</priority>", "").replace("<learner>false</learner>", "")
+    text = text.replace("<my_id>3<", "<my_id>2<").format(more="")
+    return text.replace(f"<id>{number}</id>", f"<id>{number}</id>{setting}")
+
+
+def voter_ids(result: Translated) -> list[str]:
+    return [member.partition("=")[0] for member in result.values["ensemble.members"]]
+
+
+@pytest.mark.parametrize(
+    ("source", "setting"),
+    [
+        pytest.param(CLICKHOUSE, "<can_become_leader>false</can_become_leader>", id="keeper"),
+        pytest.param(RAFTKEEPER, "<learner>true</learner>", id="raftkeeper"),
+    ],
+)
+def test_learner_gets_no_vote(
+    file: Path, capsys: pytest.CaptureFixture[str], source: str, setting: str
+) -> None:
+    file.write_text(with_server_setting(source, 1, setting))
+    voter = translate(file, capsys)
+    assert voter_ids(voter) == ["2", "3"]
+    assert "is not a voter" in voter.comment
+
+    file.write_text(with_server_setting(source, 2, setting))
+    learner = translate(file, capsys)
+    assert {name for name in learner.values if name.startswith("ensemble.")} == {"ensemble.join"}
+    assert f"raftkeeper member add {learner['peer.address']}" in learner.comment
+
+
+@pytest.mark.parametrize("source", [CLICKHOUSE, RAFTKEEPER], ids=["keeper", "raftkeeper"])
+@pytest.mark.parametrize(
+    "setting", ["<priority>0</priority>", "<start_as_follower>true</start_as_follower>"]
+)
+def test_server_that_avoids_leadership_keeps_its_vote(
+    file: Path, capsys: pytest.CaptureFixture[str], source: str, setting: str
+) -> None:
+    file.write_text(with_server_setting(source, 2, setting))
+    assert voter_ids(translate(file, capsys)) == ["1", "2", "3"]
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+def test_member_list_that_may_be_outdated_is_reported(
+    file: Path, capsys: pytest.CaptureFixture[str], is_enabled: bool
+) -> None:
+    setting = f"<enable_reconfiguration>{int(is_enabled)}</enable_reconfiguration>"
+    file.write_text(CLICKHOUSE.replace("<tcp_port>", f"{setting}<tcp_port>"))
+    assert ("/keeper/config" in translate(file, capsys).comment) == is_enabled
 
 
 def test_translation_ignores_clickhouse_server_settings(
