@@ -21,6 +21,7 @@ from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
 from raftkeeper.storage.files import Files, RealFiles, opened, read_whole, replace_file
+from raftkeeper.storage.layout import SEGMENT_SUFFIX
 from raftkeeper.storage.segments import SegmentAllocator
 
 UNSUPPORTED = block_device.why_unsupported()
@@ -153,7 +154,7 @@ def test_writes_after_a_failed_one_survive_a_remount(tmp_path: Path, is_direct: 
 def test_small_log_writes_overlap_in_the_drive(tmp_path: Path) -> None:
     node = Node(tmp_path, storage_segment_bytes=4 << 20)
     with BlockDevice(node.data_directory) as device, node, client_of(node) as client:
-        wait_until(lambda: len(list(device.path.glob("log/*.log"))) == 2)
+        wait_until(lambda: len(list(device.path.glob(f"log/*{SEGMENT_SUFFIX}"))) == 2)
         device.set_speed(Speed(latency_ms=40))
         before = device.counters().overlapping
 

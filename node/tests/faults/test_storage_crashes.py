@@ -27,6 +27,7 @@ from harness.faulty_files import (
     Survival,
 )
 from raftkeeper.storage import StorageError, StorageFailed, StorageFull
+from raftkeeper.storage.layout import SEGMENT_SUFFIX, segment_name
 
 PROPOSALS = 30
 """The number of proposals per run: enough for several segments, three snapshots, a snapshot deletion and a log purge.
@@ -50,9 +51,9 @@ def test_crash_test_workload_deletes_old_log_segments_and_snapshots() -> None:
     files.on_step = seen.append
     MemberRun(files, Ledger()).run(PROPOSALS)
     names = [path.name for path in files.paths()]
-    assert "00000000000000000001.log" not in names
+    assert segment_name(1) not in names
     assert any(step.startswith("remove 0") and step.endswith(".snap") for step in seen)
-    assert any(step.startswith("remove 0") and step.endswith(".log") for step in seen)
+    assert any(step.startswith("remove 0") and step.endswith(SEGMENT_SUFFIX) for step in seen)
 
 
 @pytest.mark.parametrize("survival", Survival)
@@ -266,6 +267,6 @@ def test_missing_data_file_is_detected_unless_redundant() -> None:
         except StorageError:
             continue
         silent.append(path)
-    logs = [path for path in files.paths() if path.suffix == ".log"]
+    logs = [path for path in files.paths() if path.suffix == SEGMENT_SUFFIX]
     snapshots = [path for path in files.paths() if path.suffix == ".snap"]
     assert silent == [logs[0], logs[-1], *snapshots]

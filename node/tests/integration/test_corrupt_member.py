@@ -12,6 +12,7 @@ from harness.cluster.admin import AdminEnsemble
 from harness.faults.kill.torn_write import sector_bytes
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
+from harness.segments import find_segments
 from raftkeeper._engine import encode_mark, scan_block
 from raftkeeper.client.health import assess_reports, probe_ensemble
 from raftkeeper.storage.data_faults import DataFault, write_fault
@@ -33,7 +34,7 @@ def ensemble(tmp_path: Path) -> Iterator[AdminEnsemble]:
 
 
 def corrupt_log(data: Path) -> None:
-    segment = next(path for path in sorted((data / "log").iterdir()) if path.suffix == ".log")
+    segment = find_segments(data)[0]
     content = bytearray(segment.read_bytes())
     content[10_000] ^= 0xFF
     segment.write_bytes(content)
@@ -64,7 +65,7 @@ def lose_all_but_the_log(data: Path) -> None:
 def find_last_block(data: Path) -> tuple[Path, int, int]:
     """Return the segment file, start offset and end offset of the last log block."""
     found = []
-    for segment in sorted((data / "log").glob("*.log")):
+    for segment in find_segments(data):
         content = segment.read_bytes()
         salt, offset = int.from_bytes(content[16:24], "little"), sector_bytes(segment)
         while block := scan_block(content, offset, salt):

@@ -18,6 +18,7 @@ from harness.command import run_command
 from harness.guides import DOCUMENTS
 from harness.polling import TIMEOUT_S, wait_until
 from harness.raw_client import RawClient
+from harness.segments import find_segments
 from raftkeeper.protocol import wire
 
 pytestmark = pytest.mark.slow
@@ -79,7 +80,7 @@ def test_full_member_frees_space_without_a_leader(tmp_path: Path) -> None:
         overwrite(node, 6)
         node.stop()
         ensemble.kill()
-        first, *_, spare = sorted(root.glob("data/log/*.log"))
+        first, *_, spare = find_segments(root / "data")
         assert not any(spare.read_bytes()[4096:])
         assert not list(root.glob("data/snapshots/*"))
         spare.unlink()

@@ -6,6 +6,7 @@ from pathlib import Path
 from harness.cluster import Node
 from harness.polling import wait_until
 from harness.raw_client import RawClient
+from raftkeeper.storage.layout import SEGMENT_SUFFIX
 
 MIB = 1024 * 1024
 
@@ -43,4 +44,4 @@ def segments_ready(directory: Path) -> bool:
     After that, lowering the file size limit affects only log appends.
     """
     names = [path.name for path in directory.iterdir()]
-    return len(names) == 2 and all(name.endswith(".log") for name in names)
+    return len(names) == 2 and all(name.endswith(SEGMENT_SUFFIX) for name in names)

@@ -22,6 +22,7 @@ from harness.deleted_subtree import (
 )
 from harness.polling import wait_until
 from harness.raw_client import RawClient
+from harness.segments import find_segments
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ConnectionLost
 from raftkeeper.history import (
@@ -40,6 +41,7 @@ from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models.history import LogQuery
 from raftkeeper.storage import StorageOptions
 from raftkeeper.storage.commit_marker import read_commit_marker
+from raftkeeper.storage.layout import segment_name
 from raftkeeper.transfer.import_format import APPEND, DELETE, KEEP_COUNTER, Result
 from raftkeeper.transfer.importer import Importer
 from raftkeeper.transfer.subtree_merge import Mode
@@ -405,7 +407,7 @@ def test_history_of_a_stopped_member_excludes_uncommitted_writes(
             for other in set(ensemble.members) - {leader}:
                 other.freeze()
             client.send(wire.CREATE, wire.create_body("/uncommitted", b""))
-            segment = min((leader.data_directory / "log").glob("*.log"))
+            segment = find_segments(leader.data_directory)[0]
             wait_until(lambda: b"/uncommitted" in segment.read_bytes(), "the leader logs the write")
             assert read_history(EnsembleSource(ensemble.client(number)), "/").total_changes == 1
             status = ensemble.status(number)
@@ -465,7 +467,7 @@ def test_history_is_retained_after_log_compaction_until_disk_space_is_low(tmp_pa
         node = ensemble.nodes[1]
         node.settings["history_free_percent_min"] = 100
         node.restart()
-        first_segment = node.data_directory / "log" / f"{1:020d}.log"
+        first_segment = node.data_directory / "log" / segment_name(1)
         wait_until(lambda: not first_segment.exists(), "the history is released")
         assert len(list((node.data_directory / "snapshots").glob("*.snap"))) == 1
         assert node.metric("raftkeeper_history_early_releases_total") == 1

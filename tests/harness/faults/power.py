@@ -19,6 +19,7 @@ from harness.c_programs import compiled
 from harness.cluster import ProcessError, RaftKeeper
 from harness.polling import async_wait_until
 from harness.session import ConnectionLostError, SessionExpiredError, ViolationError
+from raftkeeper.storage.layout import SEGMENT_SUFFIX
 
 from .kill.run import PROFILE, Run, summary
 from .kill.torn_write import BLOCK_MAGIC
@@ -32,7 +33,7 @@ SETTINGS = {
 """The server keeps only its newest snapshot and the log after it, so that no older file can hide a loss."""
 FAILED_WRITE_EVERY = 3
 """The number of power failures per failed write."""
-SYNCED_SUFFIXES = {"log": ".log", "snapshot": ".snap.tmp"}
+SYNCED_SUFFIXES = {"log": SEGMENT_SUFFIX, "snapshot": ".snap.tmp"}
 
 
 class Setup(NamedTuple):

@@ -12,6 +12,7 @@ from pathlib import Path
 from harness.block_device import MIB, BlockDevice
 from harness.cluster import Ensemble, Node
 from harness.polling import wait_until
+from harness.segments import find_segments
 from raftkeeper.bench import datasets, runs
 from raftkeeper.bench.options import Dataset, Load, Servers, Workload
 
@@ -63,5 +64,5 @@ def check(directory: Path, times: float, value_bytes: int) -> list[str]:
 
 def _written_mib(node: Node) -> int:
     """Return the size of all segments before the active one, including those that were deleted."""
-    spare = max((node.data_directory / "log").glob("*.log"))
+    spare = find_segments(node.data_directory)[-1]
     return (int(spare.stem) - 2) * spare.stat().st_size // MIB

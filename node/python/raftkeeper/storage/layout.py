@@ -8,7 +8,7 @@ commit_index            how much of the log is known to be committed, for offlin
 events                  recent events, for the on-call tools (`logs/event_file.py`); never synced, and can be deleted
 diverged                the state differs from the majority's, so the member does not serve (`data_faults`)
 corrupt                 the disk lost acknowledged entries or has another history; the member neither serves nor votes
-log/<sequence>.log      preallocated log segments, numbered consecutively
+log/<sequence>.wal      preallocated log segments, numbered consecutively
 snapshots/              <index>-<term>.snap, or <index>-<term>.installed.snap if received from another member
 staging/                replacement data in preparation; without an identity, an unfinished restore that stops the node
 swap                    commits the staged data, which the next start finishes moving into place (`directory_swap`)
@@ -36,6 +36,9 @@ DISCARDED = "discarded"
 TEMPORARY_SUFFIX = ".tmp"
 CORRUPT_SUFFIX = ".corrupt"
 
+SEGMENT_SUFFIX = ".wal"
+"""Not `.log`, because the cleanup jobs of many hosts delete such files wherever they are."""
+
 FORMAT_VERSION = 1
 """The format version of all files. A node rejects a directory with any other version."""
 
@@ -51,12 +54,12 @@ CONFIG = 3
 SECTOR_BYTES = 512
 """The smallest unit that disks write atomically. Segment headers and hard state slots fit in one."""
 
-_SEGMENT = re.compile(r"(\d{20})\.log")
+_SEGMENT = re.compile(r"(\d{20})" + re.escape(SEGMENT_SUFFIX))
 _SNAPSHOT = re.compile(r"(\d{20})-(\d{20})(\.installed)?\.snap")
 
 
 def segment_name(sequence: int) -> str:
-    return f"{sequence:020d}.log"
+    return f"{sequence:020d}{SEGMENT_SUFFIX}"
 
 
 def segment_sequence(name: str) -> int | None:

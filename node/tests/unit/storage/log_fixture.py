@@ -6,6 +6,7 @@ from pathlib import Path
 from harness.faulty_files import CountingWakeup, FaultyDisk, FaultyFiles
 from raftkeeper._engine import LogWriter
 from raftkeeper.storage.hard_state import MARK_OFFSET, UNKNOWN_END, HardStateFile, LogEnd
+from raftkeeper.storage.layout import segment_name
 from raftkeeper.storage.log_scan import LogImage, LogScan
 from raftkeeper.storage.segments import SegmentAllocator
 from raftkeeper.storage.wal import Record, Wal
@@ -84,4 +85,4 @@ class LogFixture:
         return end.segment, end.offset - (self.log.bytes_written - before)
 
     def content(self, sequence: int) -> bytearray:
-        return self.files.content(LOG / f"{sequence:020d}.log")
+        return self.files.content(LOG / segment_name(sequence))

@@ -116,7 +116,7 @@ def test_log_corruption_not_covered_by_a_snapshot_fails_startup(
         return
     before = member.files.paths()
     with pytest.raises(
-        StorageError, match=r"0000[12]\.log.*(corrupt block|header is corrupt|segment is missing)"
+        StorageError, match=r"0000[12]\.wal.*(corrupt block|header is corrupt|segment is missing)"
     ):
         member.recover()
     assert member.files.paths() == before
@@ -222,7 +222,7 @@ def test_snapshot_does_not_replace_a_fully_corrupt_log_with_later_entries(member
     member.snapshot(LAST - 1)
     for sequence in member.segments():
         member.files.rot(member.path(sequence), 20, 3)
-    with pytest.raises(StorageError, match=r"00001\.log.*header is corrupt"):
+    with pytest.raises(StorageError, match=r"00001\.wal.*header is corrupt"):
         member.recover()
 
 

@@ -200,7 +200,7 @@ def test_swap_keeps_the_old_log_on_its_own_volume() -> None:
     populate(files)
     replace_data(files)
     assert find_state(files) == "new"
-    assert ROOT / "log/discarded-1/00000000000000000001.log" in files.paths()
+    assert ROOT / "log/discarded-1/00000000000000000001.wal" in files.paths()
     assert ROOT / "discarded-1/identity" in files.paths()
 
 
@@ -225,7 +225,7 @@ def test_discard_resets_the_directory_identity() -> None:
     assert files.paths() == before
 
 
-@pytest.mark.parametrize("name", ["identity", "hard_state", "00000000000000000001.log"])
+@pytest.mark.parametrize("name", ["identity", "hard_state", "00000000000000000001.wal"])
 def test_corrupt_data_can_be_discarded(name: str) -> None:
     files = FaultyFiles()
     populate(files)
@@ -302,7 +302,7 @@ def test_resumed_swap_syncs_the_log_that_a_killed_process_created() -> None:
     populate(files)
 
     def kill_after_the_rename(step: str) -> None:
-        if step.startswith("rename") and step.endswith(".log.tmp"):
+        if step.startswith("rename") and step.endswith(".wal.tmp"):
             files.crash_at = files.steps + 1
 
     files.on_step = kill_after_the_rename
@@ -339,5 +339,5 @@ def test_swap_does_not_reuse_the_name_of_a_log_discarded_on_its_own_volume() -> 
     files = FaultyFiles()
     populate(files)
     files.make_directory(ROOT / "log" / "discarded-1")
-    files.create(ROOT / "log" / "discarded-1" / "old.log")
+    files.create(ROOT / "log" / "discarded-1" / "old.wal")
     assert replace_data(files) == ROOT / "discarded-1-2"

@@ -219,7 +219,7 @@ def test_missing_first_segment_is_reported_as_corruption(log: LogFixture) -> Non
     log.append((1, 1, 2, b"acknowledged"))
     log.wal.add_spare(log.allocator.make(2))
     log.files.remove(log.wal._segments[0].path)
-    with pytest.raises(StorageError, match=r"00001.log: log segment is missing"):
+    with pytest.raises(StorageError, match=r"00001.wal: log segment is missing"):
         log.scan()
 
 
@@ -242,7 +242,7 @@ def test_truncated_segment_is_reported_as_corruption(log: LogFixture) -> None:
 
 
 def test_temporary_segments_are_removed(log: LogFixture) -> None:
-    path = log.wal._segments[0].path.with_name("00000000000000000002.log.tmp")
+    path = log.wal._segments[0].path.with_name("00000000000000000002.wal.tmp")
     log.files.create(path)
     log.scan()
     assert path not in log.files.paths()

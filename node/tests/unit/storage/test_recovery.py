@@ -169,7 +169,7 @@ def test_newer_directory_format_is_rejected(member: Member) -> None:
 
 
 def test_newer_segment_format_is_rejected(member: Member) -> None:
-    content = member.files.content(ROOT / "log" / "00000000000000000001.log")
+    content = member.files.content(ROOT / "log" / "00000000000000000001.wal")
     content[4] = 2
     content[508:512] = crc32c(bytes(content[:508])).to_bytes(4, "little")
     with pytest.raises(StorageError, match="the log has format version 2"):
@@ -236,12 +236,12 @@ def test_term_of_a_received_snapshot_is_written_one_copy_at_a_time(member: Membe
 @pytest.mark.parametrize(
     ("term", "lost", "message"),
     [
-        (2, ("*.log", "*.snap"), "the log is missing"),
-        (0, ("*.log",), "the log is missing"),
+        (2, ("*.wal", "*.snap"), "the log is missing"),
+        (0, ("*.wal",), "the log is missing"),
         (2, ("hard_state", "*.snap"), "term and vote is missing"),
-        (2, ("hard_state", "*.log"), "term and vote is missing"),
-        (2, ("identity", "*.log"), "identity file is missing, but hard_state exists"),
-        (2, ("identity", "hard_state"), "identity file is missing, but 0+1.log exists"),
+        (2, ("hard_state", "*.wal"), "term and vote is missing"),
+        (2, ("identity", "*.wal"), "identity file is missing, but hard_state exists"),
+        (2, ("identity", "hard_state"), "identity file is missing, but 0+1.wal exists"),
     ],
 )
 def test_member_that_lost_files_does_not_start_as_a_new_one(

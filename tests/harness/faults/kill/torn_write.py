@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 from pathlib import Path
 
+from harness.segments import find_segments
 from raftkeeper._engine import scan_block
 
 HEADER_BYTES = 512
@@ -31,7 +32,7 @@ def tear_tail(data_directory: Path, rng: random.Random) -> bool:
 
     The torn block consists of the block magic number followed by random bytes.
     """
-    for path in sorted((data_directory / "log").glob("*.log"), reverse=True):
+    for path in reversed(find_segments(data_directory)):
         content = path.read_bytes()
         salt = int.from_bytes(content[SALT], "little")
         offset = first = sector_bytes(path)

@@ -24,6 +24,7 @@ from raftkeeper.server.state.forced_recovery import (
     recover_as_sole_member,
 )
 from raftkeeper.storage import DataDirectory, DataFault, Identity, StorageOptions
+from raftkeeper.storage.layout import segment_name
 
 ROOT = Path("/data")
 OPTIONS = StorageOptions(segment_bytes=65536, record_bytes_max=8192)
@@ -168,7 +169,7 @@ def test_recovery_runs_only_for_a_newer_epoch() -> None:
 
 
 def test_corrupt_log_is_rejected_and_left_unchanged(files: FaultyFiles) -> None:
-    (path,) = (path for path in files.paths() if path.name.endswith("1.log"))
+    (path,) = (path for path in files.paths() if path.name == segment_name(1))
     files.rot(path, 512 + 40, 2)
     directory = DataDirectory.open(ROOT, OPTIONS, files=files)
     with pytest.raises(RecoveryRejected, match="No data was deleted"):
