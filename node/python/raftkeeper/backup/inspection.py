@@ -43,6 +43,7 @@ from raftkeeper.storage.layout import (
     snapshot_position,
 )
 from raftkeeper.storage.log_scan import LogImage, LogScan
+from raftkeeper.storage.misnamed_segments import check_segment_names
 from raftkeeper.storage.recovery import recover
 from raftkeeper.storage.segments import HEADER_BYTES, Segment, SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore, check_snapshot
@@ -51,7 +52,7 @@ from raftkeeper.storage.zero_fill import ZeroFill
 
 
 class InspectionError(Exception):
-    """The directory cannot be inspected: it is not a data directory, or it is in use."""
+    """The directory cannot be inspected: it is not a data directory, has misnamed segments, or is in use."""
 
 
 @dataclass(slots=True)
@@ -128,11 +129,16 @@ class Inspector:
         """Lock the directory and read its identity, hard state, snapshots and log.
 
         Raises:
-            InspectionError: The path is not a data directory, or a running node is using it.
+            InspectionError: The path is not a data directory, has misnamed segments, or a running node is using it.
         """
         path = self._path
         found = Inspection(path)
         self._lock()
+        try:
+            check_segment_names(self.files, path)
+        except StorageError as error:
+            # A report would describe the log as empty.
+            raise InspectionError(str(error)) from error
         if is_swapping(path):
             found.errors.append(
                 "the data directory is incomplete because its replacement was interrupted; "

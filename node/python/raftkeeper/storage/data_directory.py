@@ -23,6 +23,7 @@ from raftkeeper.storage.layout import (
     STAGING,
     segment_sequence,
 )
+from raftkeeper.storage.misnamed_segments import check_segment_names
 from raftkeeper.storage.recovery import (
     Recovered,
     prepare_log_for_writing,
@@ -90,7 +91,8 @@ class DataDirectory:
             The locked directory. Its `identity` is None if it is new.
 
         Raises:
-            StorageError: The directory is in use, inaccessible, corrupt or partially restored.
+            StorageError: The directory is in use, inaccessible, corrupt or partially restored, or has misnamed
+                segments.
         """
         files = files or RealFiles()
         path = path.absolute()
@@ -108,6 +110,8 @@ class DataDirectory:
                     "Stop that process, or choose another directory",
                 ) from None
         try:
+            with translate_os_errors(path / LOG, "listing the log segments"):
+                check_segment_names(files, path)
             with translate_os_errors(path, "finishing an interrupted data replacement"):
                 finish_swap(files, path, options.segment_bytes, random_bytes)
             identity = read_identity(files, path / IDENTITY)

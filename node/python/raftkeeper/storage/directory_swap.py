@@ -42,6 +42,7 @@ from raftkeeper.storage.layout import (
     segment_sequence,
     snapshot_position,
 )
+from raftkeeper.storage.misnamed_segments import check_segment_names
 from raftkeeper.storage.segments import SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.storage.storage_errors import StorageError, corruption_error
@@ -140,7 +141,7 @@ def discard_data(
         The directory that now holds the old data, or None if nothing was moved.
 
     Raises:
-        StorageError: A file operation failed.
+        StorageError: A file operation failed, or the directory has misnamed segments.
     """
     files = files or RealFiles()
     path = path.absolute()
@@ -152,6 +153,7 @@ def discard_data(
         except BlockingIOError:
             return None  # Another process holds the lock. `DataDirectory.open` reports that later.
         with opened(files, lock_fd):
+            check_segment_names(files, path)
             finish_swap(files, path, options.segment_bytes, random_bytes)
             try:
                 identity = read_identity(files, path / IDENTITY)
