@@ -7,9 +7,10 @@ The `Provider` protocol in `framework/provider.py` documents the methods.
 
 import shutil
 import sys
+from contextlib import AbstractContextManager
 from pathlib import Path
 
-from e2e.framework.provider import CHOICE
+from e2e.framework.provider import CHOICE, Unsupported
 from e2e.framework.shell import run, succeeds
 from e2e.providers.local import binaries
 from e2e.providers.local.layout import SITE_VARIABLE, STORAGE_CLASS, Layout, kubeconfig, logs
@@ -65,6 +66,9 @@ class Site(binaries.ClientPrograms):
     def start_zone(self, zone: str) -> None:
         self._manage("start-zone", zone)
         self._filter_uplink("--delete")
+
+    def default_restart_backoff(self) -> AbstractContextManager[None]:
+        raise Unsupported("the kubelet of a site keeps its short backoff")
 
     def collect_logs(self, target: Path) -> None:
         shutil.copytree(self.layout.state / logs().name, target, dirs_exist_ok=True)
