@@ -124,7 +124,7 @@ def test_failed_rollout_survives_the_reboot_of_a_node(
 def test_failed_rollout_survives_the_second_exit_of_another_voter(
     ensemble: Ensemble, provider: Provider
 ) -> None:
-    """operator/tests/observe/kubelet_statuses.yaml has the status that this test prints."""
+    """operator/tests/observe/kubelet_status.yaml has the status that this test prints."""
     with provider.default_restart_backoff():
         before = begin(ensemble, progressDeadline="15s", onFailure="Pause")
         ensemble.change(image={"tag": "no-such-image"})

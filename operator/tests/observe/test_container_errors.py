@@ -1,6 +1,9 @@
 """Tests for extracting the cause of a failure from container statuses."""
 
+from pathlib import Path
+
 import pytest
+import yaml
 
 from raftkeeper_operator.observe.container_errors import last_error
 from raftkeeper_operator.observe.workloads import read_pod
@@ -80,3 +83,16 @@ def test_container_whose_process_never_began_cannot_start() -> None:
     }
     body = {"status": {"conditions": [ready], "containerStatuses": [container]}}
     assert read_pod(body, {}, None).cannot_start
+
+
+def test_backoff_of_a_default_kubelet_counts_only_if_the_pod_was_not_ready_in_its_last_run() -> (
+    None
+):
+    status = yaml.safe_load(Path(__file__).with_name("kubelet_status.yaml").read_text())
+    pod = read_pod({"status": status}, {}, None)
+    assert pod.problem.startswith("CrashLoopBackOff")
+    assert not pod.cannot_start
+
+    ready = next(one for one in status["conditions"] if one["type"] == "Ready")
+    ready["lastTransitionTime"] = status["startTime"]
+    assert read_pod({"status": status}, {}, None).cannot_start
