@@ -35,6 +35,7 @@ from tests.decide.states import (
     without_budget,
 )
 from tests.decide.test_backoff import with_backoff
+from tests.observe.kubelet import after_exits
 
 from raftkeeper_operator.decide.availability.capacity import is_held_by_cordon
 from raftkeeper_operator.decide.availability.disruptions import reconcile_budget
@@ -487,9 +488,10 @@ def test_revision_that_cannot_start_is_rolled_back_at_once_in_a_new_outage() -> 
 def test_revision_that_is_ready_between_its_crashes_is_rolled_back_at_the_third_in_an_outage() -> (
     None
 ):
-    state = outage(on_new_revision(problem="CrashLoopBackOff", restarts=2), NOW)
-    assert decide(state).name == "RejectRevision"
-    for pod in ({"restarts": 1}, {"problem": "", "running": True}):
+    state = outage(on_new_revision(), NOW)
+    for pod in (after_exits(3, "terminated"), after_exits(3, "waiting")):
+        assert decide(change_pod(state, "x-2", **pod)).name == "RejectRevision"
+    for pod in (after_exits(2, "terminated"), after_exits(2, "waiting"), after_exits(2, "running")):
         assert decide(change_pod(state, "x-2", **pod)).name != "RejectRevision"
 
 

@@ -23,6 +23,7 @@ from tests.decide.states import (
 )
 from tests.decide.test_capacity import PENDING, placed
 from tests.decide.test_local_volumes import CORDONED, SELECTOR, local, moving
+from tests.observe.kubelet import ContainerState, after_exits
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod, RejectRevision
@@ -123,6 +124,18 @@ def test_pod_that_has_a_node_gets_only_a_repair(pod: dict[str, Any]) -> None:
 def test_pod_that_is_of_no_use_gets_any_change(pod: dict[str, Any]) -> None:
     state = change_pod(changed_before_outage(), "x-1", **pod)
     assert decide(state).action == DeletePod("x-1", "uid-x-1")
+
+
+@pytest.mark.parametrize("container", ["terminated", "waiting"])
+def test_voter_that_is_ready_between_its_crashes_gets_an_earlier_change_at_the_third(
+    container: ContainerState,
+) -> None:
+    # Each brief leader ends the outage, so it is always a new one.
+    state = leaderless(changed_before_outage(), NOW)
+    second = change_pod(state, "x-1", **after_exits(2, container))
+    assert decide(second).action is None
+    third = change_pod(state, "x-1", **after_exits(3, container))
+    assert decide(third).action == DeletePod("x-1", "uid-x-1")
 
 
 def test_revert_needs_no_record() -> None:

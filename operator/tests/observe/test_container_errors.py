@@ -1,9 +1,7 @@
 """Tests for extracting the cause of a failure from container statuses."""
 
-from pathlib import Path
-
 import pytest
-import yaml
+from tests.observe.kubelet import ContainerState, recorded_status, status_after_exits
 
 from raftkeeper_operator.observe.container_errors import last_error
 from raftkeeper_operator.observe.workloads import read_pod
@@ -85,10 +83,8 @@ def test_container_whose_process_never_began_cannot_start() -> None:
     assert read_pod(body, {}, None).cannot_start
 
 
-def test_backoff_of_a_default_kubelet_counts_only_if_the_pod_was_not_ready_in_its_last_run() -> (
-    None
-):
-    status = yaml.safe_load(Path(__file__).with_name("kubelet_status.yaml").read_text())
+def test_first_backoff_counts_only_if_the_pod_was_not_ready_in_its_last_run() -> None:
+    status = recorded_status()
     pod = read_pod({"status": status}, {}, None)
     assert pod.problem.startswith("CrashLoopBackOff")
     assert not pod.cannot_start
@@ -96,3 +92,35 @@ def test_backoff_of_a_default_kubelet_counts_only_if_the_pod_was_not_ready_in_it
     ready = next(one for one in status["conditions"] if one["type"] == "Ready")
     ready["lastTransitionTime"] = status["startTime"]
     assert read_pod({"status": status}, {}, None).cannot_start
+
+
+@pytest.mark.parametrize("kind", ["containerStatuses", "initContainerStatuses"])
+@pytest.mark.parametrize("state", ["terminated", "waiting"])
+@pytest.mark.parametrize(("exits", "cannot_start"), [(2, False), (3, True), (20, True)])
+def test_container_keeps_crashing_from_its_third_exit_even_if_the_pod_was_ready(
+    kind: str, state: ContainerState, exits: int, cannot_start: bool
+) -> None:
+    status = status_after_exits(exits, state)
+    status[kind] = status.pop("containerStatuses")
+    assert read_pod({"status": status}, {}, None).cannot_start is cannot_start
+
+
+def test_earlier_exits_do_not_count_while_the_container_runs() -> None:
+    assert not read_pod({"status": status_after_exits(20, "running")}, {}, None).cannot_start
+
+
+def test_earlier_exits_do_not_count_once_an_init_container_has_completed() -> None:
+    status = status_after_exits(20, "terminated")
+    status["initContainerStatuses"] = status.pop("containerStatuses")
+    status["initContainerStatuses"][0]["state"]["terminated"]["exitCode"] = 0
+    assert not read_pod({"status": status}, {}, None).cannot_start
+
+
+@pytest.mark.parametrize(("finished", "cannot_start"), [("12:35:54", True), ("12:35:55", False)])
+def test_earlier_exits_do_not_count_after_a_run_of_over_ten_minutes(
+    finished: str, cannot_start: bool
+) -> None:
+    status = status_after_exits(20, "terminated")
+    last_run = status["containerStatuses"][0]["state"]["terminated"]
+    last_run.update(startedAt="2027-01-03T12:25:54Z", finishedAt=f"2027-01-03T{finished}Z")
+    assert read_pod({"status": status}, {}, None).cannot_start is cannot_start

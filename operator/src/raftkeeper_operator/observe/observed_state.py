@@ -103,7 +103,7 @@ class Pod:
     problem: str = ""
     """The kubelet's reason why a container is not running, such as ImagePullBackOff or CrashLoopBackOff."""
     cannot_start: bool = False
-    """Whether the kubelet has failed to pull or create a container, or the container keeps crashing."""
+    """Whether a container cannot start or keeps crashing, as `container_errors.cannot_start` defines it."""
     node_name: str = ""
     zone: str = ""
     """Zone of the pod's Kubernetes node."""

@@ -27,8 +27,6 @@ A rollback drops the user's change until the spec changes again. Invariants:
 The tests are in test_target_template.py, test_capacity.py, test_change_order.py and test_version_skew.py.
 """
 
-from typing import Final
-
 from raftkeeper_operator.decide.availability.capacity import (
     has_node_after_rollback,
     is_restarting,
@@ -48,10 +46,6 @@ from raftkeeper_operator.decide.plan import Plan, RejectRevision, act, wait
 from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
 from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.observe.observed_state import Pod
-
-CRASH_LOOP_RESTARTS: Final = 2
-"""A new pod whose container exits again after this many restarts is in a crash loop, even if it was ready between."""
-
 
 # Rolling back
 
@@ -176,19 +170,14 @@ def _is_outage_with_good_revision(facts: Facts) -> bool:
 
 
 def _pod_that_prolongs_outage(facts: Facts) -> Pod | None:
-    """Return a pod that the kubelet cannot start on the new revision, if there is no leader.
+    """Return a pod that cannot start or keeps crashing on the new revision, if there is no leader.
 
     The progress deadline protects a slow start. It is not worth an outage, and a pod that loads its data has started.
+    A pod that is briefly ready in each run would also renew that deadline every time.
     """
     pods = facts.voter_pods if _is_outage_with_good_revision(facts) else ()
     for pod in pods:
-        # A pod that is briefly ready in each run can start, but renews its deadline every time.
-        keeps_crashing = bool(pod.problem) and pod.restarts >= CRASH_LOOP_RESTARTS
-        if (
-            (pod.cannot_start or keeps_crashing)
-            and not pod.terminating
-            and _is_on_trial(facts, pod)
-        ):
+        if pod.cannot_start and not pod.terminating and _is_on_trial(facts, pod):
             return pod
     return None
 
