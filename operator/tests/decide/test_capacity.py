@@ -495,6 +495,11 @@ def test_revision_that_is_ready_between_its_crashes_is_rolled_back_at_the_third_
         assert decide(change_pod(state, "x-2", **pod)).name != "RejectRevision"
 
 
+def test_revision_is_not_blamed_for_the_crashes_of_an_old_pod() -> None:
+    state = change_pod(outage(on_new_revision()), "x-1", **after_exits(3))
+    assert failed_start(Facts(state)) is None
+
+
 def test_revision_is_not_blamed_for_an_outage_while_it_may_still_start() -> None:
     loading = on_new_revision(running=True, node=replace(make_node(3), state="starting"))
     rebooted = on_new_revision(problem="exit code 255")

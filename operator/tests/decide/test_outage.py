@@ -29,6 +29,7 @@ from tests.decide.test_change_order import (
     rolled_back,
 )
 from tests.decide.test_local_volumes import CORDONED, local
+from tests.observe.kubelet import after_exits
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import DeletePod
@@ -143,6 +144,12 @@ def test_cordon_holds_a_pod_unless_another_node_is_free() -> None:
     assert stopped(excluding(replace(state, open_nodes={"spare": ""}), "spare")) == "x-1"
 
 
+def test_cordon_includes_a_new_taint() -> None:
+    state = change_pod(REPAIR, "x-0", is_no_longer_admitted=True)
+    assert stopped(replace(state, open_nodes={"n1": "", "n2": ""})) == "x-1"
+    assert stopped(replace(state, open_nodes={"spare": ""})) == "x-0"
+
+
 def test_last_copy_is_held_if_its_successor_may_not_fit() -> None:
     state = REPAIR
     for name in ("x-1", "x-2"):
@@ -155,6 +162,14 @@ def test_last_copy_is_held_if_its_successor_may_not_fit() -> None:
 def test_cannot_start_means_no_hold_for_room_or_for_the_order() -> None:
     state = change_pod(with_new_requirements(CHANGE_FIRST), "x-2", revision="v2", **PENDING)
     assert stopped(change_pod(state, "x-1", **CANNOT_START)) == "x-1"
+
+
+def test_cannot_start_means_no_hold_in_a_rollback() -> None:
+    old_fails = change_pod(rolled_back(), "x-0", **CANNOT_START)
+    old_untried = change_pod(rolled_back(), "x-0", created_ms=NOW, node=None)
+    for state in (old_fails, old_untried):
+        assert not stopped(state)
+        assert stopped(change_pod(state, "x-2", **CANNOT_START)) == "x-2"
 
 
 def test_old_fails_holds_running_pods_in_a_rollback_but_not_in_a_revert() -> None:
@@ -171,6 +186,18 @@ def test_old_fails_holds_running_pods_in_a_rollback_but_not_in_a_revert() -> Non
 def test_old_fails_holds_a_pod_between_two_runs_of_its_container(pod: dict[str, Any]) -> None:
     state = change_pod(rolled_back(), "x-0", **CANNOT_START)
     assert not stopped(change_pod(state, "x-2", **RESTARTING, **pod))
+
+
+def test_old_fails_ignores_exits_until_the_pod_keeps_crashing() -> None:
+    for pod in (after_exits(1, "terminated"), after_exits(2)):
+        assert stopped(change_pod(rolled_back(), "x-0", **pod)) == "x-1"
+    assert not stopped(change_pod(rolled_back(), "x-0", **after_exits(3)))
+
+
+@pytest.mark.parametrize("pod", [CANNOT_START, {"created_ms": NOW, "node": None}], ids=str)
+def test_old_fails_and_old_untried_ignore_an_observer(pod: dict[str, Any]) -> None:
+    observer = make_pod("x-observer-0", make_node(4), ready=False, node_name="n3")
+    assert stopped(add_pod(rolled_back(), replace(observer, **pod))) == "x-1"
 
 
 def test_old_fails_ignores_a_pod_that_cannot_start_on_the_change() -> None:

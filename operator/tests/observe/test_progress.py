@@ -84,7 +84,7 @@ def test_learner_is_stalled_only_without_progress(progressed_ms: int, reason: st
     assert [found for kind, _, found, _ in verdicts if kind == "SizeAligned"] == [reason]
 
 
-async def test_learner_is_not_stalled_because_its_pod_has_long_waited_to_be_added(
+async def test_deadline_of_a_learner_counts_from_when_it_was_added(
     world: World,
 ) -> None:
     await world.settle("")
@@ -100,3 +100,8 @@ async def test_learner_is_not_stalled_because_its_pod_has_long_waited_to_be_adde
     status = world.cluster()["status"]
     assert "learner" in {member["role"] for member in status["members"]}
     assert "LearnerStalled" not in {condition["reason"] for condition in status["conditions"]}
+
+    world.controllers.now_ms += LEARNER_STALLED_MS
+    await reconcile(KEY)
+    status = world.cluster()["status"]
+    assert "LearnerStalled" in {condition["reason"] for condition in status["conditions"]}
