@@ -427,7 +427,7 @@ def test_stalled_learner_stalls_the_cluster_and_names_the_way_out() -> None:
     assert stall(caught_up, 600_000)
     assert not stall(change_pod(caught_up, "x-3", ready=True), 600_000)
     changed = change_pod(want(state, revision="v2"), "x-3", revision="v2")
-    assert stall(changed, 600_000).endswith("If it is the cause, revert it")
+    assert stall(changed, 600_000).endswith("If the change is the cause, revert it")
     for without_change in (want(state, revision="v2"), want(changed, revision="v1")):
         assert stall(without_change, 600_000).endswith("learner-stalled.md")
     assert stall(displace(state, "x-3", "n3"), 600_000).startswith("PodUnschedulable: x-3")

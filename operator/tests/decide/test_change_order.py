@@ -331,6 +331,7 @@ def test_status_names_the_restart_after_a_rollback() -> None:
         for message in messages(state):
             assert message.count(APPLY_ANYWAY) == 1
             assert message.count("revert") == reverts
+            assert f"If the change is the repair, apply it with {APPLY_ANYWAY}" in message
     assert all("x-0 cannot start on the old revision" in message for message in messages(held))
 
 

@@ -411,7 +411,10 @@ class ScarceRun(Run):
 
     def _follow(self, reason: str, message: str) -> None:
         """Take the first step that the message names."""
-        if reason in {"RolledBack", "UpgradeStalled"} or "If it is the cause, revert it" in message:
+        if (
+            reason in {"RolledBack", "UpgradeStalled"}
+            or "If the change is the cause, revert it" in message
+        ):
             self.change(revision=self.world.revisions.good)
         elif "Raise the ResourceQuota" in message:
             self.set_quota("", 0)

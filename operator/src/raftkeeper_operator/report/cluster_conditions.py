@@ -296,7 +296,7 @@ def _advice_on_learner(facts: Facts, learner: Member) -> str:
     """Return the way out for a stalled learner, as a message suffix. A learner fails no rollout while it runs."""
     pod, good = facts.state.pod(learner.pod), facts.state.revisions.good
     if pod is not None and pod.revision != good and good not in {"", facts.desired.revision}:
-        return f"; an unproven change has reached {pod.name}. If it is the cause, revert it"
+        return f"; an unproven change has reached {pod.name}. If the change is the cause, revert it"
     return "; see docs/runbook/learner-stalled.md"
 
 

@@ -72,11 +72,12 @@ def _ways_out(facts: Facts, order_hold: Plan | None) -> str:
     # The advice on a lack of room has its own words for the revert.
     if (changed or order_hold) and not lack_of_room:
         sentences.append(
-            "If it is the cause, revert it to the last spec on which all voters were healthy"
+            "If the change is the cause, revert it to the last spec on which all voters were healthy"
         )
     if is_rolled_back(facts) or order_hold:
         sentences.append(
-            f"If it is the repair, apply it with `kubectl raftkeeper restart {facts.state.name}`"
+            "If the change is the repair, "
+            f"apply it with `kubectl raftkeeper restart {facts.state.name}`"
         )
     sentences.append(warning_on_empty_nodes(facts))
     return ". ".join(filter(None, sentences))
