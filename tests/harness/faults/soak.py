@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.cluster import Ensemble, Node, four_letter
+from harness.missing_files import find_reported_losses
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
 
@@ -203,7 +204,7 @@ def soak(directory: Path, minutes: float) -> list[str]:
                 for number, node in ensemble.nodes.items():
                     samples[number].append(measure(node))
             print(f"{minutes * window / WINDOWS:.1f} of {minutes:g} minutes", flush=True)
-    problems = []
+    problems = find_reported_losses(ensemble.members)
     for number, series in samples.items():
         medians = "  ".join(f"{mib:.1f}/{files:.0f}" for mib, files in window_medians(series))
         print(f"member {number} MiB/files: {medians}")

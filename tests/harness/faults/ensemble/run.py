@@ -15,6 +15,7 @@ import aiohttp
 
 from harness.cluster import ProcessError
 from harness.frames import read_request_frame
+from harness.missing_files import find_reported_losses
 from harness.session import ConnectionLostError, ResumableSession, SessionExpiredError, now_us
 from raftkeeper.protocol import wire
 
@@ -113,6 +114,7 @@ class Run:
             finally:
                 for node in ensemble.nodes.values():
                     node.kill()
+            self._errors += find_reported_losses(ensemble.nodes.values())
             if self._errors:
                 self._testbed.save_data()
         self._log("checking the history")
