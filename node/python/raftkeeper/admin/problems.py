@@ -53,7 +53,7 @@ def find_problems(view: NodeView) -> list[Problem]:
         *_connections(view, parts),
         *_files(view),
         *_credentials(view, parts),
-        *_snapshots(view, parts),
+        *_data_directory(view, parts),
     )
     return [
         *_own(view, *findings),
@@ -210,7 +210,11 @@ def _credentials(view: NodeView, parts: NodeParts) -> Iterator[tuple[Runbook, st
         yield Runbook.RESTART_WOULD_FAIL, phrase
 
 
-def _snapshots(view: NodeView, parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
+def _data_directory(view: NodeView, parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
+    if loss := parts.retention.missing_files.problem:
+        yield Runbook.FILES_MISSING, loss
+        # Snapshots fail without their directory, but their page assumes that the log is intact.
+        return
     if parts.snapshotter.consecutive_failures >= SNAPSHOT_FAILURES_MIN:
         yield Runbook.SNAPSHOTS_FAILING, "cannot write snapshots, so its log cannot shrink"
     if _has_lasted(view, parts.retention.failing_since_us):

@@ -61,7 +61,7 @@ class SnapshotApi:
                 "wait until /v1/status shows it as ready",
             )
         async with long_work(call.request, "the snapshot", parts.snapshotter.progress, timeout_s):
-            await _take_snapshot(parts)
+            await _take_snapshot(parts, self._directory)
         newest, *_ = (await asyncio.to_thread(_list_snapshots, self._directory)).values()
         return {**newest, "zxid": f"0x{parts.snapshotter.last_zxid:x}"}
 
@@ -108,20 +108,26 @@ def _open(directory: Path, wanted: str) -> tuple[FileIO, models.SnapshotFile]:
     )
 
 
-async def _take_snapshot(parts: NodeParts) -> None:
+async def _take_snapshot(parts: NodeParts, directory: Path) -> None:
     """Take a snapshot that includes all entries applied so far, or raise AdminApiError.
 
     A snapshot already in progress may be too old, in which case another one is taken. If this call is cancelled, the
     snapshot in progress continues.
     """
     wanted = parts.engine.applied_index
-    while parts.snapshotter.last_index < wanted:
+    # The file of the last snapshot may have been deleted.
+    while parts.snapshotter.last_index < wanted or await _newest_index(directory) < wanted:
         if not await parts.snapshotter.take():
             raise AdminApiError(
                 Code.SNAPSHOT_FAILED,
                 "the snapshot failed",
                 "check the node's state in /v1/status, and its log for snapshot.failed",
             )
+
+
+async def _newest_index(directory: Path) -> int:
+    found = await asyncio.to_thread(_list_snapshots, directory)
+    return max((snapshot["index"] for snapshot in found.values()), default=0)
 
 
 async def _stream(

@@ -8,6 +8,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from raftkeeper.protocol.problems import HAS_LOST_FILES
+
 GRANT_STUCK_MS: Final = 15 * 60_000
 """The age at which a grant is reported as a problem. The operator rolls back a failed restart after ten minutes."""
 
@@ -143,8 +145,10 @@ def check_disruption(
         return verdict("the leader was just elected")
     if not member.in_contact and not (member.votes and removal):
         return verdict("it is already out of contact with the leader", safe=True)
+    # A new pod gets other Secrets, but the same data directory.
+    is_repair = new_files and member.restart_blocker != HAS_LOST_FILES
     # Such a stop would last until someone repairs the files. A removed member does not start again.
-    if member.restart_blocker and not (removal or new_files):
+    if member.restart_blocker and not (removal or is_repair):
         return verdict(f"it could not rejoin: member {member.id} {member.restart_blocker}")
     if needs_grant and grant is not None and granted != member.id:
         return verdict(explain_grant(granted, grant.holder))

@@ -15,6 +15,7 @@ COUNTER_WARNING_PERCENT: Final = 75
 
 # Phrases that follow a member's name, and that both the members and the tools use.
 HAS_STALLED_DISK: Final = "has a stalled disk"
+HAS_LOST_FILES: Final = "has lost files from its data directory, and must not be restarted"
 HAS_NO_LINK: Final = "has no link"
 NOT_IN_SYNC: Final = "is not in sync with the leader"
 
@@ -26,6 +27,7 @@ class Runbook(StrEnum):
     """The pages in docs/runbook that problems link to, most urgent first."""
 
     CLUSTER_ID_MISMATCH = "cluster-id-mismatch"
+    FILES_MISSING = "files-missing"  # before the pages that advise a restart
     QUORUM_LOST = "quorum-lost"
     LOG_TRUNCATED = "log-truncated"
     NO_LEADER = "no-leader"
@@ -55,6 +57,7 @@ class Runbook(StrEnum):
 
 CRITICAL: Final = frozenset(
     {
+        Runbook.FILES_MISSING,
         Runbook.QUORUM_LOST,
         Runbook.LOG_TRUNCATED,
         Runbook.DATA_CORRUPTION,

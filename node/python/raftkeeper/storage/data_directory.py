@@ -4,6 +4,7 @@ import logging
 import os
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -209,6 +210,18 @@ class DataDirectory:
             self._files.close(recovered.hard_state_file.fd)
             for segment in (*recovered.log.segments, *recovered.log.spares):
                 segment.close(self._files)
+
+    def list_files(self) -> set[Path]:
+        """Return the paths in this directory, the log and the snapshots. Any thread may call this.
+
+        Raises:
+            OSError: A directory cannot be listed. One that does not exist counts as empty.
+        """
+        paths: set[Path] = set()
+        for directory in (self.path, self.path / LOG, self.path / SNAPSHOTS):
+            with suppress(FileNotFoundError):
+                paths.update(directory / name for name in self._files.names(directory))
+        return paths
 
     def prepare_swap(self) -> DirectorySwap:
         """Create a staging area for replacement data. It has no effect until `replace` is called."""

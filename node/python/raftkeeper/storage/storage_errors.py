@@ -27,6 +27,13 @@ class StorageFull(StorageError):
     """Disk space or file descriptors ran out. No data was lost, and the operation can be retried."""
 
 
+class SegmentMissing(StorageFull):
+    """A log segment was deleted while the node ran.
+
+    Readers retry as after a shortage. The node must not stop, because its memory may be the last copy of the data.
+    """
+
+
 CORRUPTION_HINT = (
     "The file was modified outside RaftKeeper, or the disk corrupted it. Run `raftkeeper "
     "data inspect` to see what is intact. If the volume or a copy of it still has the original "

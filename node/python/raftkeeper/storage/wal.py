@@ -14,7 +14,7 @@ from raftkeeper.storage.files import Files, translate_os_errors
 from raftkeeper.storage.log_index import Extent, LogIndex
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import CLOSED, Segment
-from raftkeeper.storage.storage_errors import corruption_error
+from raftkeeper.storage.storage_errors import SegmentMissing, corruption_error
 
 Record = tuple[int, int, int, bytes]
 """A log record: (index, term, kind, payload). The Raft core's `Entry` has the same shape."""
@@ -61,6 +61,10 @@ class Wal:
             int((one.end - one.start) * min(1, (one.last - index) / (one.last - one.first + 1)))
             for one in takewhile(lambda one: one.last > index, reversed(self._index.extents))
         )
+
+    def list_segments(self) -> list[Segment]:
+        """Return all segments in order, including the spares."""
+        return [*self._segments, *self._spares]
 
     def detach_spare(self) -> list[Segment]:
         """Detach and return the last empty segment, if there is one. The caller removes the file."""
@@ -130,7 +134,7 @@ class Wal:
         return self._index.locate(first, last, bytes_max)
 
     def close(self) -> None:
-        for segment in (*self._segments, *self._spares):
+        for segment in self.list_segments():
             segment.close(self._files)
 
 
@@ -139,6 +143,7 @@ def read_entries(files: Files, index: LogIndex, first: int, last: int) -> Iterat
 
     Raises:
         KeyError: An entry is not in the log.
+        SegmentMissing: A segment has been deleted.
         StorageFull: No file descriptor is available.
         StorageError: A block is corrupt or cannot be read.
     """
@@ -156,7 +161,11 @@ def read_extents(files: Files, extents: list[Extent]) -> list[Record]:
     for extent in extents:
         segment, wanted = extent.segment, range(extent.first, extent.last + 1)
         with translate_os_errors(segment.path, "reading the log"):
-            data = segment.read(files, extent.start, extent.end)
+            try:
+                data = segment.read(files, extent.start, extent.end)
+            except FileNotFoundError as error:
+                hint = "Do not restart the member; see docs/runbook/files-missing.md"
+                raise SegmentMissing(segment.path, "the log segment is missing", hint) from error
         records += decode_blocks(data, segment.salt, wanted, segment.path, extent.start)
     return records
 

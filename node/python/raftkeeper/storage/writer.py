@@ -15,7 +15,7 @@ import logging
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
 from pathlib import Path
-from typing import ParamSpec, Protocol, Self, TypeVar
+from typing import ParamSpec, Protocol, Self, TypeGuard, TypeVar
 
 from raftkeeper._engine import LogWriter
 from raftkeeper.storage.files import NO_DESCRIPTOR, DiskWrite, Files, is_shortage
@@ -318,20 +318,15 @@ class Writer(LogWriter):
         if self._removing is not None and self._removing.done():
             error, self._removing = self._removing.exception(), None
             self._freeing_until_tick = self._ticks + FREEING_TICKS
-            if error is not None and not is_shortage(error):
+            if error is not None and not _can_retry(error):
                 self._fail_on(error, "removing old log segments failed")
 
     def _on_made(self, making: "Future[Segment]") -> None:
         error = making.exception()
-        if is_shortage(error):
+        if _can_retry(error):
             if not self.allocation_error:
                 self.expects_space, self._shortage_tick = True, self._ticks
-            self.allocation_error = (
-                f"no file descriptor left for the log in {self._directory}; raise the open file limit"
-                if error.errno in NO_DESCRIPTOR
-                else f"no space left for the log in {self._directory / LOG}; grow its volume, or "
-                "remove any discarded-* directories"
-            )
+            self.allocation_error = self._describe_allocation_error(error)
             self._update_expectation()
         elif error is not None:
             self._fail_on(error, "creating the next log segment failed")
@@ -343,6 +338,24 @@ class Writer(LogWriter):
         if self.space is not None:
             self.space.check_soon()
 
+    def _describe_allocation_error(self, error: OSError) -> str:
+        if isinstance(error, FileNotFoundError):
+            return f"{self._directory / LOG} is missing; recreate it, and do not restart the member"
+        if error.errno in NO_DESCRIPTOR:
+            return f"no file descriptor left for the log in {self._directory}; raise the open file limit"
+        return (
+            f"no space left for the log in {self._directory / LOG}; grow its volume, or "
+            "remove any discarded-* directories"
+        )
+
     def _fail_on(self, error: BaseException, problem: str) -> None:
         self._failure = StorageFailed(self._directory, f"{problem}: {error}", _STOP)
         raise self._failure from error
+
+
+def _can_retry(error: BaseException | None) -> TypeGuard[OSError]:
+    """Return whether the node keeps running after this error in creating or removing a segment.
+
+    If the directory has been deleted, the node's memory may be the last copy of the data.
+    """
+    return is_shortage(error) or isinstance(error, FileNotFoundError)

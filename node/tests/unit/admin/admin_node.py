@@ -133,6 +133,7 @@ class AdminNode:
             retention=SimpleNamespace(
                 warning="",
                 failing_since_us=None,
+                missing_files=SimpleNamespace(problem=""),
                 volumes=[],
                 log_directory_bytes=0,
                 snapshots_directory_bytes=0,

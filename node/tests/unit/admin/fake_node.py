@@ -196,6 +196,7 @@ def build_view(**four_letter: Any) -> NodeView:
                 window_ms=60_000,
                 warning="",
                 failing_since_us=None,
+                missing_files=SimpleNamespace(problem=""),
                 volumes=[],
                 snapshot_bytes=0,
                 log_directory_bytes=0,

@@ -10,6 +10,7 @@ from tests.unit.admin.test_reconfig_command import body, command
 from raftkeeper.admin.disruptions import judge_disruption
 from raftkeeper.admin.reconfig_command import NEW_CONFIG_NO_QUORUM
 from raftkeeper.protocol.disruption import GrantStatus, Standing, check_disruption
+from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper.raft import Grant, Membership
 from raftkeeper.server.ensemble.leader_placement import DRAINED, SLOW_DISK, UNLINKED
 
@@ -63,6 +64,15 @@ def test_member_that_could_not_rejoin_may_be_removed_but_not_stopped() -> None:
     assert allowed(ensemble) == []
     ensemble.silent = {2, 4}
     assert allowed(ensemble) == [2, 4]
+
+
+def test_new_secrets_do_not_let_a_member_stop_that_has_lost_its_data() -> None:
+    ensemble = ensemble_of(3)
+    ensemble.restart_blockers = {2: "cannot reload peer.tls", 3: HAS_LOST_FILES}
+    members, status = ensemble.members(), ensemble.status()
+    verdicts = [judge_disruption(one, members, status, new_files=True) for one in members]
+    assert [verdict and verdict.safe for verdict in verdicts] == [True, True, False]
+    assert allowed(ensemble, removal=True) == [1, 2, 3]
 
 
 def without_links(voters: int, *pairs: tuple[int, int]) -> FakeEnsemble:

@@ -226,6 +226,13 @@ def test_failing_credentials_snapshots_and_cleanups_are_problems_once_they_last(
     assert found(view) == ["restart-would-fail", "snapshots-failing", "snapshots-failing"]
 
 
+def test_missing_files_hide_the_snapshot_failures_that_they_cause() -> None:
+    view: Any = build_view()
+    view.parts.snapshotter.consecutive_failures = 2
+    view.parts.retention.missing_files.problem = "has lost files"
+    assert found(view) == ["files-missing"]
+
+
 def test_leader_reports_the_member_that_writes_wait_for() -> None:
     view = build_view()
     driver = cast("Any", view.parts).driver

@@ -223,7 +223,7 @@ class MemberProgress(Member):
     """Why the member could not rejoin after a restart with its current files, or empty if it could."""
     stop: Disruption | None
     stop_with_new_files: Disruption | None
-    """The verdict on a stop after which the member starts with other files. It ignores `restart_blocker`."""
+    """The verdict on a stop after which the member starts with other files. Only lost data files still block it."""
     removal: Disruption | None
 
 

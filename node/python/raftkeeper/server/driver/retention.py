@@ -35,6 +35,7 @@ from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state import disk_budget
 from raftkeeper.server.state.disk_budget import DiskSpace, RetentionPlan
 from raftkeeper.server.state.history_bases import Base, find_bases, first_timestamp_ms
+from raftkeeper.server.state.missing_files import MissingFiles
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.storage import DataDirectory, SnapshotMeta, StorageError
 from raftkeeper.storage.commit_marker import read_commit_marker, write_commit_marker
@@ -83,6 +84,7 @@ class Retention:
         """Why the state is about to outgrow its volume, or ''. The phrase follows the member's name."""
         self.failing_since_us: int | None = None
         """When a check first failed after the last complete cleanup, or None if none has."""
+        self.missing_files = MissingFiles(driver.core, driver.writer, data, snapshotter)
         self._driver = driver
         self._core = driver.core
         self._writer = driver.writer
@@ -193,6 +195,7 @@ class Retention:
         try:
             await self._mark_committed()
             if self._is_measurement_due():
+                await self.missing_files.check()
                 await self._apply_budget()
         except (OSError, StorageError) as error:
             log.warning("retention.check_failed", reason=str(error))
@@ -243,7 +246,9 @@ class Retention:
         self._update_warning()
 
         plan = self._plan(bases)
-        deletes_last_fallback = len(bases) > 1 and len(plan.bases) == 1
+        # The files before a gap cannot be replayed to the present, but are better than a corrupt snapshot.
+        has_fallback = len(bases) > 1 or self.missing_files.gap_index > 0
+        deletes_last_fallback = has_fallback and len(plan.bases) == 1
         if deletes_last_fallback and self._verified_index != newest.index:
             # Invariant 2. The snapshot may have been written long ago. If it is corrupt, the next plan is another one.
             # A later file must not end the verification, because it may not be durable.
@@ -274,7 +279,8 @@ class Retention:
 
     def _find_bases(self, headers: Headers) -> list[Base]:
         applied_index = self._core.applied_index
-        entries = self._writer.indexes_until(applied_index)
+        logged = self._writer.indexes_until(applied_index)
+        entries = range(max(logged.start, self.missing_files.gap_index + 1), logged.stop)
         if entries.start == 1 and self._bootstrap_ms is None:
             # The log is complete, so it can also be replayed from the empty state.
             records = self._driver.stall_buffer.read(1, applied_index)

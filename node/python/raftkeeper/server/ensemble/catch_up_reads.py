@@ -101,8 +101,8 @@ class CatchUpReads:
             self._loop.call_later(poll_s, self._runner.guarded, self._collect, wanted, reading)
             return
         if self._is_current(wanted):
-            # If the entries were compacted or no file descriptor is available, deliver none. The Raft core then
-            # retries or sends a snapshot instead.
+            # If the entries were compacted or deleted, or no file descriptor is available, deliver none. The Raft core
+            # then retries or sends a snapshot instead.
             is_purged = wanted.first < self._writer.first_index
             has_failed = is_purged or isinstance(reading.exception(), StorageFull)
             self._deliver(wanted, [] if has_failed else reading.result())

@@ -166,6 +166,11 @@ class Node:
 
     def _why_files_unusable(self) -> str:
         """Return why this node could not start and rejoin with the files on its disk, or ''."""
+        # This comes first, because it is the only reason that new configuration files do not remove.
+        if self._view.parts is not None and (
+            loss := self._view.parts.retention.missing_files.problem
+        ):
+            return loss
         if self._view.config_reload_failed():
             return "cannot reload its configuration"
         return why_unusable(watched, self._clock.wall_ms() // 1000)
@@ -486,7 +491,9 @@ class Node:
         """Shut down and return the exit code. Acknowledged writes are already durable."""
         self._view.stopping = "stopping"
         if self._fatal is None:
-            await drain(parts, snapshot=self._config.snapshot.on_exit)
+            # The entries in a deleted segment are lost when the process closes it.
+            has_lost_files = bool(parts.retention.missing_files.problem)
+            await drain(parts, snapshot=self._config.snapshot.on_exit or has_lost_files)
         with waiting_for(DISK):
             return await self._close_storage(parts)
 

@@ -101,7 +101,7 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
         log.warning("node.drain_timeout", effect="unfinished writes were not acknowledged")
     with waiting_for("clients to receive their last responses"):
         await _release_clients(parts)
-    with waiting_for("the final snapshot, because snapshot.on_exit is set"):
+    with waiting_for("the final snapshot, because snapshot.on_exit is set or files are missing"):
         is_skipped = snapshot and not await _take_final_snapshot(parts)
     if is_skipped:
         log.warning("snapshot.skipped", effect="the next start replays the log")

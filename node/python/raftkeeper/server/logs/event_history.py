@@ -47,6 +47,8 @@ MESSAGES: dict[str, dict[str, str]] = {
         "storage.slow_ended": "this member's disk is no longer slow",
         "storage.nearly_full": "{reason}",
         "storage.full": "this member rejects writes: {reason}",
+        "storage.files_missing": "{reason}; do not restart this member",
+        "storage.files_complete": "the data directory again has every file that a restart needs",
         "storage.space_available": "the disk has free space again",
     },
     "restart": {

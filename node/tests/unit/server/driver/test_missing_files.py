@@ -1,0 +1,298 @@
+"""Tests that the disk check reports files that another process has deleted, and nothing that the member does itself."""
+
+import errno
+from collections.abc import Callable
+from dataclasses import replace
+from itertools import combinations
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+from tests.unit.server.driver.sole_voter import FULL_BYTES, LAST_INDEX, Member
+
+from raftkeeper.protocol.problems import HAS_LOST_FILES
+from raftkeeper.server.driver.retention import MEASURE_EVERY_US, Retention
+from raftkeeper.storage import SnapshotMeta, StorageFull
+from raftkeeper.storage.layout import HARD_STATE, IDENTITY, LOG, SNAPSHOTS
+
+ACTIVE, SPARE = -2, -1
+"""Positions in the list of segments."""
+
+
+def paths(member: Member, directory: str) -> list[Path]:
+    parent = member.data.path / directory
+    return [parent / name for name in member.files.names(parent)]
+
+
+def delete(member: Member, *files: Path) -> None:
+    for file in files:
+        member.files.remove(file)
+        member.files.sync_directory(file.parent)
+
+
+async def check(member: Member, retention: Retention) -> bool:
+    """Run the next periodic check, and then any snapshot that it starts. Return whether it found a loss."""
+    member.clock.us += MEASURE_EVERY_US
+    await retention.check()
+    problem = retention.missing_files.problem
+    if member.snapshotter.running:
+        await member.snapshotter.take()
+    assert problem in {"", HAS_LOST_FILES}
+    return bool(problem)
+
+
+def evict_cache(member: Member) -> None:
+    member.core.log._cache_bytes_max = -1
+    member.core.log.evict(member.core.last_index)
+
+
+def store_snapshot(member: Member, index: int) -> SnapshotMeta:
+    """Store a snapshot as if it came from another member."""
+    newest = member.data.snapshots.newest_unverified()
+    assert newest is not None
+    meta = replace(newest, index=index, installed=True)
+    member.data.snapshots.begin(meta).write_all([b"state"], lambda *_: None)
+    return meta
+
+
+def around_listing(
+    member: Member,
+    patch: pytest.MonkeyPatch,
+    *,
+    before: Callable[[], None] = lambda: None,
+    after: Callable[[], None] = lambda: None,
+) -> None:
+    """Let the member work while a slow disk lists its directories."""
+    list_files = member.data.list_files
+
+    def list_slowly() -> set[Path]:
+        before()
+        found = list_files()
+        after()
+        return found
+
+    patch.setattr(member.data, "list_files", list_slowly)
+
+
+@pytest.mark.parametrize(
+    "positions", [chosen for count in (1, 2, 3) for chosen in combinations(range(3), count)]
+)
+async def test_snapshot_replaces_deleted_full_segments(
+    new_member: Member, positions: tuple[int, ...]
+) -> None:
+    member = new_member
+    member.append_until(55)
+    retention = await member.start_retention(retention_ms=60_000)
+    segments = paths(member, LOG)
+    delete(member, *(segments[position] for position in positions))
+    with capture_logs() as lines:
+        assert await check(member, retention)
+        assert not await check(member, retention)
+    lost, complete = (line for line in lines if line["event"].startswith("storage.files"))
+    assert segments[positions[0]].name in lost["reason"]
+    assert complete["event"] == "storage.files_complete"
+    assert member.after_power_failure().core.last_index == 55
+
+
+@pytest.mark.parametrize("position", [ACTIVE, SPARE])
+async def test_open_segment_is_lost_until_it_is_full(member: Member, position: int) -> None:
+    member.append_until(130)
+    retention = await member.start_retention()
+    segment = member.writer.wal.list_segments()[position]
+    assert bool(segment.last_index) is (position == ACTIVE)
+    delete(member, segment.path)
+    taken = member.snapshotter.taken
+    while segment.write_fds:
+        assert await check(member, retention)
+        assert member.snapshotter.taken == taken + 1
+        member.append_until(member.core.last_index + 1)
+    assert await check(member, retention)
+    assert not await check(member, retention)
+    assert member.after_power_failure().core.last_index == member.core.last_index
+
+
+async def test_loss_lasts_while_no_snapshot_can_be_taken(member: Member) -> None:
+    member.append_until(160)
+    retention = await member.start_retention()
+    delete(member, *paths(member, LOG)[:ACTIVE])
+    member.why_blocked = "the state has diverged"
+    store_snapshot(member, 160)  # The member does not know whether it is durable.
+    assert await check(member, retention)
+    assert await check(member, retention)
+
+
+@pytest.mark.parametrize("name", [IDENTITY, HARD_STATE])
+async def test_no_snapshot_replaces_the_identity_or_the_vote(member: Member, name: str) -> None:
+    retention = await member.start_retention()
+    path = member.data.path / name
+    member.files.rename(path, path.with_name("moved"))
+    assert await check(member, retention)
+    assert await check(member, retention)
+    member.files.rename(path.with_name("moved"), path)
+    assert not await check(member, retention)
+
+
+@pytest.mark.parametrize("retain", [1, 2])
+async def test_deleted_snapshot_is_a_loss_unless_the_log_reaches_an_older_one(
+    member: Member, retain: int
+) -> None:
+    retention = await member.start_retention(retain)
+    assert not await check(member, retention)
+    delete(member, paths(member, SNAPSHOTS)[-1])
+    assert await check(member, retention) is (retain == 1)
+    assert not await check(member, retention)
+    assert member.after_power_failure().core.last_index == LAST_INDEX
+
+
+async def test_deleted_directory_is_a_loss(member: Member) -> None:
+    retention = await member.start_retention()
+    delete(member, *paths(member, LOG))
+    member.files.remove_directory(member.data.path / LOG)
+    member.why_blocked = "no further check must follow"
+    await retention.missing_files.check()
+    assert retention.missing_files.problem
+
+
+async def test_member_outlives_its_log_directory(member: Member) -> None:
+    def fail(step: str) -> None:
+        if step.startswith(("create", "sync directory")):
+            raise FileNotFoundError(errno.ENOENT, "no such directory")
+
+    member.files.on_step = fail
+    member.append_until(LAST_INDEX + 16)
+    member.settle()
+    assert "log is missing; recreate it" in member.writer.allocation_error
+    member.writer.purge(40)
+    member.settle()
+    assert member.writer.is_removing
+    member.files.on_step = lambda _: None
+    for _ in range(3):
+        member.settle()
+    assert (member.writer.allocation_error, member.writer.is_removing) == ("", False)
+
+
+async def test_read_of_a_deleted_segment_can_be_retried(member: Member) -> None:
+    delete(member, paths(member, LOG)[0])
+    with pytest.raises(StorageFull, match="Do not restart"):
+        member.writer.read_later(1, 2, 1).result()
+
+
+async def test_covered_segment_only_shortens_the_history(member: Member) -> None:
+    retention = await member.start_retention(retain=3, retention_ms=60_000)
+    delete(member, member.writer.wal.locate(50, 50, 1)[0].segment.path)
+    assert member.after_power_failure().core.last_index == LAST_INDEX
+    assert not await check(member, retention)
+    assert [base.index for base in await retention.list_bases()] == [80, 120]
+
+
+async def test_snapshots_before_a_gap_are_kept_if_the_only_later_one_is_corrupt(
+    member: Member,
+) -> None:
+    retention = await member.start_retention(retain=3)
+    delete(member, member.writer.wal.locate(100, 100, 1)[0].segment.path)
+    member.files.write(member.files.open(paths(member, SNAPSHOTS)[-1]), b"garbage", 1000)
+    await retention.check()
+    assert member.snapshot_indexes == [40, 80]
+
+
+async def test_follower_gets_a_snapshot_of_entries_that_are_in_no_file(member: Member) -> None:
+    member.append_until(128)
+    retention = await member.start_retention()
+    delete(member, paths(member, LOG)[ACTIVE])
+    assert await check(member, retention)
+    assert member.core.first_index < 128, "cached entries can still be sent"
+    member.append_until(130)
+    member.acknowledge(2, 129)
+    assert await check(member, retention)
+    assert member.snapshotter.last_index == 128
+    evict_cache(member)
+    assert await check(member, retention)
+    assert (member.snapshotter.last_index, member.core.first_index) == (130, 131)
+
+
+# False alarms
+
+
+@pytest.mark.parametrize("is_stalled", [False, True])
+async def test_own_purge_and_release_of_the_spare_are_no_loss(
+    member: Member, *, is_stalled: bool
+) -> None:
+    member.append_until(160)
+    retention = await member.start_retention()
+    before = paths(member, LOG)
+    member.leave_free(FULL_BYTES)
+    member.file_thread.manual = is_stalled
+    for _ in range(4):
+        assert not await check(member, retention)
+        assert not await check(member, retention)
+        member.file_thread.run()
+        assert not await check(member, retention)
+        member.settle()
+    assert not {before[0], before[SPARE]} & set(paths(member, LOG))
+
+
+async def test_spare_that_is_renamed_after_the_listing_is_no_loss(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    retention = await member.start_retention()
+    around_listing(member, monkeypatch, after=lambda: member.append_until(170))
+    assert not await check(member, retention)
+
+
+async def test_truncation_across_segments_is_no_loss(member: Member) -> None:
+    retention = await member.start_retention()
+    term = member.core.term
+    uncommitted = [(index, term, 2, b"") for index in range(LAST_INDEX + 1, 160)]
+    for number, record in enumerate([*uncommitted, (LAST_INDEX + 1, term + 1, 2, b"")], 1000):
+        member.writer.write(number, None, [record])
+        member.writer.poll()
+        member.writer.tick()
+        assert not await check(member, retention)
+    assert member.writer.wal.last_index == LAST_INDEX + 1
+
+
+async def test_no_step_of_an_installation_is_a_loss(member: Member) -> None:
+    retention = await member.start_retention()
+    assert not await check(member, retention)
+    member.installer.is_busy = True
+    meta = store_snapshot(member, 500)
+    assert not await check(member, retention)
+    member.snapshotter.on_install(meta)
+    assert not await check(member, retention)
+    member.writer.write(1000, None, [(501, meta.term, 2, b"")], restart=(500, meta.term))
+    member.writer.poll()
+    assert member.writer.first_index == 501
+    assert not await check(member, retention)
+
+
+async def test_snapshot_that_a_repair_removes_during_the_check_is_no_loss(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    retention = await member.start_retention()
+    assert not await check(member, retention)
+
+    def repair() -> None:
+        member.installer.is_busy = True
+        meta = store_snapshot(member, LAST_INDEX)
+        member.snapshotter.on_install(meta)
+        member.data.snapshots.keep_only(meta)
+
+    around_listing(member, monkeypatch, before=repair)
+    assert not await check(member, retention)
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+@pytest.mark.parametrize("number", [errno.EIO, errno.EMFILE])
+async def test_failed_listing_changes_nothing(
+    member: Member, monkeypatch: pytest.MonkeyPatch, number: int, *, is_lost: bool
+) -> None:
+    def fail(_directory: Path) -> list[str]:
+        raise OSError(number, "failed")
+
+    retention = await member.start_retention()
+    if is_lost:
+        delete(member, member.data.path / HARD_STATE)
+    await check(member, retention)
+    monkeypatch.setattr(member.files, "names", fail)
+    with capture_logs():
+        assert await check(member, retention) is is_lost
