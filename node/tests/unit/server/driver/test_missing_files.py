@@ -117,8 +117,10 @@ async def test_loss_lasts_while_no_snapshot_can_be_taken(member: Member) -> None
     delete(member, *paths(member, LOG)[:ACTIVE])
     member.why_blocked = "the state has diverged"
     store_snapshot(member, 160)  # The member does not know whether it is durable.
+    evict_cache(member)
     assert await check(member, retention)
     assert await check(member, retention)
+    assert member.core.first_index == 121, "the core forgets only what a snapshot covers"
 
 
 @pytest.mark.parametrize("name", [IDENTITY, HARD_STATE])
@@ -210,6 +212,16 @@ async def test_follower_gets_a_snapshot_of_entries_that_are_in_no_file(member: M
     assert (member.snapshotter.last_index, member.core.first_index) == (130, 131)
 
 
+async def test_core_forgets_nothing_that_is_not_applied(member: Member) -> None:
+    retention = await member.start_retention()
+    delete(member, *paths(member, LOG))
+    evict_cache(member)
+    member.core.applied_index = 110  # as while the snapshot of entry 120 is being loaded
+    member.why_blocked = "the state is being replaced"
+    assert await check(member, retention)
+    assert member.core.first_index == 111
+
+
 # False alarms
 
 
@@ -262,6 +274,15 @@ async def test_no_step_of_an_installation_is_a_loss(member: Member) -> None:
     member.writer.write(1000, None, [(501, meta.term, 2, b"")], restart=(500, meta.term))
     member.writer.poll()
     assert member.writer.first_index == 501
+    assert not await check(member, retention)
+
+
+async def test_snapshot_that_exists_is_no_loss_wherever_the_log_begins(member: Member) -> None:
+    retention = await member.start_retention()
+    member.installer.is_busy = True
+    meta = store_snapshot(member, 500)
+    member.writer.write(1000, None, [(501, meta.term, 2, b"")], restart=(500, meta.term))
+    member.writer.poll()
     assert not await check(member, retention)
 
 
