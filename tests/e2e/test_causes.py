@@ -12,10 +12,24 @@ FILL = Path(__file__).parent / "load" / "fill.py"
 FILL_TIMEOUT_S = 400
 SYSTEM_ERROR = -1
 
+NEEDS_128_MIB = (
+    "import os, sys; b'x' * (128 << 20); os.execvp('raftkeeper', ['raftkeeper', *sys.argv[1:]])"
+)
+"""Fills and frees 128 MiB, and then starts the node.
+
+A tiny limit alone causes no reliable OOM kill. If the program's files are not already cached for another cgroup, the
+kernel evicts and rereads them for minutes instead. It cannot evict this memory, and one loop fills it.
+"""
+
 
 def test_status_reports_an_oom_kill_and_then_an_invalid_setting(ensemble: Ensemble) -> None:
-    ensemble.apply(replicas=1, resources={"requests": {}, "limits": {"memory": "16Mi"}})
-    ensemble.wait_for_message("MemoryHealthy", "exceeded its memory limit of 16Mi")
+    container = {"name": "raftkeeper", "command": ["tini", "--", "python", "-c", NEEDS_128_MIB]}
+    ensemble.apply(
+        replicas=1,
+        resources={"requests": {}, "limits": {"memory": "64Mi"}},
+        podTemplate={"spec": {"containers": [container]}},
+    )
+    ensemble.wait_for_message("MemoryHealthy", "exceeded its memory limit of 64Mi")
     ensemble.change(
         resources={"limits": {"memory": "256Mi"}},
         keeper={"extra": {"client.outstanding_max": "many"}},
