@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import Node
+from harness.cluster import Ensemble, Node
 from harness.command import run_command
 from harness.polling import wait_until
 from raftkeeper.client.health import fetch_metrics
@@ -76,7 +76,27 @@ def test_unreachable_server_is_reported_in_one_line() -> None:
     assert (
         done.stderr.decode()
         == "raftkeeper: cannot reach 127.0.0.1:1 within 1 s: Connection refused\n"
+        "hint: to see which members are up, and whether they have a quorum, run "
+        "`raftkeeper status --server 127.0.0.1:1`\n"
     )
+
+
+def test_error_without_a_quorum_names_the_member_that_is_up_and_leads_to_the_status(
+    tmp_path: Path,
+) -> None:
+    with Ensemble(tmp_path) as ensemble:
+        survivor, *others = ensemble.members
+        for member in others:
+            member.kill()
+        wait_until(lambda: not survivor.is_ready())
+        options = ("--server", ensemble.address, "--timeout", "3")
+        error = run_command("create", "/a", *options, code=1).stderr
+        assert f"{survivor.address} is up, but accepted no session" in error
+        assert f"{others[0].address}: Connection refused" in error
+        assert "TLS" not in error
+
+        _program, *advised = error.split("`")[1].split()
+        assert run_command(*advised, code=1).stdout.startswith("Unavailable")
 
 
 def test_ephemeral_znode_exists_until_the_command_exits(node: Node) -> None:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
-from raftkeeper.client.dial import dial
+from raftkeeper.client.dial import dial, is_refusal
 from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
@@ -388,9 +388,10 @@ def _rejection(endpoint: str, status: int, payload: dict[str, Any]) -> AdminErro
 
 def _unreachable(endpoint: str, error: Exception) -> AdminError:
     reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
-    return AdminError(
-        f"cannot reach {endpoint}: {reason}",
-        code="UNREACHABLE",
-        hint="check that the node is running and that admin.token_file is set; the node logs its "
-        f"admin port at startup; {TLS_HINT}",
+    hint = (
+        "check that the node is running and that admin.token_file is set; the node logs its "
+        "admin port at startup"
     )
+    if not is_refusal(reason):
+        hint += f"; {TLS_HINT}"
+    return AdminError(f"cannot reach {endpoint}: {reason}", code="UNREACHABLE", hint=hint)

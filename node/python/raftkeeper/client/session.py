@@ -8,10 +8,11 @@ as `client.znodes` does. A migration instead opens a new session and compares th
 """
 
 import asyncio
+import shlex
 import ssl
 import struct
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple, Protocol, cast
@@ -472,6 +473,7 @@ async def _open(
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout_s
     endpoints, unusable = server.endpoints(), ""
+    failures: dict[tuple[str, int], OSError | ConnectionLost] = {}
     while True:
         for host, port in list(endpoints):
             session = Session(on_event)
@@ -483,12 +485,13 @@ async def _open(
             except UnusableServer as error:
                 await session.close()
                 endpoints.remove((host, port))
+                failures.pop((host, port), None)
                 unusable = f"; {format_address(host, port)}: {error}"
                 if not endpoints:
                     raise UnusableServer(f"{format_address(host, port)}: {error}") from None
             except (OSError, ConnectionLost) as error:
                 session.abort()
-                reason = describe_failure(error)
+                failures[host, port] = error
             except BaseException:
                 session.abort()
                 raise
@@ -496,10 +499,40 @@ async def _open(
                 session.keep_alive()
                 return session
         if loop.time() > deadline:
-            raise CannotReach(f"cannot reach {server.addresses}: {reason}{unusable}")
+            reason = describe_failures(failures)
+            raise CannotReach(
+                f"cannot reach {server.addresses}: {reason}{unusable}", status_hint(server)
+            )
         await asyncio.sleep(RETRY_S)
 
 
 def describe_failure(error: OSError | ConnectionLost) -> str:
     """Return the reason why a connection attempt failed."""
     return getattr(error, "strerror", None) or str(error) or "no response"
+
+
+def describe_failures(failures: Mapping[tuple[str, int], OSError | ConnectionLost]) -> str:
+    """Return why no address accepted a session, given the last error of each.
+
+    The last error alone could be that of a member that is down, and hide one that is up without a quorum.
+    """
+    reasons = {describe_failure(error) for error in failures.values()}
+    if len(reasons) <= 1:
+        return next(iter(reasons), "no response")
+    parts = []
+    for endpoint, error in sorted(failures.items()):
+        address = format_address(*endpoint)
+        if isinstance(error, ConnectionLost):
+            parts.append(f"{address} is up, but accepted no session")
+        else:
+            parts.append(f"{address}: {describe_failure(error)}")
+    return "; ".join(parts)
+
+
+def status_hint(server: Server) -> str:
+    """Return the hint for an ensemble that accepts no session."""
+    purpose = "to see which members are up, and whether they have a quorum"
+    if server.tls is not None:
+        # The context does not tell which files it was loaded from.
+        return f"{purpose}, run `raftkeeper status` with the same addresses and certificates"
+    return f"{purpose}, run `raftkeeper status --server {shlex.quote(server.addresses)}`"

@@ -15,6 +15,7 @@ from functools import partial
 from typing import Generic, TypeVar
 
 from raftkeeper.client.admin import TLS_HINT, Access, AdminClient, AdminError
+from raftkeeper.client.dial import is_refusal
 from raftkeeper.diagnostics.reports import Failure
 from raftkeeper.protocol.admin_models.route import NoParameters, Route
 from raftkeeper.protocol.admin_routes import REPORT_PROGRESS
@@ -230,11 +231,11 @@ def no_response(failures: Sequence[Failure]) -> AdminError:
         return AdminError(
             rejected.message, code=rejected.code, hint="pass a valid admin token with --token-file"
         )
-    return AdminError(
-        "; ".join(failure.message for failure in failures),
-        code=UNREACHABLE,
-        hint=f"pass the admin address of a running member with --endpoints; {TLS_HINT}",
-    )
+    messages = [failure.message for failure in failures]
+    hint = "pass the admin address of a running member with --endpoints"
+    if not all(map(is_refusal, messages)):
+        hint += f"; {TLS_HINT}"
+    return AdminError("; ".join(messages), code=UNREACHABLE, hint=hint)
 
 
 def _call_in_thread(request: Callable[[], ResponseT]) -> Future[ResponseT | AdminError]:

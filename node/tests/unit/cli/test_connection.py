@@ -51,3 +51,26 @@ def test_invalid_duration_is_a_usage_error_that_names_the_option(command: str) -
     result = CliRunner().invoke(app, command.split())
     assert result.exit_code == 2
     assert command.split()[-2] in result.output
+
+
+@pytest.mark.parametrize("command", ["create /a", "get /a", "ls /", "shell"])
+def test_znode_command_without_a_session_points_to_the_status(command: str) -> None:
+    options = ["--server", "127.0.0.1:1", "--timeout", "0.2"]
+    result = CliRunner().invoke(app, [*command.split(), *options])
+    assert "`raftkeeper status --server 127.0.0.1:1`" in result.output
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "status --server",
+        "member list --endpoints",
+        "snapshot create --endpoints",
+        "top --once --endpoints",
+        "history /a --endpoints",
+    ],
+)
+def test_refused_connection_gets_no_hint_about_tls(command: str) -> None:
+    result = CliRunner().invoke(app, [*command.split(), "127.0.0.1:1"])
+    assert "Connection refused" in result.output
+    assert "TLS" not in result.output

@@ -66,6 +66,16 @@ async def test_server_with_another_protocol_is_reported(greeting: bytes) -> None
                 pass
 
 
+async def test_member_that_is_down_does_not_hide_one_that_accepts_no_session() -> None:
+    async with serving(wire.buffer(b"short"), asyncio.Queue()) as server:
+        both = replace(server, addresses=f"{server.addresses},127.0.0.1:1")
+        with pytest.raises(CannotReach, match=f"{server.addresses} is up") as raised:
+            async with connected(both, -1):
+                pass
+    assert "127.0.0.1:1: Connection refused" in str(raised.value)
+    assert f"`raftkeeper status --server {both.addresses}`" in raised.value.hint
+
+
 async def test_reader_pool_does_not_retry_the_addresses_that_have_failed() -> None:
     attempts: list[object] = []
 

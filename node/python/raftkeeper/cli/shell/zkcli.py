@@ -40,6 +40,8 @@ def main(arguments: Sequence[str]) -> int:
         return _run(_connect_options(parsed), parsed.command)
     except (ClientError, typer.BadParameter) as error:
         print_text(f"zkCli.sh: {error}", file=sys.stderr)
+        if isinstance(error, ClientError) and error.hint:
+            print_text(f"hint: {error.hint}", file=sys.stderr)
         return EXIT_FAILED
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED

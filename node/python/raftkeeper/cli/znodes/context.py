@@ -158,6 +158,8 @@ class Context:
         if isinstance(error, ListError) and error.is_too_large:
             message = str(error)
         self.notify(message if self.in_shell else f"raftkeeper: {message}")
+        if error.hint:
+            self.notify(f"hint: {error.hint}")
 
     @property
     def is_attended(self) -> bool:

@@ -23,7 +23,8 @@ from raftkeeper.client.session import (
     Server,
     Session,
     SessionExpired,
-    describe_failure,
+    describe_failures,
+    status_hint,
 )
 from raftkeeper.client.znodes.watch_registry import EventType, WatchRegistry
 from raftkeeper.protocol import wire
@@ -73,6 +74,8 @@ class BlockingSession:
         self._session: Session
         self._in_flight: deque[bytes] = deque()
         self._last_error: Exception = TimeoutError()
+        self._failures: dict[tuple[str, int], OSError | ConnectionLost] = {}
+        """The last error of each address since the last connection."""
         self._connected, self._first_outcome = threading.Event(), threading.Event()
         self._loop = asyncio.new_event_loop()
         self._task = self._loop.create_task(self._stay_connected())
@@ -147,9 +150,10 @@ class BlockingSession:
         error, server = self._last_error, self.server
         if not isinstance(error, OSError | ConnectionLost):
             return ClientError(str(error))
-        reason = describe_failure(error)
+        reason = describe_failures(self._failures.copy())  # the session's thread may add to it
         return CannotReach(
-            f"cannot reach {server.addresses} within {server.timeout_s:g} s: {reason}"
+            f"cannot reach {server.addresses} within {server.timeout_s:g} s: {reason}",
+            status_hint(server),
         )
 
     def _run(self) -> None:
@@ -172,6 +176,7 @@ class BlockingSession:
                 self._on_state(State.EXPIRED)
             except (OSError, ConnectionLost) as error:
                 self._last_error = error
+                self._failures[endpoint] = error
             except ClientError as error:
                 self._last_error = error
                 self._first_outcome.set()
@@ -181,6 +186,7 @@ class BlockingSession:
 
     async def _serve(self, session: Session) -> None:
         self._session, self._granted = session, session.granted
+        self._failures.clear()
         self._in_flight = deque(self._watches.restore_requests(self._last_zxid))
         session.send_batch(list(self._in_flight), wire.XID_SET_WATCHES)
         session.keep_alive()
