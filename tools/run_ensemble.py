@@ -12,12 +12,18 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
+from multiprocessing import get_context
 from pathlib import Path
 from typing import IO
 
+from raftkeeper.backup.inspection import InspectionError, Inspector
+
+DEFAULT_PORT = 2181
+DEFAULT_DATA = Path("data")
 # All ports are computed as offsets from the first node's client port. To run several ensembles at once, give each
 # one a different client port.
 PEER_PORT_OFFSET = 2888 - 2181
@@ -34,9 +40,12 @@ def main() -> int:
     """Start the nodes, wait for them, and return the highest exit code."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=3, choices=range(1, NODES_MAX + 1))
-    parser.add_argument("--port", type=int, default=2181, help="client port of the first node")
-    parser.add_argument("--data", type=Path, default=Path("data"))
+    parser.add_argument(
+        "--port", type=int, default=DEFAULT_PORT, help="client port of the first node"
+    )
+    parser.add_argument("--data", type=Path, default=DEFAULT_DATA)
     arguments, server_flags = parser.parse_known_args()
+    check_size(arguments.nodes, arguments.port, arguments.data)
     first = arguments.port
     numbers = range(1, arguments.nodes + 1)
     peer_port, http_port = first + PEER_PORT_OFFSET, first + HTTP_PORT_OFFSET
@@ -103,6 +112,71 @@ def main() -> int:
         # Stop the console before its standard output is closed, which would wait for the thread that reads it.
         console.terminate()
     return exit_code
+
+
+def check_size(nodes: int, port: int, data: Path) -> None:
+    """Exit if `data` holds an ensemble of another size, because only the first start sets the membership."""
+    # An inspection keeps the directory locked until its process exits.
+    with ProcessPoolExecutor(max_workers=1, mp_context=get_context("spawn")) as pool:
+        sizes = pool.submit(allowed_sizes, data).result()
+    if nodes in sizes:
+        return
+    expected = sizes[-1] if nodes > sizes[-1] else sizes[0]
+    sys.exit(
+        f"make: NODES is {nodes}, but {data} holds an ensemble of {expected} nodes.\n"
+        "To start that ensemble, run:\n"
+        f"  {make_command(expected, port, data)}\n"
+        f"To keep its data, and start a separate ensemble of {nodes} nodes, run:\n"
+        f"  {make_command(nodes, port, data / f'{nodes}-nodes')}"
+    )
+
+
+def allowed_sizes(data: Path) -> range:
+    """Return the numbers of nodes that start every member in `data`, and no node beyond the membership.
+
+    Counting the directories would not do, because an interrupted first start leaves some that belong to no ensemble.
+    """
+    any_size = range(1, NODES_MAX + 1)
+    needed = []
+    node_by_incarnation = {}
+    members_by_index = {}
+    for number in any_size:
+        try:
+            found = Inspector(data / str(number)).run()
+        except InspectionError as error:
+            if isinstance(error.__cause__, BlockingIOError):
+                needed.append(number)  # the node is running
+            continue  # if the directory is unusable, its node reports that
+        if found.identity is not None:
+            node_by_incarnation[found.identity.incarnation] = number
+        if found.membership is not None:
+            index, membership = found.membership
+            members_by_index[index] = membership.members
+
+    # A member that was down may have an outdated membership.
+    members = members_by_index[max(members_by_index)] if members_by_index else ()
+    incarnations = {member.incarnation for member in members}
+    needed += [
+        number for incarnation, number in node_by_incarnation.items() if incarnation in incarnations
+    ]
+    if not needed:
+        return any_size
+    # A member without a directory may have lost it, and need a node for its replacement, or may run elsewhere.
+    smallest = max(needed)
+    largest = max(smallest, len(members))
+    if largest == 1:
+        return any_size  # `make run NODES=1` would start a standalone node, on other data
+    return range(smallest, largest + 1)
+
+
+def make_command(nodes: int, port: int, data: Path) -> str:
+    """Return the command that starts an ensemble, without the variables that have their defaults."""
+    command = ["make", "run", f"NODES={nodes}"]
+    if port != DEFAULT_PORT:
+        command.append(f"PORT={port}")
+    if data != DEFAULT_DATA:
+        command.append(f"DATA={data}")
+    return shlex.join(command)
 
 
 def wait_until_ready(processes: list[subprocess.Popen[str]], first_http_port: int) -> bool:
