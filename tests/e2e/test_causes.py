@@ -12,10 +12,8 @@ FILL = Path(__file__).parent / "load" / "fill.py"
 FILL_TIMEOUT_S = 400
 SYSTEM_ERROR = -1
 
-NEEDS_128_MIB = (
-    "import os, sys; b'x' * (128 << 20); os.execvp('raftkeeper', ['raftkeeper', *sys.argv[1:]])"
-)
-"""Fills and frees 128 MiB, and then starts the node.
+BALLAST = {"metadata": {"name": "ballast"}, "data": {"sitecustomize.py": "b'x' * (128 << 20)"}}
+"""A ConfigMap with which Python fills and frees 128 MiB before it starts the node.
 
 A tiny limit alone causes no reliable OOM kill. If the program's files are not already cached for another cgroup, the
 kernel evicts and rereads them for minutes instead. It cannot evict this memory, and one loop fills it.
@@ -23,11 +21,17 @@ kernel evicts and rereads them for minutes instead. It cannot evict this memory,
 
 
 def test_status_reports_an_oom_kill_and_then_an_invalid_setting(ensemble: Ensemble) -> None:
-    container = {"name": "raftkeeper", "command": ["tini", "--", "python", "-c", NEEDS_128_MIB]}
+    ensemble.api.create("configmaps", ensemble.namespace, BALLAST)
+    volume = {"name": "ballast", "configMap": {"name": "ballast"}}
+    container = {
+        "name": "raftkeeper",
+        "env": [{"name": "PYTHONPATH", "value": "/ballast"}],
+        "volumeMounts": [{"name": "ballast", "mountPath": "/ballast"}],
+    }
     ensemble.apply(
         replicas=1,
         resources={"requests": {}, "limits": {"memory": "64Mi"}},
-        podTemplate={"spec": {"containers": [container]}},
+        podTemplate={"spec": {"containers": [container], "volumes": [volume]}},
     )
     ensemble.wait_for_message("MemoryHealthy", "exceeded its memory limit of 64Mi")
     ensemble.change(
