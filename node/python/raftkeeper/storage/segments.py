@@ -39,7 +39,7 @@ class Segment:
 
     path: Path
     fd: int
-    """The file descriptor, or CLOSED once the segment is full and durable. Readers open the file separately."""
+    """The file descriptor, or CLOSED once `Wal.follow` is done with the segment. Readers open the file separately."""
     sequence: int
     salt: int
     size: int

@@ -5,7 +5,7 @@ failed write stops the node.
 """
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import takewhile
 from pathlib import Path
 
@@ -24,6 +24,8 @@ class Wal:
     """The open log: its full segments, the active segment, and preallocated spares."""
 
     def __init__(self, files: Files, image: LogImage, log: LogWriter) -> None:
+        self.is_applied: Callable[[int], bool] = lambda _index: True
+        """Returns whether an entry has been applied, so that the member itself will not read it again."""
         self._files = files
         self._log = log
         self._segments = image.segments
@@ -91,7 +93,10 @@ class Wal:
         for segment in reversed(self._segments[:-1]):
             if segment.fd == CLOSED:
                 break
-            if segment.sequence < self._log.durable_segment:
+            # A member with a backlog must be able to read on if the file is deleted. Only one full segment waits for
+            # that, which bounds the descriptors.
+            is_awaited = segment is self._segments[-2] and not self.is_applied(segment.last_index)
+            if segment.sequence < self._log.durable_segment and not is_awaited:
                 segment.close(self._files)
 
     def read(self, first: int, last: int) -> Iterator[Record]:
@@ -141,9 +146,11 @@ class Wal:
 def read_entries(files: Files, index: LogIndex, first: int, last: int) -> Iterator[Record]:
     """Yield the durable entries from `first` to `last`, inclusive, reading one extent at a time.
 
+    Only the thread that closes the segments may call this.
+
     Raises:
         KeyError: An entry is not in the log.
-        SegmentMissing: A segment has been deleted.
+        SegmentMissing: A segment has been deleted, and is not open.
         StorageFull: No file descriptor is available.
         StorageError: A block is corrupt or cannot be read.
     """
@@ -151,7 +158,8 @@ def read_entries(files: Files, index: LogIndex, first: int, last: int) -> Iterat
         extents = index.locate(first, last, 1)
         if not extents:
             raise KeyError(f"entry {first} is not in the log")
-        yield from read_extents(files, extents)
+        for extent in extents:
+            yield from _read_extent(files, extent, fallback_fd=extent.segment.fd)
         first = extents[-1].last + 1
 
 
@@ -159,15 +167,23 @@ def read_extents(files: Files, extents: list[Extent]) -> list[Record]:
     """Read the entries that `LogIndex.locate` has found. Any thread may call this. See `read_entries` for errors."""
     records = []
     for extent in extents:
-        segment, wanted = extent.segment, range(extent.first, extent.last + 1)
-        with translate_os_errors(segment.path, "reading the log"):
-            try:
-                data = segment.read(files, extent.start, extent.end)
-            except FileNotFoundError as error:
+        # Another thread could close the segment's own descriptor during the read.
+        records += _read_extent(files, extent, fallback_fd=CLOSED)
+    return records
+
+
+def _read_extent(files: Files, extent: Extent, *, fallback_fd: int) -> list[Record]:
+    """Read an extent from its file or, if that has been deleted, from `fallback_fd` unless it is CLOSED."""
+    segment, wanted = extent.segment, range(extent.first, extent.last + 1)
+    with translate_os_errors(segment.path, "reading the log"):
+        try:
+            data = segment.read(files, extent.start, extent.end)
+        except FileNotFoundError as error:
+            if fallback_fd == CLOSED:
                 hint = "Do not restart the member; see docs/runbook/files-missing.md"
                 raise SegmentMissing(segment.path, "the log segment is missing", hint) from error
-        records += decode_blocks(data, segment.salt, wanted, segment.path, extent.start)
-    return records
+            data = files.read(fallback_fd, extent.end - extent.start, extent.start)
+    return decode_blocks(data, segment.salt, wanted, segment.path, extent.start)
 
 
 def decode_blocks(

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from types import SimpleNamespace
 from typing import Any
 
 
@@ -115,6 +116,7 @@ class FakeWriter:
     """A fake log writer whose writes become durable only when `finish` is called."""
 
     def __init__(self) -> None:
+        self.wal = SimpleNamespace()
         self.fsyncs: list[tuple[int, bool]] = []
         self.depth = 1
         self.in_flight: list[tuple[int, Any, Sequence[Any]]] = []

@@ -98,6 +98,7 @@ def build_driver(
         driver.non_voter_memory.check()
         driver.advance()
 
+    writer.wal.is_applied = lambda index: index <= engine.applied_index
     stall_buffer = StallBuffer(core, writer, settings.log_bytes_max)
     applier = Applier(
         engine,

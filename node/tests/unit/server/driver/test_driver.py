@@ -144,11 +144,13 @@ async def test_entry_that_is_slow_to_apply_yields_to_the_event_loop(fixture: Fix
     await fixture.fsync()
     assert fixture.clients.sent == {}
     assert fixture.core.applied_index == applied
+    assert not fixture.writer.wal.is_applied(applied + 1)
     assert not fixture.driver.is_idle
     for _ in range(3):
         await fixture.turn()
     assert fixture.clients.sent == {1: b"w1"}
     assert fixture.core.applied_index == applied + 1
+    assert fixture.writer.wal.is_applied(applied + 1)
     assert fixture.driver.is_idle
 
 

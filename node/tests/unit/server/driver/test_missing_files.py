@@ -179,6 +179,24 @@ async def test_read_of_a_deleted_segment_can_be_retried(member: Member) -> None:
         member.writer.read_later(1, 2, 1).result()
 
 
+async def test_backlog_is_read_from_the_last_two_segments_after_their_deletion(
+    new_member: Member,
+) -> None:
+    member, wal = new_member, new_member.writer.wal
+    wal.is_applied = lambda _index: False
+    member.append_until(55)
+    delete(member, *paths(member, LOG))
+    *_, closed, full, _active, _spare = wal.list_segments()
+    backlog = range(closed.last_index + 1, 56)
+    assert [record[0] for record in wal.read(backlog[0], backlog[-1])] == list(backlog)
+    with pytest.raises(StorageFull):
+        next(wal.read(closed.last_index, 55))
+    with pytest.raises(StorageFull):
+        member.writer.read_later(55, 55, 1).result()  # on another thread
+    wal.is_applied = lambda index: index <= full.last_index
+    assert wal.purgeable(55)[-1] is full
+
+
 async def test_covered_segment_only_shortens_the_history(member: Member) -> None:
     retention = await member.start_retention(retain=3, retention_ms=60_000)
     delete(member, member.writer.wal.locate(50, 50, 1)[0].segment.path)
