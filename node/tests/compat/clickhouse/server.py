@@ -39,6 +39,15 @@ HERE = Path(__file__).parent
 CONFIGURATION = (HERE / "config.xml").read_text()
 USERS = (HERE / "users.xml").read_text()
 NODE = "<node><host>{host}</host><port>{port}</port></node>"
+REPLICA = "<replica><host>{host}</host><port>{port}</port></replica>"
+CLUSTER_CONFIGURATION = """
+<clickhouse>
+  <remote_servers>
+    <{name}><shard><internal_replication>true</internal_replication>{replicas}</shard></{name}>
+  </remote_servers>
+  <distributed_ddl><path>/clickhouse/task_queue/ddl</path></distributed_ddl>
+</clickhouse>
+"""
 
 
 class QueryError(Exception):
@@ -58,6 +67,7 @@ class ClickHouse(Process):
         self.environment["CLICKHOUSE_WATCHDOG_ENABLE"] = "0"
         self._keeper_ports = keeper_ports
         self._http_port = free_port()
+        self.tcp_port = free_port()
 
     @staticmethod
     def installed() -> bool:
@@ -86,7 +96,7 @@ class ClickHouse(Process):
             CONFIGURATION.format(
                 listen_host=HOST,
                 own_host=HOST,
-                tcp_port=free_port(),
+                tcp_port=self.tcp_port,
                 http_port=self._http_port,
                 interserver_port=free_port(),
                 data=data,
@@ -150,6 +160,15 @@ class ClickHouse(Process):
             return self.query("SELECT 1") == [["1"]]
         except (urllib.error.URLError, ConnectionError):
             return False
+
+
+def configure_cluster(name: str, servers: Sequence[ClickHouse]) -> None:
+    """Make the servers the replicas of one shard, for `ON CLUSTER` queries. Call it before they start."""
+    replicas = "".join(REPLICA.format(host=HOST, port=server.tcp_port) for server in servers)
+    for server in servers:
+        file = server.directory / "config.d" / "cluster.xml"
+        file.parent.mkdir(parents=True)
+        file.write_text(CLUSTER_CONFIGURATION.format(name=name, replicas=replicas))
 
 
 def is_current(version: str, today: date) -> bool:

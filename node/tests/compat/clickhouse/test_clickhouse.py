@@ -1,4 +1,4 @@
-"""Tests that two ClickHouse servers replicate a table through ZooKeeper and through RaftKeeper.
+"""Tests that two ClickHouse servers replicate a table and run `ON CLUSTER` queries, on ZooKeeper and on RaftKeeper.
 
 The queries must suit both 18.16 and a current server.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from tests.compat.clickhouse.server import MISSING, ClickHouse
+from tests.compat.clickhouse.server import MISSING, ClickHouse, configure_cluster
 
 from harness.cluster import SERVERS, Ensemble, Server
 
@@ -22,6 +22,7 @@ PARTITION BY toYYYYMM(day) ORDER BY number
 """
 SUMS = "SELECT count(), sum(number) FROM events"
 ROWS = 1000
+CLUSTER = "pair"
 
 
 @pytest.fixture(autouse=True)
@@ -63,11 +64,9 @@ def test_two_replicas_stay_consistent_across_a_rolling_restart_and_the_loss_of_t
 ) -> None:
     ensemble = Ensemble(tmp_path / "keeper", server=SERVERS[kind])
     ports = [member.port for member in ensemble.members]
-    with (
-        ensemble,
-        ClickHouse("one", tmp_path / "one", ports) as one,
-        ClickHouse("two", tmp_path / "two", ports) as two,
-    ):
+    one, two = (ClickHouse(name, tmp_path / name, ports) for name in ("one", "two"))
+    configure_cluster(CLUSTER, [one, two])
+    with ensemble, one, two:
         for server in (one, two):
             server.query(CREATE)
         insert(one, 0)
@@ -80,8 +79,12 @@ def test_two_replicas_stay_consistent_across_a_rolling_restart_and_the_loss_of_t
             batches = check_inserts(one, two, batches)
             member.start()
 
+        check_create_on_cluster(one, two, "earlier")
         ensemble.nodes[ensemble.leader()].kill()
+        check_create_on_cluster(two, one, "later")
         batches = check_inserts(one, two, batches)
+        check_drop_on_cluster(two, one, "earlier")
+        check_drop_on_cluster(one, two, "later")
         check_merge(one, two, batches)
 
 
@@ -117,6 +120,24 @@ def check_alter(one: ClickHouse, two: ClickHouse) -> None:
     """
     one.query("ALTER TABLE events ADD COLUMN extra UInt8 DEFAULT 7")
     two.wait_for_result("SELECT sum(extra) FROM events", [[7 * ROWS]])
+
+
+def check_create_on_cluster(initiator: ClickHouse, other: ClickHouse, table: str) -> None:
+    """Check that one query creates a replica of a table on both servers."""
+    initiator.query_until_accepted(
+        f"CREATE TABLE IF NOT EXISTS default.{table} ON CLUSTER {CLUSTER} (number UInt64)"
+        f" ENGINE = ReplicatedMergeTree('/clickhouse/tables/1/{table}', '{{replica}}') ORDER BY number"
+    )
+    active = f"SELECT active_replicas FROM system.replicas WHERE table = '{table}'"
+    for server in (initiator, other):
+        server.wait_for_result(active, [[2]])
+
+
+def check_drop_on_cluster(initiator: ClickHouse, other: ClickHouse, table: str) -> None:
+    """Check that one query drops a table on both servers."""
+    initiator.query_until_accepted(f"DROP TABLE IF EXISTS default.{table} ON CLUSTER {CLUSTER}")
+    for server in (initiator, other):
+        server.wait_for_result(f"EXISTS TABLE {table}", [[0]])
 
 
 def check_merge(one: ClickHouse, two: ClickHouse, batches: int) -> None:
