@@ -133,6 +133,7 @@ def describe_availability(run: dict[str, Any]) -> dict[str, str]:
         "availability_commit": run["commit"],
         "availability_date": run["date"].partition("T")[0],
         "availability_processor": run["machine"]["processor"],
+        "availability_python": _python(run),
         "rounds": "once" if rounds == 1 else f"{rounds} times, of which the worst counts",
         "over_budget": ", ".join(over) or "none",
         "outage_s": str(events.SHORT_OUTAGE_S),
