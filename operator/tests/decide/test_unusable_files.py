@@ -18,6 +18,7 @@ from tests.decide.states import (
 )
 from tests.decide.test_disruptions import keep
 
+from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper_operator.decide.availability.disruptions import disrupt, reconcile_budget
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.membership.observers import restart_observers
@@ -101,6 +102,14 @@ def test_rollout_to_another_secret_proceeds() -> None:
     assert decide_when_granted(state).action == EvictPod("x-2", "uid-x-2")
     single = blocked(mounting(healthy_cluster(replicas=1), "repaired"))
     assert decide_after_budget(single).action == DeletePod("x-0", "uid-x-0")
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_another_secret_restarts_no_member_that_has_lost_its_log(replicas: int) -> None:
+    state = mounting(healthy_cluster(replicas=replicas), "repaired")
+    plan = decide_after_budget(change_member(state, 1, restart_blocker=HAS_LOST_FILES))
+    assert (plan.action, plan.reason) == (None, "DisruptionBlocked")
+    assert HAS_LOST_FILES in plan.message
 
 
 def test_another_secret_excuses_nothing_but_the_files() -> None:

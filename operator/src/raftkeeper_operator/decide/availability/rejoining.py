@@ -34,7 +34,11 @@ def why_cannot_rejoin(facts: Facts, member: Member) -> str:
         return ""
     if why := why_secrets_unusable(facts):
         return why
-    if member.restart_blocker and not gets_new_files(facts, member):
+    if not member.restart_blocker:
+        return ""
+    # Another Secret does not bring back a deleted log. The leader then names the blocker in this verdict too.
+    outlasts_new_files = member.restart_blocker in member.stop_with_new_files.reason
+    if outlasts_new_files or not gets_new_files(facts, member):
         return f"member {member.id} {member.restart_blocker}"
     return ""
 
