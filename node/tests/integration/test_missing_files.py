@@ -14,6 +14,7 @@ from harness.kazoo_client import kazoo_client
 from harness.missing_files import find_reported_losses
 from harness.polling import wait_until
 from harness.segments import find_segments
+from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper.storage.layout import LOG, SNAPSHOTS
 
@@ -66,13 +67,20 @@ def test_members_without_a_directory_are_backed_up_and_replaced(
             rows = ensemble.client().members()["members"]
             return [row["id"] for row in rows if HAS_LOST_FILES in row["stop"]["reason"]]
 
+        # A member that cannot create its spare segment would also reject writes, and give up leadership.
+        wait_until(
+            lambda: all(len(find_segments(node.data_directory)) > 1 for node in ensemble.members),
+            "every member has a spare segment",
+        )
         write(ensemble.address, "/a")
         for number in affected:
             # The backup must not rely on this snapshot, although no write follows.
             ensemble.client().ask(ensemble.endpoint(number), "POST", "/v1/snapshot")
             directory = ensemble.nodes[number].data_directory
             shutil.rmtree(directory.rename(tmp_path / "deleted"))
-        wait_until(lambda: refused() == affected, "the members may not be stopped")
+        wait_until(
+            lambda: refused() == affected, "the members may not be stopped", retry_on=(AdminError,)
+        )
         status = run_command(
             "status", variables={"RAFTKEEPER_SERVERS": ensemble.address}, code=None
         )
@@ -86,14 +94,14 @@ def test_members_without_a_directory_are_backed_up_and_replaced(
         for number in affected:
             # The member would wait a minute after the snapshot that found no directory.
             ensemble.client().ask(ensemble.endpoint(number), "POST", "/v1/snapshot")
-        assert refused() == affected
+        wait_until(lambda: refused() == affected, "they are still refused", retry_on=(AdminError,))
 
         for new, old in enumerate(reversed(affected), 4):
             address = ensemble.start_waiting(new)
             ensemble.nodes.pop(old).stop()
             wait_until(partial(succeeds, "member", "add", address), "the learner is added")
             wait_until(partial(succeeds, "member", "replace", old, new), "the member is replaced")
-        assert refused() == []
+        wait_until(lambda: not refused(), "nobody is refused", retry_on=(AdminError,))
         ensemble.kill()
         for node in ensemble.start().members:
             assert_written(node, "/a", "/b")

@@ -152,6 +152,15 @@ class Retention:
             log.critical("retention.internal_error", exc_info=error)
             self._note_failure()
 
+    async def has_lost_files(self) -> bool:
+        """Look for missing files now, and return whether a restart needs any. An error keeps the last result."""
+        async with self._checking:
+            try:
+                await self.missing_files.check()
+            except OSError as error:
+                log.warning("retention.check_failed", reason=str(error))
+        return bool(self.missing_files.problem)
+
     async def close(self) -> None:
         """Finish the check in progress, and record the final commit index."""
         self._is_closed = True

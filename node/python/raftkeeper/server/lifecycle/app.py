@@ -33,7 +33,12 @@ from raftkeeper.server.lifecycle.bootstrap import warn_on_member_config_mismatch
 from raftkeeper.server.lifecycle.config_reloading import ConfigReloader
 from raftkeeper.server.lifecycle.long_work import watch_progress
 from raftkeeper.server.lifecycle.node_settings import build_settings, build_transport
-from raftkeeper.server.lifecycle.shutdown import StopRequest, drain, waiting_for
+from raftkeeper.server.lifecycle.shutdown import (
+    StopRequest,
+    drain,
+    save_if_files_are_missing,
+    waiting_for,
+)
 from raftkeeper.server.lifecycle.startup import (
     OpenData,
     build_first_entry,
@@ -491,10 +496,10 @@ class Node:
         """Shut down and return the exit code. Acknowledged writes are already durable."""
         self._view.stopping = "stopping"
         if self._fatal is None:
-            # The entries in a deleted segment are lost when the process closes it.
-            has_lost_files = bool(parts.retention.missing_files.problem)
-            await drain(parts, snapshot=self._config.snapshot.on_exit or has_lost_files)
+            await drain(parts, snapshot=self._config.snapshot.on_exit)
         with waiting_for(DISK):
+            if self._fatal is None:
+                await save_if_files_are_missing(parts)
             return await self._close_storage(parts)
 
     async def _close_storage(self, parts: NodeParts) -> int:

@@ -101,10 +101,22 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
         log.warning("node.drain_timeout", effect="unfinished writes were not acknowledged")
     with waiting_for("clients to receive their last responses"):
         await _release_clients(parts)
-    with waiting_for("the final snapshot, because snapshot.on_exit is set or files are missing"):
+    with waiting_for("the final snapshot, because snapshot.on_exit is set"):
         is_skipped = snapshot and not await _take_final_snapshot(parts)
     if is_skipped:
         log.warning("snapshot.skipped", effect="the next start replays the log")
+
+
+async def save_if_files_are_missing(parts: NodeParts) -> None:
+    """Take a last snapshot if the member has lost files, because only its memory has what they held."""
+    # The files may have been deleted since the last periodic check.
+    if not await parts.retention.has_lost_files():
+        return
+    if parts.snapshotter.running:
+        # That snapshot began earlier, so it may lack the last writes.
+        await _take_final_snapshot(parts)
+    if not await _take_final_snapshot(parts):
+        log.error("snapshot.skipped", effect="this member loses the writes in its missing files")
 
 
 async def _take_final_snapshot(parts: NodeParts) -> bool:

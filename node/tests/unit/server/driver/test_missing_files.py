@@ -1,17 +1,22 @@
 """Tests that the disk check reports files that another process has deleted, and nothing that the member does itself."""
 
+import asyncio
 import errno
 from collections.abc import Callable
 from dataclasses import replace
 from itertools import combinations
 from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 from structlog.testing import capture_logs
 from tests.unit.server.driver.sole_voter import FULL_BYTES, LAST_INDEX, Member
 
+from harness.polling import TIMEOUT_S
 from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper.server.driver.retention import MEASURE_EVERY_US, Retention
+from raftkeeper.server.lifecycle.shutdown import save_if_files_are_missing
 from raftkeeper.storage import SnapshotMeta, StorageFull
 from raftkeeper.storage.layout import HARD_STATE, IDENTITY, LOG, SNAPSHOTS
 
@@ -238,6 +243,43 @@ async def test_core_forgets_nothing_that_is_not_applied(member: Member) -> None:
     member.why_blocked = "the state is being replaced"
     assert await check(member, retention)
     assert member.core.first_index == 111
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_shutdown_looks_for_missing_files_once_more(
+    member: Member, *, is_deleted: bool
+) -> None:
+    parts: Any = SimpleNamespace(
+        retention=await member.start_retention(), snapshotter=member.snapshotter
+    )
+    if is_deleted:
+        delete(member, *paths(member, LOG))
+    await save_if_files_are_missing(parts)
+    assert member.snapshotter.last_index == (LAST_INDEX if is_deleted else 120)
+
+
+async def test_last_snapshot_has_the_writes_since_the_one_in_progress(member: Member) -> None:
+    retention = await member.start_retention()
+    delete(member, member.data.path / HARD_STATE)
+    is_written, may_end = asyncio.Event(), asyncio.Event()
+
+    async def linger() -> None:
+        is_written.set()
+        await may_end.wait()
+
+    async def has_lost_files() -> bool:
+        may_end.set()
+        return True
+
+    member.snapshotter.on_taken = linger
+    await retention.check()
+    await asyncio.wait_for(is_written.wait(), TIMEOUT_S)
+    member.append_until(LAST_INDEX + 1)
+    parts: Any = SimpleNamespace(
+        retention=SimpleNamespace(has_lost_files=has_lost_files), snapshotter=member.snapshotter
+    )
+    await save_if_files_are_missing(parts)
+    assert member.snapshotter.last_index == LAST_INDEX + 1
 
 
 # False alarms
