@@ -36,6 +36,8 @@ R = TypeVar("R")
 
 _STOP = "The node is stopping because the state on disk is unknown. Check the disk, then restart the node"
 
+NOT_WRITABLE = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
+
 RECLAIM_TICKS_MAX = 40
 """For how many 250 ms ticks writes may wait for space that is being freed, before they are rejected."""
 FREEING_TICKS = 4
@@ -50,6 +52,9 @@ class SpaceManager(Protocol):
 
     def is_reclaiming(self) -> bool:
         """Return whether space is about to be freed."""
+
+    def has_lost_files(self) -> bool:
+        """Return whether files that a restart needs were missing at the last check."""
 
     def check_soon(self) -> None:
         """Free space if necessary, because a segment was allocated or could not be."""
@@ -318,12 +323,12 @@ class Writer(LogWriter):
         if self._removing is not None and self._removing.done():
             error, self._removing = self._removing.exception(), None
             self._freeing_until_tick = self._ticks + FREEING_TICKS
-            if error is not None and not _can_retry(error):
+            if error is not None and not self._can_retry(error):
                 self._fail_on(error, "removing old log segments failed")
 
     def _on_made(self, making: "Future[Segment]") -> None:
         error = making.exception()
-        if _can_retry(error):
+        if self._can_retry(error):
             if not self.allocation_error:
                 self.expects_space, self._shortage_tick = True, self._ticks
             self.allocation_error = self._describe_allocation_error(error)
@@ -338,7 +343,19 @@ class Writer(LogWriter):
         if self.space is not None:
             self.space.check_soon()
 
+    def _can_retry(self, error: BaseException | None) -> TypeGuard[OSError]:
+        """Return whether the node keeps running after this error in creating or removing a segment.
+
+        If the directory has been deleted, the node's memory may be the last copy of the data.
+        """
+        if isinstance(error, OSError) and error.errno in NOT_WRITABLE:
+            # The administrator may have recreated the directory with the wrong owner.
+            return self.space is not None and self.space.has_lost_files()
+        return is_shortage(error) or isinstance(error, FileNotFoundError)
+
     def _describe_allocation_error(self, error: OSError) -> str:
+        if error.errno in NOT_WRITABLE:
+            return f"{self._directory / LOG} is not writable; correct that, and do not restart the member"
         if isinstance(error, FileNotFoundError):
             return f"{self._directory / LOG} is missing; recreate it, and do not restart the member"
         if error.errno in NO_DESCRIPTOR:
@@ -351,11 +368,3 @@ class Writer(LogWriter):
     def _fail_on(self, error: BaseException, problem: str) -> None:
         self._failure = StorageFailed(self._directory, f"{problem}: {error}", _STOP)
         raise self._failure from error
-
-
-def _can_retry(error: BaseException | None) -> TypeGuard[OSError]:
-    """Return whether the node keeps running after this error in creating or removing a segment.
-
-    If the directory has been deleted, the node's memory may be the last copy of the data.
-    """
-    return is_shortage(error) or isinstance(error, FileNotFoundError)

@@ -152,14 +152,13 @@ class Retention:
             log.critical("retention.internal_error", exc_info=error)
             self._note_failure()
 
-    async def has_lost_files(self) -> bool:
-        """Look for missing files now, and return whether a restart needs any. An error keeps the last result."""
+    async def check_files(self) -> None:
+        """Look for missing files now. An error keeps the last result."""
         async with self._checking:
             try:
                 await self.missing_files.check()
             except OSError as error:
                 log.warning("retention.check_failed", reason=str(error))
-        return bool(self.missing_files.problem)
 
     async def close(self) -> None:
         """Finish the check in progress, and record the final commit index."""
@@ -183,6 +182,10 @@ class Retention:
     def is_reclaiming(self) -> bool:
         """Return whether a snapshot can free a segment, so that writes should wait instead of being rejected."""
         return self._writer.wal.has_full_segment and self._snapshotter.is_available
+
+    def has_lost_files(self) -> bool:
+        """Return whether files that a restart needs were missing at the last check."""
+        return bool(self.missing_files.problem)
 
     def check_soon(self) -> None:
         """Measure the volumes without waiting for the next periodic check."""

@@ -110,7 +110,8 @@ async def drain(parts: NodeParts, *, snapshot: bool) -> None:
 async def save_if_files_are_missing(parts: NodeParts) -> None:
     """Take a last snapshot if the member has lost files, because only its memory has what they held."""
     # The files may have been deleted since the last periodic check.
-    if not await parts.retention.has_lost_files():
+    await parts.retention.check_files()
+    if not parts.retention.has_lost_files():
         return
     if parts.snapshotter.running:
         # That snapshot began earlier, so it may lack the last writes.

@@ -17,7 +17,7 @@ from harness.polling import TIMEOUT_S
 from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper.server.driver.retention import MEASURE_EVERY_US, Retention
 from raftkeeper.server.lifecycle.shutdown import save_if_files_are_missing
-from raftkeeper.storage import SnapshotMeta, StorageFull
+from raftkeeper.storage import SnapshotMeta, StorageFailed, StorageFull
 from raftkeeper.storage.layout import HARD_STATE, IDENTITY, LOG, SNAPSHOTS
 
 ACTIVE, SPARE = -2, -1
@@ -178,6 +178,28 @@ async def test_member_outlives_its_log_directory(member: Member) -> None:
     assert (member.writer.allocation_error, member.writer.is_removing) == ("", False)
 
 
+@pytest.mark.parametrize("is_lost", [False, True])
+@pytest.mark.parametrize("number", [errno.EACCES, errno.EROFS])
+async def test_unwritable_directory_stops_only_a_member_that_could_restart(
+    member: Member, number: int, *, is_lost: bool
+) -> None:
+    def fail(step: str) -> None:
+        if step.startswith("create"):
+            raise OSError(number, "failed")
+
+    retention = await member.start_retention()
+    if is_lost:
+        delete(member, *paths(member, LOG))
+    await check(member, retention)
+    member.files.on_step = fail
+    if is_lost:
+        member.append_until(LAST_INDEX + 16)
+        assert "log is not writable" in member.writer.allocation_error
+    else:
+        with pytest.raises(StorageFailed):
+            member.append_until(LAST_INDEX + 16)
+
+
 async def test_read_of_a_deleted_segment_can_be_retried(member: Member) -> None:
     delete(member, paths(member, LOG)[0])
     with pytest.raises(StorageFull, match="Do not restart"):
@@ -267,16 +289,15 @@ async def test_last_snapshot_has_the_writes_since_the_one_in_progress(member: Me
         is_written.set()
         await may_end.wait()
 
-    async def has_lost_files() -> bool:
+    async def check_files() -> None:
         may_end.set()
-        return True
 
     member.snapshotter.on_taken = linger
     await retention.check()
     await asyncio.wait_for(is_written.wait(), TIMEOUT_S)
     member.append_until(LAST_INDEX + 1)
     parts: Any = SimpleNamespace(
-        retention=SimpleNamespace(has_lost_files=has_lost_files), snapshotter=member.snapshotter
+        retention=SimpleNamespace(check_files=check_files, has_lost_files=retention.has_lost_files), snapshotter=member.snapshotter
     )
     await save_if_files_are_missing(parts)
     assert member.snapshotter.last_index == LAST_INDEX + 1
