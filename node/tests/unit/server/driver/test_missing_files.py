@@ -297,7 +297,8 @@ async def test_last_snapshot_has_the_writes_since_the_one_in_progress(member: Me
     await asyncio.wait_for(is_written.wait(), TIMEOUT_S)
     member.append_until(LAST_INDEX + 1)
     parts: Any = SimpleNamespace(
-        retention=SimpleNamespace(check_files=check_files, has_lost_files=retention.has_lost_files), snapshotter=member.snapshotter
+        retention=SimpleNamespace(check_files=check_files, has_lost_files=retention.has_lost_files),
+        snapshotter=member.snapshotter,
     )
     await save_if_files_are_missing(parts)
     assert member.snapshotter.last_index == LAST_INDEX + 1
