@@ -499,7 +499,7 @@ async def _open(
                 session.keep_alive()
                 return session
         if loop.time() > deadline:
-            reason = describe_failures(failures)
+            reason = explain_no_session(failures)
             raise CannotReach(
                 f"cannot reach {server.addresses}: {reason}{unusable}", status_hint(server)
             )
@@ -511,7 +511,7 @@ def describe_failure(error: OSError | ConnectionLost) -> str:
     return getattr(error, "strerror", None) or str(error) or "no response"
 
 
-def describe_failures(failures: Mapping[tuple[str, int], OSError | ConnectionLost]) -> str:
+def explain_no_session(failures: Mapping[tuple[str, int], OSError | ConnectionLost]) -> str:
     """Return why no address accepted a session, given the last error of each.
 
     The last error alone could be that of a member that is down, and hide one that is up without a quorum.

@@ -23,7 +23,7 @@ from raftkeeper.client.session import (
     Server,
     Session,
     SessionExpired,
-    describe_failures,
+    explain_no_session,
     status_hint,
 )
 from raftkeeper.client.znodes.watch_registry import EventType, WatchRegistry
@@ -150,7 +150,7 @@ class BlockingSession:
         error, server = self._last_error, self.server
         if not isinstance(error, OSError | ConnectionLost):
             return ClientError(str(error))
-        reason = describe_failures(self._failures.copy())  # the session's thread may add to it
+        reason = explain_no_session(self._failures.copy())  # the session's thread may add to it
         return CannotReach(
             f"cannot reach {server.addresses} within {server.timeout_s:g} s: {reason}",
             status_hint(server),
