@@ -88,7 +88,8 @@ def test_error_without_a_quorum_names_the_member_that_is_up_and_leads_to_the_sta
         survivor, *others = ensemble.members
         for member in others:
             member.kill()
-        wait_until(lambda: not survivor.is_ready())
+        # A member stops being ready seconds earlier. Until this state, it keeps new clients waiting for an election.
+        wait_until(lambda: survivor.readiness()[1]["state"] == "no_quorum", "it has no quorum")
         options = ("--server", ensemble.address, "--timeout", "3")
         error = run_command("create", "/a", *options, code=1).stderr
         assert f"{survivor.address} is up, but accepted no session" in error
