@@ -6,10 +6,12 @@ so any data loss indicates a bug in the Raft core.
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from harness.sim.faults.log_truncation import clear_recovered
 from harness.sim.faults.state_divergence import is_known_diverged
+from raftkeeper.admin.disruptions import standing_of
+from raftkeeper.protocol.disruption import tally_voters
 from raftkeeper.raft import (
     AddLearner,
     Change,
@@ -191,7 +193,7 @@ class Administrator:
             for member in sorted(membership.voters)
             if (machine := at[member]) is None or machine.number not in self._target
         ]
-        # The admin API gives no vote to a member that reports a divergence, and keeps the voters that can repair it.
+        # The admin API gives no vote to a member that reports a divergence.
         if any(is_known_diverged(at[member]) for member in joining):
             return
         # If the only voter has diverged, a learner is about to report a divergence. Wait until it has adopted the
@@ -224,11 +226,26 @@ class Administrator:
                 )
         if len(membership.voters) > len(self._target) or not self._rng.happens(900):
             # Remove surplus voters. Occasionally remove a voter early, before its replacement is ready.
-            yield from (Remove(old) for old in leaving)
+            yield from (Remove(old) for old in leaving if self._may_remove(leader, old))
         for old in sorted(membership.learners):
             machine = at[old]
             if machine is None or machine.number not in self._target:
                 yield Remove(old)
+
+    def _may_remove(self, leader: "Machine", voter: int) -> bool:
+        """Return whether a voter may be removed. The admin API's rule decides if only a diverged voter would remain.
+
+        A sole voter that knows of its divergence is never repaired. A seed fails if that rule lets this happen.
+        """
+        node: Any = leader.node
+        membership = node.core.membership
+        remaining = membership.voters - {voter}
+        machines = [self._machine_of(membership, member) for member in remaining]
+        if len(machines) != 1 or machines[0] is None or not machines[0].is_diverged:
+            return True
+        standings = [standing_of(one) for one in node.driver.members() if one.id in remaining]
+        keeps_quorum, _ = tally_voters(standings, grant=None)
+        return keeps_quorum
 
     def _transfer(self, leader: "Machine", to: int) -> None:
         if leader.node is None:
