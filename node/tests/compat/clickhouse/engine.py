@@ -20,7 +20,8 @@ HERE = Path(__file__).parent
 
 CONFIGURATION = """
 <clickhouse>
-  <logger><level>{log_level}</level><console>1</console></logger>
+  <!-- Tests read the log as soon as a query returns. By default, another thread writes it later. -->
+  <logger><level>{log_level}</level><console>1</console><async>0</async></logger>
   <zookeeper>{nodes}<session_timeout_ms>{timeout_ms}</session_timeout_ms>{settings}</zookeeper>
   {server_settings}
   <keeper_map_path_prefix>/keeper_map</keeper_map_path_prefix>
