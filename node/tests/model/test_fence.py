@@ -232,6 +232,19 @@ def test_supervisor_that_is_slower_than_the_watch_loses_writes() -> None:
         Cutover(Scenario(3, stops=(Stop.SUPERVISED,) * 3, watch_s=0.5)).run()
 
 
+def test_stalled_disks_lose_writes_only_if_a_later_stop_lies() -> None:
+    """ADR 31 assumes that a follower which was not stopped acknowledges within the wait."""
+
+    def stall_disks(run: Cutover) -> None:
+        # The marker commits after the check, and the leader dies before that news reaches the tool.
+        run.zab.fsync_us = 135_000
+        run.zab.link_delay_us = 20_000
+
+    assert next(violations(at_every_step(Scenario(3), [stall_disks])), None) is None
+    scenarios = at_every_step(Scenario(3, stops=stop_at(1, Stop.LIES)), [stall_disks])
+    assert any(LOST_WRITE in found for found in violations(scenarios))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("behavior", [Stop.LIES, Stop.QUEUED, Stop.SUPERVISED])
 def test_bad_first_stop_with_an_election_at_any_step_is_safe(behavior: Stop) -> None:

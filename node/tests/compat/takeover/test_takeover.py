@@ -19,7 +19,7 @@ from kazoo.exceptions import ConnectionLoss
 from kazoo.retry import KazooRetry
 from tests.compat.conversion.load import SUPER, clients_writing, connect, read_tree
 from tests.compat.java import curator_client
-from tests.compat.takeover.deployment import Deployment
+from tests.compat.takeover.deployment import Deployment, Voter
 from tests.compat.tls import c_client
 from tests.integration.migration_process import MigrationProcess
 
@@ -79,10 +79,19 @@ class Application:
             with suppress(ConnectionLoss):
                 self.acknowledged.append(self.client.create(f"/acknowledged/{prefix}-{number}"))
 
-    def check(self) -> None:
-        """Check that writes continue, and that the session, the lock and every acknowledged write still exist."""
+    def wait_for_writes(self) -> None:
+        """Wait until writes that are sent after this call have been acknowledged."""
         before = len(self.acknowledged)
         wait_until(lambda: len(self.acknowledged) > before + 20, "writes continue")
+
+    def count_other_zxids(self) -> int:
+        """Return a number that grows with each zxid that someone else has used before this session's latest write."""
+        stat = self.client.exists("/acknowledged")
+        return int(stat.pzxid - stat.cversion)
+
+    def check(self) -> None:
+        """Check that writes continue, and that the session, the lock and every acknowledged write still exist."""
+        self.wait_for_writes()
         assert KazooState.LOST not in self.states
         assert self.client.exists(f"/lock/{self.lock.node}").ephemeralOwner == self.session
         assert not self.client.Lock("/lock").acquire(blocking=False)
@@ -187,6 +196,22 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
     def lie(_: MigrationProcess) -> bool:
         return True
 
+    def lie_and_let_the_marker_commit(_: MigrationProcess) -> bool:
+        # The fence takes a follower that acknowledges too late for a stopped one (ADR 31), and a busy disk can be that
+        # late. The fence looks for the commit only after it has copied the last writes, so a frozen target delays it.
+        for member in site.target.members:
+            member.freeze()
+        app.wait_for_writes()
+        threading.Thread(target=thaw_after_the_marker, args=(app.count_other_zxids(),)).start()
+        return True
+
+    def thaw_after_the_marker(other_zxids: int) -> None:
+        try:
+            wait_until(lambda: app.count_other_zxids() > other_zxids, "the marker commits")
+        finally:
+            for member in site.target.members:
+                member.thaw()
+
     def interrupt(tool: MigrationProcess) -> None:
         tool.process.send_signal(signal.SIGINT)
 
@@ -201,7 +226,7 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
         (0, lie, "still running"),
         (1, fail, "exited with code 1"),
         (1, kill_leader, "the leader closed the connection"),
-        (2, lie, "still commits writes"),
+        (2, lie_and_let_the_marker_commit, "still commits writes"),
         (2, interrupt, "interrupted"),
         (2, crash, ""),
         (3, lie, "connection to close took more than"),
@@ -220,6 +245,38 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
                 tool = site.migrate("--resume").follow()
                 assert not any(member.mode() for member in site.target.members)
             site.release(tool)
+            app.check()
+
+
+@pytest.mark.parametrize("resumes", [True, False], ids=["resumes", "stays-stalled"])
+def test_follower_that_is_stalled_instead_of_stopped(tmp_path: Path, *, resumes: bool) -> None:
+    """The fence takes it for stopped. It must abort if the source commits again, and may complete otherwise."""
+    stops: list[Voter] = []
+
+    def on_command(verb: str, argument: str) -> bool | None:
+        if verb != "stop":
+            return None
+        stops.append(site.source.nodes[int(argument)])
+        # The stops are those of the spare follower, the other follower and the leader.
+        if len(stops) == 2:
+            stops[1].freeze()
+            return True
+        if len(stops) == 3 and resumes:
+            stops[1].thaw()
+            app.wait_for_writes()
+        return None
+
+    with Deployment(tmp_path, REFERENCE) as site:
+        tool = site.migrate().follow()
+        with application(site.address) as app:
+            site.on_command = on_command
+            if resumes:
+                tool.process.send_signal(tool.CUTOVER)
+                assert tool.process.wait(300) == 1
+                assert re.search("the last zxid is.*The source serves again", tool.stderr())
+            else:
+                site.release(tool)
+                stops[1].thaw()
             app.check()
 
 
