@@ -16,6 +16,12 @@ def test_chart_plots_data_series_and_fault_intervals(tmp_path: Path) -> None:
     assert "a < b" in ET.parse(tmp_path / "chart.svg").getroot().itertext()
 
 
+def test_saved_chart_has_no_trailing_whitespace(tmp_path: Path) -> None:
+    save(draw("title", [1, 2], [3, 4], []), tmp_path / "chart.svg")
+    lines = (tmp_path / "chart.svg").read_text().splitlines()
+    assert [line for line in lines if line != line.rstrip()] == []
+
+
 def test_fault_spanning_two_chart_rows_is_labeled_once() -> None:
     half = ROW_S_MAX // 2 + 10
     counts = list(range(2 * half))

@@ -51,3 +51,6 @@ def save(figure: Figure, file: Path) -> None:
     """Write a reproducible SVG file in which the text remains searchable."""
     with mpl.rc_context({"svg.fonttype": "none", "svg.hashsalt": "raftkeeper"}):
         figure.savefig(file, format="svg", metadata={"Date": None})
+    # Matplotlib ends the lines of a path with a space, which `make verify` rejects.
+    lines = file.read_text().splitlines()
+    file.write_text("".join(f"{line.rstrip()}\n" for line in lines))
