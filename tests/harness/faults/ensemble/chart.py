@@ -31,7 +31,7 @@ def draw(title: str, writes: Sequence[int], reads: Sequence[int], marks: Sequenc
     figure.suptitle(title)
     for row, axes in enumerate(figure.subplots(rows, sharey=True, squeeze=False)[:, 0]):
         begin, end = row * row_s, (row + 1) * row_s
-        for label, counts in ("acknowledged writes", writes), ("completed reads", reads):
+        for label, counts in ("answered writes", writes), ("completed reads", reads):
             shown = counts[begin:end]
             axes.plot([begin + at + 0.5 for at in range(len(shown))], shown, label=label, lw=1)
         for mark in marks:

@@ -73,7 +73,7 @@ def _section(outcome: Outcome, date: str) -> Iterator[str]:
         + ("No violations were found." if outcome.passed else "**Violations are listed below.**")
     )
     yield ""
-    headings = ("fault", "times", "longest gap between acknowledged writes, median / worst")
+    headings = ("fault", "times", "longest gap between answered writes, median / worst")
     yield f"| {' | '.join(headings)} | recovery time, median / worst |"
     yield "|---|---|---|---|"
     groups: defaultdict[str, list[FaultRecord]] = defaultdict(list)
