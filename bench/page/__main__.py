@@ -4,6 +4,8 @@ import sys
 
 from servers import REPOSITORY
 
+from harness import svg
+
 from . import charts, text
 
 
@@ -22,7 +24,7 @@ def main() -> None:
         ("local", charts.draw),
     ):
         path = text.PAGE.with_name(f"performance-{name}.svg")
-        charts.save(draw(runs[name]["data"]), path)
+        svg.save(draw(runs[name]["data"]), path)
         print(f"wrote {path.relative_to(REPOSITORY)}")
 
 

@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import io
-from pathlib import Path
-
-import matplotlib as mpl
 from latency.parts import CONNECTIONS, SWEEP_CLIENTS
 from latency.summaries import RAFTKEEPER, ZOOKEEPER
 from matplotlib.axes import Axes
@@ -76,11 +72,3 @@ def _draw_bars(axes: Axes, title: str, part: Part, labels: dict[str, str], figur
     axes.tick_params(bottom=False)
     axes.set_title(title, loc="left", fontweight="bold", fontsize=10)
     axes.spines[["top", "right", "left"]].set_visible(False)
-
-
-def save(figure: Figure, path: Path) -> None:
-    """Write a chart as SVG on one line, so that it does not dominate diffs."""
-    # Omit the date and use a constant salt for the element IDs, so that the same results produce an identical file.
-    with mpl.rc_context({"svg.hashsalt": "raftkeeper"}), io.StringIO() as svg:
-        figure.savefig(svg, format="svg", metadata={"Date": None})
-        path.write_text(" ".join(svg.getvalue().split()).replace("> <", "><") + "\n", "utf-8")

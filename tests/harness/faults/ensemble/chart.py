@@ -10,6 +10,8 @@ from typing import NamedTuple
 import matplotlib as mpl
 from matplotlib.figure import Figure
 
+from harness import svg
+
 # Maximum seconds per chart row. A longer run is split into rows of equal length, so that the fault
 # names fit.
 ROW_S_MAX = 330
@@ -49,8 +51,5 @@ def draw(title: str, writes: Sequence[int], reads: Sequence[int], marks: Sequenc
 
 def save(figure: Figure, file: Path) -> None:
     """Write a reproducible SVG file in which the text remains searchable."""
-    with mpl.rc_context({"svg.fonttype": "none", "svg.hashsalt": "raftkeeper"}):
-        figure.savefig(file, format="svg", metadata={"Date": None})
-    # Matplotlib ends the lines of a path with a space, which `make verify` rejects.
-    lines = file.read_text().splitlines()
-    file.write_text("".join(f"{line.rstrip()}\n" for line in lines))
+    with mpl.rc_context({"svg.fonttype": "none"}):
+        svg.save(figure, file)
