@@ -51,10 +51,17 @@ class Disk:
                     self.hard_state = record
                 case SnapshotMeta():
                     self.log.clear()
+                    self._reach(record.term, record.index)
                 case Entry():
                     for index in range(record.index, self.last_index + 1):
                         self.log.pop(index, None)
                     self.log[record.index] = record
+                    self._reach(record.term, record.index)
+
+    def _reach(self, term: int, index: int) -> None:
+        """Forget a lost tail once a write reaches it, as the durability mark does."""
+        if (term, index) >= self.lost_tail:
+            self.lost_tail = (0, 0)
 
     def lose_from(self, index: int) -> None:
         """Truncate the log starting at `index`, and record the log's previous end so that the loss is detectable."""

@@ -35,7 +35,7 @@ So member 2 votes as if it had lost nothing. Storage records where its log used 
 1.  Votes only for a log that reaches that position (`_is_up_to_date`): for member 1, but not for member 3.
 2.  Does not campaign until its own log reaches that position again (`may_campaign`).
 3.  Leaves the term in which it acknowledged the lost entries (`RaftState`). That term's leader would never resend them,
-    whereas a new leader probes every follower.
+    whereas a new leader probes every follower. It does so whatever its remaining log ends with.
 
 See "Protocol-Aware Recovery for Consensus-Based Storage" (Alagappan et al., FAST 2018) and
 `tests/scenarios/scenarios/truncated_log.txt`. `storage/hard_state.py` explains how truncation is detected.

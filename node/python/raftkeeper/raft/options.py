@@ -73,4 +73,7 @@ class InitialState:
     configs: tuple[tuple[Index, bytes], ...] = ()
     """Index and payload of each CONFIG entry in the log."""
     lost_tail: tuple[Term, Index] = (0, 0)
-    """The term and index of the last acknowledged entry lost to log truncation. See elections.py."""
+    """The term and index of the last acknowledged entry lost to log truncation. See elections.py.
+
+    Storage resets it to (0, 0) with the first write that reaches this position.
+    """

@@ -107,10 +107,13 @@ class RaftState:
         self.disk_reads: list[DiskRead] = []
         self.reads_granted: list[ReadGrant] = []
         self.reads_failed: list[int] = []
-        if self.has_lost_entries:
+        if self.lost_tail > (0, 0):
             # The current leader would never resend entries that this member acknowledged and then lost. Move to the
             # next term to force an election, because a new leader probes every follower's log. See "Voting with a
             # truncated log" in elections.py.
+            #
+            # `has_lost_entries` cannot decide this. The lost entries may have replaced others of a later term, which
+            # are now back and make the log look more up to date than it was.
             self.term += 1
             self.vote = NO_MEMBER
         invariant(
