@@ -18,6 +18,7 @@ PARTS = {
     "node/tests/compat/clickhouse/test_server.py": QUICK,
     "node/tests/explorer": REST,
     "node/tests/faults": REST,
+    "node/tests/faults/test_damaged_files.py": QUICK,
     "node/tests/faults/test_diagnosis_table.py": QUICK,
     "node/tests/faults/test_storage_crashes.py::test_durable_data_survives_an_error_in_any_io_operation": QUICK,
     "node/tests/integration": REST,

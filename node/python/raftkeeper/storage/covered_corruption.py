@@ -2,6 +2,12 @@
 
 The scan resumes after the corruption, as if the earlier log had been purged. If that leaves a gap between the
 snapshot and the remaining log, the original error is raised. Corrupt segments are renamed, never deleted.
+
+The remaining log must also end where the whole log did. A disk can put a copy of an old block in the wrong place. The
+copy is valid, so the scan resumes at it, and it would pass for a complete log:
+
+    snapshot   1 … 7
+    log        … 7 │ 8 │ 9 │ 10 │ copy of 8
 """
 
 import logging
@@ -9,7 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from raftkeeper.storage.files import Files
-from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd, LogMark
+from raftkeeper.storage.hard_state import EMPTY_LOG, UNKNOWN_END, LogEnd, LogMark, LogPosition
 from raftkeeper.storage.layout import quarantine_path, segment_sequence
 from raftkeeper.storage.log_scan import LogImage, LogScan
 from raftkeeper.storage.storage_errors import StorageError
@@ -19,12 +25,12 @@ _log = logging.getLogger("raftkeeper.storage")
 
 def read_needed(
     scan_from: Callable[[LogEnd], LogScan],
-    snapshot_index: int,
+    snapshot: LogPosition,
     mark: LogMark,
 ) -> tuple[LogImage, StorageError | None, LogEnd]:
     """Scan the log, skipping corruption in entries that the snapshot covers.
 
-    `snapshot_index` is the last index in the snapshot, or 0 if there is no snapshot.
+    `snapshot` is the last entry in the snapshot, or EMPTY_LOG if there is no snapshot.
 
     Returns:
         The log, the first error that was skipped (or None), and the position at which the usable
@@ -33,27 +39,39 @@ def read_needed(
     Raises:
         StorageError: The snapshot does not cover the corruption.
     """
-    begin, first = UNKNOWN_END, None
+    begin, first, skipped_last = UNKNOWN_END, None, EMPTY_LOG
     while True:
         scan = scan_from(begin)
         try:
             image = scan.run()
         except StorageError as corruption:
             first = first or corruption
-            if not corruption.is_corruption or not snapshot_index:
+            if not corruption.is_corruption or not snapshot.index:
                 raise first from None
+            skipped_last = max(skipped_last, scan.image.last)
             begin = scan.find_next(corruption)
             continue
-        if first is not None and not _reaches(image, snapshot_index, mark):
+        if first is not None and not _is_complete(image, snapshot, mark, skipped_last):
             raise first
         return image, first, begin
 
 
-def _reaches(image: LogImage, snapshot_index: int, mark: LogMark) -> bool:
-    """Return whether the snapshot and the log together hold every entry that was ever durable."""
+def _is_complete(
+    image: LogImage, snapshot: LogPosition, mark: LogMark, skipped_last: LogPosition
+) -> bool:
+    """Return whether the snapshot and the remaining log make up for everything that was skipped.
+
+    `skipped_last` is the most recent valid entry in the skipped part of the log.
+    """
+    last = max(image.last, snapshot)
+    if last < skipped_last:
+        return False  # Skipping would discard entries that are still readable.
     if image.index.is_empty:
-        return mark.closed and 0 < mark.last.index <= snapshot_index
-    return image.index.first_index <= snapshot_index + 1
+        # No block shows where the log ended. Only the mark of a clean shutdown does.
+        return mark.closed and 0 < mark.last.index <= snapshot.index
+    if last < mark.last and image.ends_early is None:
+        return False  # An old block is in the place of the last one, so nothing else would report that loss.
+    return image.index.first_index <= snapshot.index + 1
 
 
 def quarantine_segments(

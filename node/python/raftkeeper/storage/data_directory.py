@@ -27,6 +27,8 @@ from raftkeeper.storage.layout import (
 from raftkeeper.storage.misnamed_segments import check_segment_names
 from raftkeeper.storage.recovery import (
     Recovered,
+    check_mark_covers_log,
+    mark_kept_blocks,
     prepare_log_for_writing,
     recover,
     remove_outdated_spares,
@@ -175,6 +177,8 @@ class DataDirectory:
     def recover(self, *, is_forced: bool = False) -> Recovered:
         """Read and verify the hard state, the newest valid snapshot and the log.
 
+        Afterwards, the durability mark covers the whole log, so the next start notices the loss of any entry in it.
+
         Args:
             is_forced: Read the data for a forced recovery, which accepts a log and a data volume that were copied at
                 different moments. Do not start a writer afterwards.
@@ -196,6 +200,11 @@ class DataDirectory:
                 allocator=self._allocator(),
                 is_forced=is_forced,
             )
+            if (
+                not is_forced
+            ):  # A forced recovery acknowledges nothing, and keeps the old files as they are.
+                mark_kept_blocks(self._files, self._recovered)
+                check_mark_covers_log(self._files, self.path, self._recovered)
         return self._recovered
 
     def read_recovered(self, recovered: Recovered) -> Iterator[Record]:

@@ -23,9 +23,12 @@ require manual repair after every power failure. So a *mark* outside the log rec
                                      ▲ mark
 
 A disk thread writes the mark once a block and all earlier blocks are durable, and before the block is acknowledged.
-`Writer` syncs the mark only periodically, to avoid a second fsync per block. After a process crash the mark is exact.
-After a power failure it may be out of date, so the loss of the most recent blocks can go undetected. If the mark is
-missing or unreadable, truncation cannot be detected at all.
+A crash can come between the two, so startup advances the mark over every block that it keeps (`recovery.py`). The mark
+thus covers whatever the member has reported as durable.
+
+`Writer` syncs the mark only once a second, to avoid a second fsync per block. After a power failure it may be out of
+date, so damage to the blocks of the last second can go undetected. If the mark is missing or unreadable, truncation
+cannot be detected at all.
 
 A standalone node does not start on a truncated log. A member of an ensemble fetches the lost entries from its peers;
 `raft/elections.py` explains how it votes in the meantime. See ADR 5.
@@ -121,6 +124,11 @@ def decode_mark(data: bytes) -> LogMark | None:
     return LogMark(LogEnd(*end), LogPosition(*last), LogPosition(*lost_tail), closed)
 
 
+def read_mark(files: Files, fd: int) -> LogMark | None:
+    """Return the mark in an open hard state file, or None if it is unreadable."""
+    return decode_mark(files.read(fd, SECTOR_BYTES, MARK_OFFSET))
+
+
 def _has_checksum(data: bytes) -> bool:
     whole = len(data) == SECTOR_BYTES
     return whole and crc32c(data[:-4]) == int.from_bytes(data[-4:], "little")
@@ -160,7 +168,7 @@ class HardStateFile:
                 _log.warning("%s: repairing the copy of the term and vote at byte %d", path, offset)
                 files.write(fd, encode_slot(state), offset)
                 files.sync(fd)
-        mark = decode_mark(files.read(fd, SECTOR_BYTES, MARK_OFFSET))
+        mark = read_mark(files, fd)
         if mark is None:
             _log.warning(
                 "%s: the recorded end of the log is unreadable, so log truncation cannot be detected",

@@ -19,7 +19,7 @@ from pathlib import Path
 from raftkeeper._engine import block_overlap, scan_block, scan_run
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.storage.files import Files, read_whole
-from raftkeeper.storage.hard_state import UNKNOWN_END, LogEnd
+from raftkeeper.storage.hard_state import EMPTY_LOG, UNKNOWN_END, LogEnd, LogPosition
 from raftkeeper.storage.layout import (
     CONFIG,
     RESTART,
@@ -58,6 +58,22 @@ class LogImage:
     """The error to report if the log ends before the position recorded as durable, or None."""
     configs: list[tuple[int, bytes]] = field(default_factory=list)
     """The (index, payload) of each membership entry in the log."""
+
+    @property
+    def end(self) -> LogEnd:
+        """The position after the last valid block. There must be a segment."""
+        return LogEnd(self.segments[-1].sequence, self.segments[-1].end)
+
+    @property
+    def last(self) -> LogPosition:
+        """The position of the last entry, or EMPTY_LOG."""
+        index = self.index
+        return EMPTY_LOG if index.is_empty else LogPosition(index.last_term, index.last_index)
+
+    def has_block_after(self, position: LogEnd) -> bool:
+        """Return whether a valid block ends after `position`."""
+        last = self.segments[-1]
+        return last.end > last.sector_bytes and self.end > position
 
 
 class LogScan:
@@ -301,9 +317,9 @@ class LogScan:
         """Return an error if the log ends before the position recorded as durable, otherwise None."""
         if not self._image.segments:
             return None  # `recover` checks an empty log against the hard state and the snapshots.
-        last = self._image.segments[-1]
-        if LogEnd(last.sequence, last.end) >= self._durable_end:
+        if self._image.end >= self._durable_end:
             return None
+        last = self._image.segments[-1]
         segment, offset, _ = self._image.torn or (last, last.end, 0)
         return StorageError(
             segment.path,

@@ -16,6 +16,7 @@ from raftkeeper.storage.hard_state import (
     LogEnd,
     LogMark,
     LogPosition,
+    read_mark,
 )
 from raftkeeper.storage.layout import HARD_STATE, LOG, SNAPSHOTS
 from raftkeeper.storage.log_scan import LogImage, LogScan, zero_torn_block
@@ -92,7 +93,7 @@ def recover(
             progress=snapshots.progress,
         )
 
-    image, skipped, begin = read_needed(scan_from, snapshot_index, mark)
+    image, skipped, begin = read_needed(scan_from, _position_of(snapshot), mark)
     if hard_state is None:
         hard_state = _make_hard_state(files, root, is_new=not image.segments and snapshot is None)
     if not image.segments:
@@ -137,9 +138,10 @@ def _build_result(
 ) -> Recovered:
     index, mark = image.index, hard_state.mark
     snapshot_index = snapshot.index if snapshot else 0
-    # A clean shutdown records the log's last entry in `mark.last`. If the snapshot or the log still reaches that
-    # entry, nothing was lost. After a power failure, `mark.last` may be out of date and proves nothing.
-    is_complete = mark.closed and mark.last <= _find_last(image, snapshot)
+    # A clean shutdown records the log's last entry in `mark.last`. If the snapshot reaches that entry, or the log still
+    # ends with it, nothing was lost. A log that seems more recent is no proof, because the lost block may have replaced
+    # entries of a later term. After a power failure, `mark.last` may be out of date and proves nothing.
+    is_complete = mark.closed and (mark.last <= _position_of(snapshot) or mark.last == image.last)
     lost = None if is_complete else image.ends_early
     return Recovered(
         term=hard_state.state.term,
@@ -157,25 +159,64 @@ def _build_result(
     )
 
 
+def mark_kept_blocks(files: Files, recovered: Recovered) -> None:
+    """Make the blocks after the durability mark durable, and advance the mark to the end of the log.
+
+    A crash can leave valid blocks after the mark. The member keeps them, and may acknowledge them without another
+    write. If the mark stayed behind, later damage to them would pass for a torn write.
+
+    Linux keeps the pages of a failed fsync readable, but never writes them again. Blocks that recovery has read without
+    proof that they are durable are therefore rewritten first.
+    """
+    image, hard_state = recovered.log, recovered.hard_state_file
+    if image.has_block_after(hard_state.mark.end):
+        _rewrite_last_blocks(files, image.segments[-1], hard_state.mark.end)
+        hard_state.rewrite(files, _mark_at_end(recovered))
+
+
+def check_mark_covers_log(files: Files, root: Path, recovered: Recovered) -> None:
+    """Check the invariant that the stored mark covers every block that the member keeps.
+
+    The Raft core takes the whole recovered log for durable, so this must hold before the core is created.
+
+    Raises:
+        StorageError: The mark is behind the log.
+    """
+    end = recovered.log.end
+    marked = (read_mark(files, recovered.hard_state_file.fd) or LogMark()).end
+    if recovered.log.has_block_after(marked):
+        raise StorageError(
+            root / HARD_STATE,
+            f"the durability mark is at byte {marked.offset} of segment {marked.segment}, but should "
+            f"have advanced to byte {end.offset} of segment {end.segment}",
+            "Check that the disk keeps what is written to it, and start the node again",
+        )
+
+
 def prepare_log_for_writing(files: Files, recovered: Recovered) -> None:
     """Prepare the log for appends.
 
-    Linux keeps the pages of a failed fsync readable, but never writes them again. Whatever recovery has read without
-    proof that it is durable is therefore rewritten. Other files get their names only after a successful fsync.
+    The hard state is rewritten, because a failed fsync may have left it readable but not durable. Files other than the
+    hard state and the log get their names only after a successful fsync.
 
     If the log lost its tail, record the loss and move the recorded durable position back to the log's
     actual end.
     """
     image, hard_state = recovered.log, recovered.hard_state_file
-    mark = hard_state.mark._replace(closed=False)
-    if image.ends_early is not None:
-        end = image.segments[-1]
-        last = _find_last(image, recovered.snapshot)
-        mark = LogMark(LogEnd(end.sequence, end.end), last, recovered.lost_tail)
-    _rewrite_last_blocks(files, image.segments[-1], hard_state.mark.end)
-    hard_state.rewrite(files, mark)
-    if image.ends_early is not None:
+    if image.ends_early is None:
+        hard_state.rewrite(files, hard_state.mark._replace(closed=False))
+    else:
+        hard_state.rewrite(files, _mark_at_end(recovered))
         zero_torn_block(files, image)
+
+
+def _mark_at_end(recovered: Recovered) -> LogMark:
+    """Return the mark for the recovered log.
+
+    It keeps `lost_tail` even if the log seems to reach it, because the member may not have left its term yet.
+    """
+    image = recovered.log
+    return LogMark(image.end, _find_last(image, recovered.snapshot), recovered.lost_tail)
 
 
 def _rewrite_last_blocks(files: Files, segment: Segment, durable_end: LogEnd) -> None:
@@ -203,10 +244,11 @@ def remove_outdated_spares(files: Files, spares: list[Segment], segment_bytes: i
 
 def _find_last(image: LogImage, snapshot: SnapshotMeta | None) -> LogPosition:
     """Return the position of the last entry in the snapshot or the log."""
-    index = image.index
-    in_snapshot = LogPosition(snapshot.term, snapshot.index) if snapshot else EMPTY_LOG
-    in_log = EMPTY_LOG if index.is_empty else LogPosition(index.last_term, index.last_index)
-    return max(in_log, in_snapshot)
+    return max(image.last, _position_of(snapshot))
+
+
+def _position_of(snapshot: SnapshotMeta | None) -> LogPosition:
+    return LogPosition(snapshot.term, snapshot.index) if snapshot else EMPTY_LOG
 
 
 def _sync_all(files: Files, root: Path, image: LogImage, hard_state: HardStateFile) -> None:

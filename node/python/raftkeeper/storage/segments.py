@@ -171,7 +171,10 @@ def _read_header(files: Files, fd: int, path: Path, sequence: int, cluster_id: b
     if len(header) != HEADER_BYTES or crc32c(header[:-4]) != int.from_bytes(header[-4:], "little"):
         raise corruption_error(path, "the segment header is corrupt", offset=0)
     magic, version, named, salt, size, cluster, shift = _HEADER.unpack_from(header)
-    if (magic, version) != (_MAGIC, FORMAT_VERSION):
+    if magic != _MAGIC:
+        # The sectors of the hard state file have their checksum in the same place.
+        raise corruption_error(path, "the segment header is corrupt", offset=0)
+    if version != FORMAT_VERSION:
         raise version_error(path, "the log", version)
     if cluster != cluster_id:
         raise StorageError(

@@ -8,9 +8,9 @@ import pytest
 from tests.unit.storage.restartable_directory import CLUSTER, ROOT, RestartableDirectory, settle
 
 from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor
-from raftkeeper._engine import crc32c
+from raftkeeper._engine import crc32c, encode_mark
 from raftkeeper.storage import Recovered, SnapshotMeta, StorageError
-from raftkeeper.storage.hard_state import EMPTY_LOG, MARK_OFFSET
+from raftkeeper.storage.hard_state import EMPTY_LOG, MARK_OFFSET, LogPosition, decode_mark
 from raftkeeper.storage.layout import quarantine_path, segment_name, segment_sequence
 
 LAST = 14
@@ -207,15 +207,57 @@ def test_truncated_log_restarts_from_the_snapshot_index(
     assert (recovered.restart, recovered.last_index) == (None, 13)
 
 
-def test_torn_block_past_the_recorded_end_is_not_data_loss(member: Member) -> None:
+def write_unmarked_block(member: Member) -> None:
+    """Append an entry as a process does that is killed before it advances the mark."""
     _, writer = member.start()
     mark = bytes(member.files.content(ROOT / "hard_state")[MARK_OFFSET:])
     writer.write(1, None, [(LAST + 1, 1, 2, bytes(1000))])
     settle(writer)
     member.files.content(ROOT / "hard_state")[MARK_OFFSET:] = mark
+
+
+def test_torn_block_past_the_recorded_end_is_not_data_loss(member: Member) -> None:
+    write_unmarked_block(member)
     member.files.rot(member.path(3), 512 + 4 * 1536 + 600, 3)
     recovered = member.recover()
     assert (recovered.last_index, recovered.lost) == (LAST, None)
+
+
+def test_recovery_marks_the_blocks_that_it_keeps_before_any_writer_starts(member: Member) -> None:
+    write_unmarked_block(member)
+    assert member.recover().last_index == LAST + 1
+    assert not member.files.unsynced_paths()
+    member.files.rot(member.path(3), 512 + 4 * 1536 + 600, 3)
+    recovered = member.recover()
+    assert (recovered.last_index, recovered.lost_tail) == (LAST, (1, LAST + 1))
+
+
+def test_recovery_fails_if_the_mark_does_not_advance(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_unmarked_block(member)
+    data = member.open()
+    monkeypatch.setattr(member.files, "write", lambda *_: None)
+    with pytest.raises(StorageError, match="mark is at byte 6656 of segment 3, but should have"):
+        data.recover()
+
+
+def test_forced_recovery_leaves_the_mark_as_it_is(member: Member) -> None:
+    write_unmarked_block(member)
+    before = bytes(member.files.content(ROOT / "hard_state"))
+    assert member.open().recover(is_forced=True).last_index == LAST + 1
+    assert member.files.content(ROOT / "hard_state") == before
+
+
+def test_lost_tail_outlasts_a_start_that_finds_the_log_caught_up(member: Member) -> None:
+    """Only the writer forgets it, with a block that follows the member's new term."""
+    write_unmarked_block(member)
+    content = member.files.content(ROOT / "hard_state")
+    mark = decode_mark(bytes(content[MARK_OFFSET:]))
+    assert mark is not None
+    content[MARK_OFFSET:] = encode_mark(mark._replace(lost_tail=LogPosition(1, LAST + 1)))
+    member.start()
+    assert member.recover().lost_tail == (1, LAST + 1)
 
 
 def test_snapshot_does_not_replace_a_fully_corrupt_log_with_later_entries(member: Member) -> None:
