@@ -4,6 +4,7 @@ When a write becomes durable, its bytes are decoded and reported to an observer.
 what is on disk without asking the node.
 """
 
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass
@@ -102,9 +103,6 @@ class SimDisk(FaultyDisk):
         fsyncs, self._fsyncs = self._fsyncs, []
         return fsyncs
 
-    def close(self) -> None:
-        """Do nothing: simulated processes never shut down cleanly."""
-
     def _on_queued(self) -> None:
         for job in self.in_flight:
             if job.number > self._started:
@@ -187,6 +185,7 @@ class SimExecutor(Executor):
         self._rng = rng
         self._options = options
         self._free_at_us = 0
+        self._queue: deque[Callable[[], None]] = deque()
 
     def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
         future: Future[R] = Future()
@@ -211,8 +210,14 @@ class SimExecutor(Executor):
         self._free_at_us = (
             max(self._free_at_us, now_us, self._loop.disk_hung_until_us) + duration_us
         )
-        self._loop.after(self._free_at_us - now_us, work)
+        self._queue.append(work)
+        self._loop.after(self._free_at_us - now_us, self._run_next)
         return future
 
     def shutdown(self, wait: bool = True, **_: Any) -> None:
-        """Do nothing: queued tasks die with the process."""
+        """Run the queued tasks at once. The process must end before its next event."""
+        while self._queue:
+            self._run_next()
+
+    def _run_next(self) -> None:
+        self._queue.popleft()()

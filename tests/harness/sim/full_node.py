@@ -34,6 +34,7 @@ from raftkeeper.storage import (
     Identity,
     SnapshotMeta,
     StorageFull,
+    Writer,
 )
 
 if TYPE_CHECKING:
@@ -134,6 +135,10 @@ class FullNode:
             self.core.bootstrap(world.first_membership)
         self._make_driver(engine, writer)
 
+    @property
+    def writer(self) -> Writer:
+        return self.driver.writer
+
     def leave(self) -> None:
         sockets = getattr(self, "sockets", None)
         if sockets is not None:
@@ -225,7 +230,7 @@ class FullNode:
         self._job = None
         self._snapshot_index = max(self._snapshot_index, meta.index)
         self.machine.trace("snapshot", f"of entry {meta.index}")
-        self.machine.release_space(self.driver.writer, self.data.snapshots, meta.index)
+        self.machine.release_space(self.writer, self.data.snapshots, meta.index)
         self.driver.runner.schedule()
 
     def _follow_install(self, meta: SnapshotMeta) -> None:
@@ -268,7 +273,7 @@ class FullNode:
         self.engine = cast("Engine", ObservedEngine(engine, self.machine, self.origin))
         return self.engine
 
-    def _make_driver(self, engine: Engine, writer: Any) -> None:
+    def _make_driver(self, engine: Engine, writer: Writer) -> None:
         self.sockets = SimSockets(self)
         loop = self.machine.event_loop
         assert loop is not None

@@ -36,6 +36,10 @@ class Node(Protocol):
     def core(self) -> RaftCore:
         """The Raft core, which is available after recovery."""
 
+    @property
+    def writer(self) -> Writer:
+        """The log writer, which is available after recovery."""
+
     def start(self) -> None:
         """Recover from disk and start ticking."""
 
@@ -169,6 +173,15 @@ class Machine:
         self.trace("crashes", f"{reason}; unsynced: {survival.name.lower()}")
         self._end()
         self.files = self.files.after_crash(survival, self.rng.twister())
+
+    def shut_down(self, survival: Survival) -> bool:
+        """Close the log as a clean shutdown does, and end the process. Return False if a crash came first."""
+        assert self.node is not None
+        self.trace("shuts down")
+        self._guard(self.node.writer.close, ())
+        is_clean = self.node is not None
+        self.crash(survival, "the log is closed")
+        return is_clean
 
     def restore_files(self, copy: FaultyFiles) -> None:
         """Restore the files from a copy, keeping the volume's current capacity."""

@@ -1,7 +1,10 @@
 """Faults that make a node lose the end of its log across a restart.
 
-The fault corrupts the last block, zeroes blocks or deletes segments. It removes only data that the `LogMark`
-records as durable, because a node cannot detect any other loss.
+The fault corrupts the last block, zeroes blocks or deletes segments. After a kill or a clean shutdown, it may damage
+any block, and the node must notice the loss of whatever it has acknowledged. The fault does not read the node's
+`LogMark` then, because a mark that is behind is one of the bugs to find.
+
+After a power failure, it removes only data that the mark records as durable. That is the limit which ADR 5 accepts.
 
 A member that has peers keeps running and fetches the lost entries from them. A sole voter refuses to start. The
 simulator then restores its files, as the error message advises.
@@ -23,6 +26,9 @@ if TYPE_CHECKING:
 
 Block = tuple[Path, int, int]
 
+RESTART_FIRST_PER_MILLE = 300
+SHUTDOWN_PER_MILLE = 250
+
 
 class TruncationFaults:
     """Injects log truncations, using a separate random stream so that other faults are unaffected."""
@@ -40,17 +46,34 @@ class TruncationFaults:
         if not running:
             return
         machine = self.rng.pick(running)
-        machine.crash(self.rng.pick(list(Survival)), "power failure")
+        if self.rng.happens(RESTART_FIRST_PER_MILLE):
+            # The next process finds the blocks that were in flight, and has had no time to write another.
+            machine.crash(Survival.KILLED, "kill")
+            machine.start()
+            if not self._may_lose(machine):
+                return
+        has_lost_power = self._stop(machine)
         files = machine.files.copy()
-        blocks, known = list_blocks(files), find_durable_end(files)
-        if not blocks or _end(blocks[-1]) > known:
+        blocks = list_blocks(files)
+        if not blocks or (has_lost_power and _end(blocks[-1]) > find_durable_end(files)):
             return
         machine.files_before_loss = machine.files.copy()
         machine.files = files
         machine.trace("log truncated", self._truncate(files, blocks))
 
+    def _stop(self, machine: "Machine") -> bool:
+        """End the process in a random way, and return whether a power failure has ended it."""
+        survival = self.rng.pick(list(Survival))
+        if self.rng.happens(SHUTDOWN_PER_MILLE):
+            return not machine.shut_down(survival)
+        machine.crash(survival, "kill or power failure")
+        return survival in {Survival.LOST, Survival.TORN}
+
     def _may_lose(self, machine: "Machine") -> bool:
         if machine.is_corrupt or machine.files_before_loss is not None or machine.node is None:
+            return False
+        if machine.disk_may_fail:
+            # The checkers count a synced block as durable, but it is never acknowledged if the next write fails.
             return False
         core = machine.node.core
         # A sole voter is expected to refuse to start once its log is truncated. However, truncation could revert it

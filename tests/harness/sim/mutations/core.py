@@ -38,7 +38,7 @@ from raftkeeper.raft.messages import NO_MEMBER
 from raftkeeper.raft.quorum import decide_commit_index, majority
 from raftkeeper.raft.state import RaftState
 from raftkeeper.server.state.recovered_state import initial_state_from
-from raftkeeper.storage import Recovered, Writer, log_scan, recovery
+from raftkeeper.storage import Recovered, Writer, data_directory, log_scan, recovery
 from raftkeeper.storage.files import Files
 from raftkeeper.storage.layout import SECTOR_BYTES
 from raftkeeper.storage.log_scan import LogImage, LogScan
@@ -339,6 +339,16 @@ def corruption_treated_as_torn_block(replace: Replace) -> None:
 @mutation("a log that ends before its durable mark is treated as complete")
 def durable_mark_ignored(replace: Replace) -> None:
     replace(LogScan, "_find_early_end", lambda _: None)
+
+
+@mutation("startup keeps the blocks after the durable mark, but does not advance the mark")
+def startup_leaves_the_mark_behind(replace: Replace) -> None:
+    def only_rewrite(files: Files, recovered: Recovered) -> None:
+        marked = recovered.hard_state_file.mark.end
+        recovery._rewrite_last_blocks(files, recovered.log.segments[-1], marked)
+
+    replace(data_directory, "mark_kept_blocks", only_rewrite)
+    replace(data_directory, "check_mark_covers_log", lambda *_: None)
 
 
 @mutation("a sole voter starts with a truncated log")
