@@ -32,6 +32,9 @@ CHUNK_BYTES = 1024 * 1024
 DOWNLOADS_MAX = 4
 """Maximum number of concurrent snapshot downloads. They compete with the log for disk bandwidth."""
 
+SNAPSHOTS_AWAITED_MAX = 3
+"""How many snapshots one request waits for: one that began too early, its own, and one more if that is deleted."""
+
 _RANGE = re.compile(r"bytes=([0-9]{1,19})-")
 
 
@@ -40,7 +43,8 @@ class SnapshotApi:
 
     def __init__(self, node: NodeAccess) -> None:
         self._node = node
-        self._directory = node.view.config.storage.data_dir / SNAPSHOTS
+        # As in `DataDirectory`, the path must not follow the working directory if that is renamed.
+        self._directory = node.view.config.storage.data_dir.absolute() / SNAPSHOTS
         hint = "wait for one to complete, or download from another member"
         self._downloads = ConcurrencyLimit(DOWNLOADS_MAX, "snapshot downloads", hint)
 
@@ -115,8 +119,16 @@ async def _take_snapshot(parts: NodeParts, directory: Path) -> None:
     snapshot in progress continues.
     """
     wanted = parts.engine.applied_index
+    awaited = 0
     # The file of the last snapshot may have been deleted.
     while parts.snapshotter.last_index < wanted or await _newest_index(directory) < wanted:
+        if awaited == SNAPSHOTS_AWAITED_MAX:
+            raise AdminApiError(
+                Code.SNAPSHOT_FAILED,
+                f"{directory} has no durable snapshot of entry {wanted} after {awaited} attempts",
+                "stop any other process that changes that directory, and try again after the next write",
+            )
+        awaited += 1
         if not await parts.snapshotter.take():
             raise AdminApiError(
                 Code.SNAPSHOT_FAILED,

@@ -15,6 +15,7 @@ from harness.polling import TIMEOUT_S
 from raftkeeper.admin import membership_api, snapshot_api
 from raftkeeper.admin.errors import Code
 from raftkeeper.server.basics import limits
+from raftkeeper.storage.layout import SNAPSHOTS
 
 Client = TestClient[Any, Any]
 PAGE = Path(__file__).parents[4] / "docs" / "reference" / "admin-api.md"
@@ -312,6 +313,36 @@ async def test_snapshot_download_includes_its_digest(node: AdminNode) -> None:
         await error_of(client, "GET", "/v1/snapshot/42-3", 400, headers=headers)
         for name in ("42-4", "../token", "x"):
             await error_of(client, "GET", f"/v1/snapshot/{name}", 404)
+
+
+async def test_deleted_snapshot_is_taken_again(node: AdminNode) -> None:
+    node.snapshotter.indexes = [42, 42]
+    async with serving(node) as client:
+        await done(client, "POST", "/v1/snapshot")
+        (file,) = (node.view.config.storage.data_dir / SNAPSHOTS).iterdir()
+        file.unlink()
+        assert (await done(client, "POST", "/v1/snapshot"))["index"] == 42
+    assert file.exists()
+
+
+async def test_request_gives_up_on_snapshots_that_never_reach_its_entry(node: AdminNode) -> None:
+    node.snapshotter.indexes = [41] * 10
+    async with serving(node) as client:
+        error = await error_of(client, "POST", "/v1/snapshot", 500)
+    assert "no durable snapshot of entry 42 after 3 attempts" in error["message"]
+    assert len(node.snapshotter.indexes) == 7
+
+
+async def test_snapshots_are_found_after_the_working_directory_has_changed(
+    node: AdminNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    storage = node.view.config.storage
+    monkeypatch.chdir(storage.data_dir.parent)
+    relative = storage.model_copy(update={"data_dir": Path(storage.data_dir.name)})
+    node.view.config = node.view.config.model_copy(update={"storage": relative})
+    async with serving(node) as client:
+        monkeypatch.chdir(storage.data_dir)
+        assert (await done(client, "POST", "/v1/snapshot"))["index"] == 42
 
 
 async def test_stalled_snapshot_download_releases_its_slot(
