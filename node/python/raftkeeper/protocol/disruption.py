@@ -162,6 +162,14 @@ def check_disruption(
     # Restarting an unhealthy voter may be what repairs it. Removing one that still votes repairs nothing.
     if needs_grant and faults and (removal or not member.fault):
         return verdict(f"another voter is unhealthy{faults}")
+    # A voter that has lost files still acknowledges writes, so this member may have their only durable copy. One that
+    # has lost files itself may be removed, or none could be replaced once all have.
+    is_intact = not member.fault and member.restart_blocker != HAS_LOST_FILES
+    damaged = [voter.id for voter in voters if voter.restart_blocker == HAS_LOST_FILES]
+    if needs_grant and is_intact and damaged:
+        return verdict(
+            f"another voter must be replaced first: member {damaged[0]} {HAS_LOST_FILES}"
+        )
     if not member.fault and not member.drained and all(one.fault or one.drained for one in others):
         reasons = (f"; member {one.id} {one.fault or 'is drained'}" for one in others)
         return verdict(f"no other member accepts clients{''.join(reasons)}")

@@ -67,12 +67,28 @@ def test_member_that_could_not_rejoin_may_be_removed_but_not_stopped() -> None:
 
 
 def test_new_secrets_do_not_let_a_member_stop_that_has_lost_its_data() -> None:
-    ensemble = ensemble_of(3)
-    ensemble.restart_blockers = {2: "cannot reload peer.tls", 3: HAS_LOST_FILES}
+    ensemble = ensemble_of(3, 1)
+    ensemble.restart_blockers = {2: "cannot reload peer.tls", 4: HAS_LOST_FILES}
     members, status = ensemble.members(), ensemble.status()
     verdicts = [judge_disruption(one, members, status, new_files=True) for one in members]
-    assert [verdict and verdict.safe for verdict in verdicts] == [True, True, False]
-    assert allowed(ensemble, removal=True) == [1, 2, 3]
+    assert [verdict and verdict.safe for verdict in verdicts] == [True, True, True, False]
+    assert allowed(ensemble, removal=True) == [1, 2, 3, 4]
+
+
+@pytest.mark.parametrize("damaged", [[3], [2, 3], [1, 2, 3]])
+def test_only_the_voters_that_have_lost_files_may_go_until_they_are_replaced(
+    damaged: list[int],
+) -> None:
+    ensemble = ensemble_of(3, 1)
+    ensemble.restart_blockers = dict.fromkeys(damaged, HAS_LOST_FILES)
+    assert allowed(ensemble) == [4]
+    assert allowed(ensemble, removal=True) == [*damaged, 4]
+
+
+def test_unhealthy_voter_may_be_restarted_while_another_has_lost_files() -> None:
+    ensemble = ensemble_of(3)
+    ensemble.restart_blockers, ensemble.lagging = {3: HAS_LOST_FILES}, {2}
+    assert allowed(ensemble) == [2]
 
 
 def without_links(voters: int, *pairs: tuple[int, int]) -> FakeEnsemble:
