@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 from enum import Enum
-from itertools import takewhile
+from itertools import count, takewhile
 from pathlib import Path
 from typing import Any, NamedTuple, ParamSpec, TypeVar
 
-from raftkeeper.storage.files import DiskWrite
+from raftkeeper.storage.files import DiskWrite, FileStatus
 from raftkeeper.storage.layout import SECTOR_BYTES
 from raftkeeper.storage.write_depth import Fsync
 
@@ -25,6 +25,10 @@ R = TypeVar("R")
 
 UNBOUNDED_BYTES = 1 << 40
 """The capacity of a disk that never fills up."""
+
+
+_numbers = count(1)
+"""The source of inode numbers and modification times. Only their equality matters."""
 
 
 class Crashed(Exception):
@@ -47,6 +51,8 @@ class _Inode:
     durable: bytearray = field(default_factory=bytearray)
     seen: bytearray = field(default_factory=bytearray)
     unsynced: list[tuple[int, bytes]] = field(default_factory=list)
+    number: int = field(default_factory=_numbers.__next__)
+    modified_ns: int = field(default_factory=_numbers.__next__)
 
     def settle(self) -> None:
         """Make the unsynced writes durable. Those that a failed fsync has dropped remain only visible."""
@@ -168,10 +174,7 @@ class FaultyFiles:
         return self._descriptor(inode)
 
     def open(self, path: Path) -> int:
-        inode = self._directories[path.parent].seen.get(path.name)
-        if inode is None:
-            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), str(path))
-        return self._descriptor(inode)
+        return self._descriptor(self._find(path))
 
     def open_direct(self, path: Path) -> int:
         """Open a file for aligned writes. They remain as unsafe as buffered ones, because a drive has a cache too."""
@@ -201,6 +204,10 @@ class FaultyFiles:
     def size(self, fd: int) -> int:
         return len(self._open[fd].seen)
 
+    def status(self, file: int | Path) -> FileStatus:
+        inode = self._open[file] if isinstance(file, int) else self._find(file)
+        return FileStatus((0, inode.number), len(inode.seen), inode.modified_ns)
+
     def read(self, fd: int, length: int, offset: int) -> bytes:
         return bytes(self._open[fd].seen[offset : offset + length])
 
@@ -212,6 +219,7 @@ class FaultyFiles:
         self._claim(offset + len(data) - len(inode.seen))
         _put(inode.seen, offset, data)
         inode.unsynced.append((offset, bytes(data)))
+        inode.modified_ns = next(_numbers)
 
     def preallocate(self, fd: int, length: int) -> None:
         self._step("preallocate")
@@ -348,6 +356,27 @@ class FaultyFiles:
     def content(self, path: Path) -> bytearray:
         """Return a file's visible contents. Modify the result to corrupt the file."""
         return self._directories[path.parent].seen[path.name].seen
+
+    def truncate(self, path: Path, size: int) -> None:
+        """Durably cut a file, as another process would."""
+        inode = self._find(path)
+        inode.settle()
+        del inode.durable[size:], inode.seen[size:]
+        inode.modified_ns = next(_numbers)
+
+    def replace_with_copy(self, path: Path, *, keeps_time: bool = True) -> None:
+        """Durably put a copy of a file in its place, as `mv` to another disk does. Open descriptors keep the file."""
+        inode, directory = self._find(path), self._directories[path.parent]
+        copy = _Inode(bytearray(inode.seen), bytearray(inode.seen))
+        if keeps_time:
+            copy.modified_ns = inode.modified_ns
+        directory.durable[path.name] = directory.seen[path.name] = copy
+
+    def _find(self, path: Path) -> _Inode:
+        directory = self._directories.get(path.parent)
+        if directory is None or path.name not in directory.seen:
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), str(path))
+        return directory.seen[path.name]
 
     def _inodes(self) -> Iterator[tuple[Path, _Inode]]:
         for path, directory in self._directories.items():

@@ -218,14 +218,12 @@ def find_silent_losses(situation: Situation, stopped: FaultyFiles, flip_every: i
     others = {member_id: situation.ensemble.crash(member_id) for member_id in (1, 3)}
     # An election is much slower than a recovery, and depends only on what the recovery has found.
     survives: dict[object, bool] = {}
-    losses, refusals = [], 0
+    losses, refusals = [], []
     for damage in list_damage(stopped, situation.sectors, flip_every):
         try:
             found = read_directory(damage.apply(stopped))
         except StorageError as error:
-            assert str(ROOT) in str(error), damage
-            assert error.is_corruption, damage
-            refusals += 1
+            refusals.append(error)
             continue
         if found not in survives:
             applied = run_election({**others, 2: damage.apply(stopped)})
@@ -233,6 +231,8 @@ def find_silent_losses(situation: Situation, stopped: FaultyFiles, flip_every: i
         if not survives[found]:
             losses.append(damage)
     assert refusals, "no damage was detected"
+    # A clear error names a file, and advises what to do about corruption.
+    assert [one for one in refusals if not (one.is_corruption and ROOT in one.path.parents)] == []
     assert any(survives.values()), "the member never started"
     return losses
 

@@ -1,7 +1,8 @@
-"""Tests that running members survive the deletion of their files, and that the runbook's steps save every write."""
+"""Tests that running members survive the loss of their files, and that the runbook's steps save every write."""
 
 import os
 import shutil
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -36,14 +37,36 @@ def assert_written(node: Node, *parents: str) -> None:
         assert [len(client.get_children(parent)) for parent in parents] == [WRITES] * len(parents)
 
 
-def test_member_that_returns_before_the_check_stops_nobody(tmp_path: Path) -> None:
+def empty(file: Path) -> None:
+    os.truncate(file, 0)
+
+
+def delete_directory(directory: Path) -> None:
+    shutil.rmtree(directory.rename(directory.with_name("deleted")))
+
+
+def move_directory(directory: Path) -> None:
+    """Move a directory as `mv` does between two disks, and leave a link."""
+    copy = shutil.copytree(directory, directory.with_name(f"{directory.name}-moved"))
+    delete_directory(directory)
+    directory.symlink_to(copy)
+
+
+def move_log(directory: Path) -> None:
+    move_directory(directory / LOG)
+
+
+@pytest.mark.parametrize("change", [Path.unlink, pytest.param(empty, marks=pytest.mark.slow)])
+def test_member_that_returns_before_the_check_stops_nobody(
+    tmp_path: Path, change: Callable[[Path], None]
+) -> None:
     with AdminEnsemble(tmp_path, storage_segment_bytes=8 << 20) as ensemble:
         ensemble.nodes[3].stop()
         write(ensemble.hosts(1, 2), "/a", 500_000)
         affected = ensemble.members[:2]
         for node in affected:
             for segment in find_segments(node.data_directory)[:-2]:
-                segment.unlink()
+                change(segment)
         assert_written(ensemble.nodes[3].start(), "/a")
         for node in affected:
             wait_until(partial(node.events, "storage.files_complete"), "the problem has ended")
@@ -53,9 +76,17 @@ def test_member_that_returns_before_the_check_stops_nobody(tmp_path: Path) -> No
             assert_written(node, "/a")
 
 
-@pytest.mark.parametrize("affected", [pytest.param([1], marks=pytest.mark.slow), [1, 2, 3]])
-def test_members_without_a_directory_are_backed_up_and_replaced(
-    tmp_path: Path, affected: list[int]
+@pytest.mark.parametrize(
+    ("change", "affected"),
+    [
+        (delete_directory, [1, 2, 3]),
+        pytest.param(delete_directory, [1], marks=pytest.mark.slow),
+        pytest.param(move_directory, [1, 2, 3], marks=pytest.mark.slow),
+        pytest.param(move_log, [1, 2], marks=pytest.mark.slow),
+    ],
+)
+def test_members_without_their_directory_are_backed_up_and_replaced(
+    tmp_path: Path, change: Callable[[Path], None], affected: list[int]
 ) -> None:
     with AdminEnsemble(tmp_path) as ensemble:
 
@@ -63,9 +94,15 @@ def test_members_without_a_directory_are_backed_up_and_replaced(
             endpoints = ",".join(map(ensemble.endpoint, ensemble.nodes))
             return run_command(*words, "--endpoints", endpoints, code=None).returncode == 0
 
-        def refused() -> list[int]:
+        def reporting() -> list[int]:
             rows = ensemble.client().members()["members"]
-            return [row["id"] for row in rows if HAS_LOST_FILES in row["stop"]["reason"]]
+            return [row["id"] for row in rows if row["restart_blocker"] == HAS_LOST_FILES]
+
+        def is_stop_refused(number: int) -> bool:
+            endpoints = ",".join(map(ensemble.endpoint, ensemble.nodes))
+            answer = run_command("member", "can-stop", number, "--endpoints", endpoints, code=None)
+            words = " ".join((answer.stdout + answer.stderr).split())
+            return answer.returncode != 0 and HAS_LOST_FILES in words
 
         # A member that cannot create its spare segment would also reject writes, and give up leadership.
         wait_until(
@@ -76,11 +113,12 @@ def test_members_without_a_directory_are_backed_up_and_replaced(
         for number in affected:
             # The backup must not rely on this snapshot, although no write follows.
             ensemble.client().ask(ensemble.endpoint(number), "POST", "/v1/snapshot")
-            directory = ensemble.nodes[number].data_directory
-            shutil.rmtree(directory.rename(tmp_path / "deleted"))
+            change(ensemble.nodes[number].data_directory)
         wait_until(
-            lambda: refused() == affected, "the members may not be stopped", retry_on=(AdminError,)
+            lambda: reporting() == affected, "the leader knows of the loss", retry_on=(AdminError,)
         )
+        for number in ensemble.nodes:
+            wait_until(partial(is_stop_refused, number), f"member {number} may not be stopped")
         status = run_command(
             "status", variables={"RAFTKEEPER_SERVERS": ensemble.address}, code=None
         )
@@ -88,20 +126,20 @@ def test_members_without_a_directory_are_backed_up_and_replaced(
 
         for number in affected:
             for name in (LOG, SNAPSHOTS):
-                (ensemble.nodes[number].data_directory / name).mkdir(parents=True)
+                (ensemble.nodes[number].data_directory / name).mkdir(parents=True, exist_ok=True)
         assert succeeds("backup", "create", tmp_path / "backups")
         write(ensemble.address, "/b")
         for number in affected:
             # The member would wait a minute after the snapshot that found no directory.
             ensemble.client().ask(ensemble.endpoint(number), "POST", "/v1/snapshot")
-        wait_until(lambda: refused() == affected, "they are still refused", retry_on=(AdminError,))
+        wait_until(lambda: reporting() == affected, "they still report it", retry_on=(AdminError,))
 
         for new, old in enumerate(reversed(affected), 4):
             address = ensemble.start_waiting(new)
             ensemble.nodes.pop(old).stop()
             wait_until(partial(succeeds, "member", "add", address), "the learner is added")
             wait_until(partial(succeeds, "member", "replace", old, new), "the member is replaced")
-        wait_until(lambda: not refused(), "nobody is refused", retry_on=(AdminError,))
+        wait_until(lambda: not reporting(), "nobody reports it", retry_on=(AdminError,))
         ensemble.kill()
         for node in ensemble.start().members:
             assert_written(node, "/a", "/b")
@@ -118,3 +156,21 @@ def test_stopped_member_saves_the_writes_to_its_deleted_segment(tmp_path: Path) 
     run_command("restore", "/", "--from-backup", snapshot, "--to-data-dir", new.data_directory)
     with new:
         assert_written(new, "/a")
+
+
+@pytest.mark.slow
+def test_standalone_node_with_a_moved_directory_is_restored_from_its_last_snapshot(
+    tmp_path: Path,
+) -> None:
+    with Node(tmp_path / "old") as old:
+        wait_until(lambda: len(find_segments(old.data_directory)) > 1, "the node has a spare")
+        move_directory(old.data_directory)
+        write(old.address, "/a", 10)
+        wait_until(partial(old.events, "storage.files_missing"), "the node reports the loss")
+        write(old.address, "/b", 10)
+        old.stop()
+    new = Node(tmp_path / "new")
+    snapshot = max((old.data_directory / SNAPSHOTS).iterdir())
+    run_command("restore", "/", "--from-backup", snapshot, "--to-data-dir", new.data_directory)
+    with new:
+        assert_written(new, "/a", "/b")

@@ -4,15 +4,17 @@ import logging
 import os
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 from raftkeeper._engine import DiskThread
 from raftkeeper.storage.data_faults import DataFault, read_fault, remove_fault, write_fault
 from raftkeeper.storage.directory_swap import DirectorySwap, finish_swap
-from raftkeeper.storage.files import Files, RealFiles, translate_os_errors
+from raftkeeper.storage.files import Files, RealFiles, opened, translate_os_errors
+from raftkeeper.storage.hard_state import read_slots
 from raftkeeper.storage.identity import Identity, read_identity, write_identity
+from raftkeeper.storage.known_file import KnownFile
 from raftkeeper.storage.layout import (
     CORRUPT_MARKER,
     DIVERGED,
@@ -33,7 +35,7 @@ from raftkeeper.storage.recovery import (
     recover,
     remove_outdated_spares,
 )
-from raftkeeper.storage.segments import SegmentAllocator
+from raftkeeper.storage.segments import Segment, SegmentAllocator
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.storage.storage_errors import StorageError, corruption_error
 from raftkeeper.storage.storage_options import StorageOptions
@@ -42,6 +44,16 @@ from raftkeeper.storage.wal import Record, read_entries
 from raftkeeper.storage.writer import Disk, Wakeup, Writer
 
 _log = logging.getLogger("raftkeeper.storage")
+
+
+class FileReport(NamedTuple):
+    """What a restart would find of the files that a running member knows."""
+
+    lost_names: list[str]
+    """Those of `identity` and `hard_state` that are deleted, emptied or replaced."""
+    lost_segments: list[Segment]
+    snapshot_index: int
+    """The index of the newest snapshot that is intact, or 0."""
 
 
 class DataDirectory:
@@ -67,6 +79,8 @@ class DataDirectory:
         self._lock_fd = lock_fd
         self._random_bytes = random_bytes
         self._recovered: Recovered | None = None
+        self._known_files: list[KnownFile] = []
+        """The identity and hard state files, once the writer has started."""
 
     @classmethod
     def open(
@@ -220,17 +234,30 @@ class DataDirectory:
             for segment in (*recovered.log.segments, *recovered.log.spares):
                 segment.close(self._files)
 
-    def list_files(self) -> set[Path]:
-        """Return the paths in this directory, the log and the snapshots. Any thread may call this.
+    def check_files(self, segments: list[Segment], snapshot_index_max: int) -> FileReport:
+        """Compare the directory with the files that the running member knows. Any thread may call this.
+
+        Args:
+            segments: The log segments to look for.
+            snapshot_index_max: The index of the newest snapshot that is known to be durable.
 
         Raises:
-            OSError: A directory cannot be listed. One that does not exist counts as empty.
+            OSError: The disk has failed to answer.
         """
-        paths: set[Path] = set()
-        for directory in (self.path, self.path / LOG, self.path / SNAPSHOTS):
-            with suppress(FileNotFoundError):
-                paths.update(directory / name for name in self._files.names(directory))
-        return paths
+        return FileReport(
+            [file.path.name for file in self._known_files if not self._is_intact(file)],
+            [segment for segment in segments if not segment.is_in_place(self._files)],
+            self.snapshots.find_intact_index(snapshot_index_max),
+        )
+
+    def _is_intact(self, file: KnownFile) -> bool:
+        if not file.is_in_place(self._files):
+            return False
+        if file.path.name != HARD_STATE:
+            return True
+        # The mark is at the end of the file, so the next write gives an emptied file its size back.
+        with opened(self._files, self._files.open(file.path)) as fd:
+            return any(read_slots(self._files, fd))
 
     def prepare_swap(self) -> DirectorySwap:
         """Create a staging area for replacement data. It has no effect until `replace` is called."""
@@ -301,6 +328,11 @@ class DataDirectory:
             for segment in (active, *recovered.log.spares):
                 segment.open_for_writing(self._files, options.write_depth_max)
             remove_outdated_spares(self._files, recovered.log.spares, options.segment_bytes)
+            identity, status = self.path / IDENTITY, self._files.status
+            self._known_files = [
+                KnownFile.of(identity, status(identity), is_final=True),
+                KnownFile.of(self.path / HARD_STATE, status(recovered.hard_state_file.fd)),
+            ]
         writer = Writer(
             self._files,
             self.path,

@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Protocol, TypeGuard
+from typing import NamedTuple, Protocol, TypeGuard
 
 from raftkeeper._engine import SECTOR_BYTES_MAX, direct_alignment
 from raftkeeper.storage.layout import SECTOR_BYTES
@@ -22,6 +22,8 @@ from raftkeeper.storage.storage_errors import StorageError, StorageFull
 NO_SPACE = frozenset({errno.ENOSPC, errno.EDQUOT})
 NO_DESCRIPTOR = frozenset({errno.EMFILE, errno.ENFILE})
 NOT_SUPPORTED = frozenset({errno.EINVAL, errno.ENOSYS, errno.ENOTSUP})
+UNREACHABLE = (FileNotFoundError, NotADirectoryError, PermissionError)
+"""The errors which show that a path leads to no file that this process can use, although the disk works."""
 _O_DIRECT: int = getattr(os, "O_DIRECT", 0)
 
 
@@ -69,6 +71,15 @@ DiskWrite = tuple[int, int, bytes]
 """A write for the disk thread: (file descriptor, offset, data)."""
 
 
+class FileStatus(NamedTuple):
+    """What the file system records about a file."""
+
+    identity: tuple[int, int]
+    """The device and inode numbers. They are stable at least while the file is open."""
+    size: int
+    modified_ns: int
+
+
 class Files(Protocol):
     """The file system operations that storage needs. Descriptors are plain integers, for use by the disk thread."""
 
@@ -97,6 +108,9 @@ class Files(Protocol):
     def free_bytes(self, directory: Path) -> int: ...
     def close(self, fd: int) -> None: ...
     def size(self, fd: int) -> int: ...
+    def status(self, file: int | Path) -> FileStatus:
+        """Return the status of an open file, or of the file to which a path leads through any links."""
+
     def read(self, fd: int, length: int, offset: int) -> bytes:
         """Read `length` bytes at `offset`. The result is shorter only at the end of the file."""
 
@@ -166,6 +180,10 @@ class RealFiles:
 
     def size(self, fd: int) -> int:
         return os.fstat(fd).st_size
+
+    def status(self, file: int | Path) -> FileStatus:
+        found = os.fstat(file) if isinstance(file, int) else file.stat()
+        return FileStatus((found.st_dev, found.st_ino), found.st_size, found.st_mtime_ns)
 
     def read(self, fd: int, length: int, offset: int) -> bytes:
         if _is_direct(fd):

@@ -19,6 +19,7 @@ from pathlib import Path
 
 from raftkeeper._engine import SECTOR_BYTES_MAX, crc32c
 from raftkeeper.storage.files import NO_DESCRIPTOR, Files, opened
+from raftkeeper.storage.known_file import KnownFile
 from raftkeeper.storage.layout import FORMAT_VERSION, SECTOR_BYTES, segment_name, temporary_path
 from raftkeeper.storage.storage_errors import (
     StorageError,
@@ -53,6 +54,8 @@ class Segment:
     """A descriptor for each block that may be in flight, starting with `fd`. Empty if the segment takes no blocks."""
     is_direct: bool = False
     """Whether the segment is open for writes that bypass the page cache."""
+    file: KnownFile | None = None
+    """The file that holds the blocks, or None for a segment that was never opened."""
 
     def open_for_writing(self, files: Files, depth: int) -> None:
         """Open the file once for each of `depth` blocks in flight, or as often as the descriptor limit allows.
@@ -71,6 +74,7 @@ class Segment:
             if direct_bytes:
                 self.close(files)
                 self.fd, self.is_direct = files.open_direct(self.path), True
+            self.file = KnownFile(self.path, files.status(self.fd).identity, self.size)
             self.write_fds = [self.fd]
         try:
             while self.is_direct and len(self.write_fds) < depth:
@@ -78,6 +82,10 @@ class Segment:
         except OSError as error:
             if error.errno not in NO_DESCRIPTOR:
                 raise
+
+    def is_in_place(self, files: Files) -> bool:
+        """Return whether the segment's path leads to its blocks. See `KnownFile.is_in_place`."""
+        return self.file is not None and self.file.is_in_place(files)
 
     def read(self, files: Files, start: int, end: int) -> bytes:
         """Return a range of the file. Any thread may call this.
@@ -95,6 +103,8 @@ class Segment:
 
     def close(self, files: Files) -> None:
         """Close the file if it is open."""
+        if self.file is not None and self.fd != CLOSED:
+            self.file.finish(files, self.fd)
         for fd in {self.fd, *self.write_fds} - {CLOSED}:
             files.close(fd)
         self.fd, self.write_fds, self.is_direct = CLOSED, [], False
@@ -144,6 +154,7 @@ class SegmentAllocator:
             ).ljust(HEADER_BYTES - 4, b"\0")
             files.write(fd, header + crc32c(header).to_bytes(4, "little"), 0)
             files.sync(fd)
+            file = KnownFile.of(path, files.status(fd))
             files.rename(temporary, path)
             files.sync_directory(self._directory)
         except OSError:
@@ -153,7 +164,7 @@ class SegmentAllocator:
             with suppress(OSError):
                 files.remove(temporary)
             raise
-        return Segment(path, fd, sequence, salt, size, sector_bytes, end=sector_bytes)
+        return Segment(path, fd, sequence, salt, size, sector_bytes, end=sector_bytes, file=file)
 
 
 def open_segment(files: Files, path: Path, sequence: int, cluster_id: bytes) -> Segment:
@@ -182,14 +193,15 @@ def _read_header(files: Files, fd: int, path: Path, sequence: int, cluster_id: b
             "this segment belongs to another cluster",
             "Restore this member's own files; never mix files from different data directories",
         )
-    if named != sequence or files.size(fd) != size:
+    file = KnownFile.of(path, files.status(fd))
+    if named != sequence or file.size != size:
         raise corruption_error(
             path,
             f"the segment's file name or size does not match its header (sequence {named}, {size} bytes)",
             offset=0,
         )
     sector_bytes = SECTOR_BYTES << shift
-    return Segment(path, fd, sequence, salt, size, sector_bytes, end=sector_bytes)
+    return Segment(path, fd, sequence, salt, size, sector_bytes, end=sector_bytes, file=file)
 
 
 def remove_segments(files: Files, directory: Path, segments: list[Segment]) -> None:

@@ -19,7 +19,7 @@ from typing import Self
 import zstandard
 
 from raftkeeper.progress import Progress, no_progress
-from raftkeeper.storage.files import Files, opened, translate_os_errors
+from raftkeeper.storage.files import UNREACHABLE, Files, FileStatus, opened, translate_os_errors
 from raftkeeper.storage.layout import (
     is_unfinished,
     quarantine_path,
@@ -79,6 +79,8 @@ class SnapshotStore:
         A snapshot that repairs diverged state can be older than all local ones. Retention would otherwise remove it
         before it is loaded.
         """
+        self._verified: dict[Path, FileStatus] = {}
+        """The status that each snapshot file had when this process last verified it."""
 
     def newest_valid(self, cluster_id: bytes) -> tuple[SnapshotMeta | None, StorageError | None]:
         """Find the newest snapshot that passes verification, logging and skipping corrupt ones.
@@ -210,17 +212,24 @@ class SnapshotStore:
         for position in self._positions():
             if index_max is not None and position.index > index_max:
                 continue
-            try:
-                self._check(position, progress)
-            except FileNotFoundError:
-                continue  # removed by another thread
-            except StorageError as error:
-                _log.error("%s. Quarantining this snapshot", error)
-                with self._lock, suppress(FileNotFoundError):
-                    self._files.rename(position.path, quarantine_path(position.path))
-                    self._files.sync_directory(self._directory)
-                continue
-            return
+            with suppress(FileNotFoundError):  # removed by another thread
+                if self._verify_or_quarantine(position, progress):
+                    return
+
+    def find_intact_index(self, index_max: int) -> int:
+        """Return the index of the newest snapshot up to `index_max` that a restart could load, or 0.
+
+        A file is read only if it has changed since it was verified. A complete copy is as good as the original. Any
+        other file is quarantined, so that a new snapshot can take its name.
+
+        Raises:
+            OSError: The disk has failed to answer.
+        """
+        with suppress(*UNREACHABLE):
+            for position in self._positions():
+                if position.index <= index_max and self._is_intact(position):
+                    return position.index
+        return 0
 
     def receive(self, index: int, term: int, size: int) -> IncomingSnapshot:
         """Start receiving a snapshot, or resume this process's previous attempt. Only one may be in progress at a time.
@@ -258,8 +267,7 @@ class SnapshotStore:
             )
         name = snapshot_name(index, term, installed=True)
         with self._lock:
-            self._files.rename(part, self._directory / name)
-            self._files.sync_directory(self._directory)
+            self._rename_verified(part, self._directory / name)
             self._part = (0, 0, 0)
             existing = {position.path.name for position in self._positions()} - {name}
             self._received = [*(other for other in self._received if other in existing), name]
@@ -271,8 +279,7 @@ class SnapshotStore:
         with self._lock:
             if not is_wanted():
                 raise OSError(errno.ECANCELED, "the snapshot was canceled")
-            self._files.rename(written, path)
-            self._files.sync_directory(self._directory)
+            self._rename_verified(written, path)
 
     def keep_only(self, meta: SnapshotMeta) -> None:
         """Remove the snapshots that hold diverged state, keeping `meta` and those received after it.
@@ -308,12 +315,46 @@ class SnapshotStore:
                 name = snapshot_name(index, term, installed=True)
                 self._files.remove(temporary_path(self._directory / name))
 
+    def _rename_verified(self, verified: Path, path: Path) -> None:
+        """Durably rename a verified file into place, and forget the status of the snapshots that are gone."""
+        existing = (position.path for position in self._positions())
+        self._verified = {one: status for one in existing if (status := self._verified.get(one))}
+        self._verified[path] = self._files.status(verified)
+        self._files.rename(verified, path)
+        self._files.sync_directory(self._directory)
+
+    def _is_intact(self, position: _Position) -> bool:
+        try:
+            is_unchanged = self._files.status(position.path) == self._verified.get(position.path)
+            return is_unchanged or self._verify_or_quarantine(position, no_progress)
+        except OSError as error:
+            # A restart opens the file for writing too, so it would fail on a copy that is mounted read-only.
+            if isinstance(error, UNREACHABLE) or error.errno == errno.EROFS:
+                return False
+            raise
+
+    def _verify_or_quarantine(self, position: _Position, progress: Progress) -> bool:
+        """Return whether a snapshot is valid. If it is not, rename it to `*.corrupt`."""
+        try:
+            self._check(position, progress)
+        except StorageError as error:
+            _log.error("%s. Quarantining this snapshot", error)
+            with self._lock:
+                self._files.rename(position.path, quarantine_path(position.path))
+                self._files.sync_directory(self._directory)
+            return False
+        return True
+
     def _check(self, position: _Position, progress: Progress = no_progress) -> SnapshotMeta:
+        # The status comes first, so that a change during the verification causes another one.
+        status = self._files.status(position.path)
+        self._verified.pop(position.path, None)
         meta = check_snapshot(self._files, position.path, progress)
         if (meta.index, meta.term) != (position.index, position.term):
             raise corruption_error(
                 position.path, "the snapshot's file name does not match its header"
             )
+        self._verified[position.path] = status
         return replace(meta, installed=meta.installed or position.installed)
 
 

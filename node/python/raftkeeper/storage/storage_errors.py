@@ -28,7 +28,7 @@ class StorageFull(StorageError):
 
 
 class SegmentMissing(StorageFull):
-    """A log segment was deleted while the node ran.
+    """A log segment was deleted, emptied or replaced while the node ran.
 
     Readers retry as after a shortage. The node must not stop, because its memory may be the last copy of the data.
     """

@@ -6,6 +6,7 @@ failed write stops the node.
 
 from collections import deque
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from itertools import takewhile
 from pathlib import Path
 
@@ -14,7 +15,7 @@ from raftkeeper.storage.files import Files, translate_os_errors
 from raftkeeper.storage.log_index import Extent, LogIndex
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import CLOSED, Segment
-from raftkeeper.storage.storage_errors import SegmentMissing, corruption_error
+from raftkeeper.storage.storage_errors import SegmentMissing, StorageError, corruption_error
 
 Record = tuple[int, int, int, bytes]
 """A log record: (index, term, kind, payload). The Raft core's `Entry` has the same shape."""
@@ -150,7 +151,7 @@ def read_entries(files: Files, index: LogIndex, first: int, last: int) -> Iterat
 
     Raises:
         KeyError: An entry is not in the log.
-        SegmentMissing: A segment has been deleted, and is not open.
+        SegmentMissing: A segment has been emptied, or has been deleted or replaced and is not open.
         StorageFull: No file descriptor is available.
         StorageError: A block is corrupt or cannot be read.
     """
@@ -173,17 +174,26 @@ def read_extents(files: Files, extents: list[Extent]) -> list[Record]:
 
 
 def _read_extent(files: Files, extent: Extent, *, fallback_fd: int) -> list[Record]:
-    """Read an extent from its file or, if that has been deleted, from `fallback_fd` unless it is CLOSED."""
+    """Read an extent from its file or, if that is not in its place, from `fallback_fd` unless it is CLOSED."""
     segment, wanted = extent.segment, range(extent.first, extent.last + 1)
+
+    def decode(data: bytes) -> list[Record]:
+        return decode_blocks(data, segment.salt, wanted, segment.path, extent.start)
+
     with translate_os_errors(segment.path, "reading the log"):
         try:
-            data = segment.read(files, extent.start, extent.end)
-        except FileNotFoundError as error:
-            if fallback_fd == CLOSED:
-                hint = "Do not restart the member; see docs/runbook/files-missing.md"
-                raise SegmentMissing(segment.path, "the log segment is missing", hint) from error
-            data = files.read(fallback_fd, extent.end - extent.start, extent.start)
-    return decode_blocks(data, segment.salt, wanted, segment.path, extent.start)
+            return decode(segment.read(files, extent.start, extent.end))
+        except FileNotFoundError:
+            pass
+        except (OSError, StorageError):
+            # A fault of the member's own file stops the node. The work of another process must not.
+            if segment.is_in_place(files):
+                raise
+        if fallback_fd != CLOSED:
+            with suppress(StorageError):  # The open file may be the one that was emptied.
+                return decode(files.read(fallback_fd, extent.end - extent.start, extent.start))
+    hint = "Do not restart the member; see docs/runbook/files-missing.md"
+    raise SegmentMissing(segment.path, "the log segment is missing, emptied or replaced", hint)
 
 
 def decode_blocks(

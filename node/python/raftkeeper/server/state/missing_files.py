@@ -1,7 +1,8 @@
-"""Notices that another process has deleted files which the member needs to restart (ADR 34).
+"""Notices that another process has deleted, emptied or replaced files which the member needs to restart (ADR 34).
 
-Writes to a deleted file still succeed, so nothing else shows the loss. The member keeps running, because its memory may
-be the last copy of the data. It takes a snapshot, which replaces every segment that is full:
+All three count as missing (`storage/known_file.py`). Writes to such a file still succeed, so nothing else shows the
+loss. The member keeps running, because its memory may be the last copy of the data. It takes a snapshot, which replaces
+every segment that is full:
 
     log        1    2    3    4 (active)    5 (spare)
     snapshot   ───────────────┤
@@ -9,22 +10,21 @@ be the last copy of the data. It takes a snapshot, which replaces every segment 
 
 A false alarm would block every rollout. Invariants:
 
-1.  A file is expected only if the member had it before the directories were listed. A segment and a snapshot have their
-    final names before the member counts them.
+1.  A file is expected only if the member had it before the check began. A segment and a snapshot have their final
+    names before the member counts them.
 2.  The member deletes no expected file meanwhile. `Retention` never purges during this check, and a repair changes
     `Snapshotter.last_index` before it removes a snapshot.
-3.  Only a complete listing counts. A disk that hangs or fails leaves the last result in place.
+3.  Only a complete check counts. A disk that hangs or fails leaves the last result in place.
 """
 
 import asyncio
-from pathlib import Path
 
 from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper.raft import RaftCore
 from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.storage import DataDirectory, Writer
-from raftkeeper.storage.layout import HARD_STATE, IDENTITY, LOG, SNAPSHOTS, snapshot_position
+from raftkeeper.storage.layout import LOG
 from raftkeeper.storage.segments import Segment
 
 log = get_logger(__name__)
@@ -59,21 +59,20 @@ class MissingFiles:
         """Look for missing files, and start a snapshot if one would help.
 
         Raises:
-            OSError: A directory exists, but cannot be listed.
+            OSError: The disk has failed to answer.
         """
         wal = self._writer.wal
         expected_segments = wal.list_segments()  # invariant 1
         expected_index = self._snapshotter.last_index
-        present = await asyncio.to_thread(self._data.list_files)
+        lost, missing, snapshot_index = await asyncio.to_thread(
+            self._data.check_files, expected_segments, expected_index
+        )
         if self._snapshotter.last_index != expected_index:
             return  # Invariant 2. The new snapshot makes another check due.
 
-        snapshot_index = self._find_snapshot_index(present, expected_index)
-        missing = [segment for segment in expected_segments if segment.path not in present]
         covered = {segment.sequence for segment in wal.purgeable(snapshot_index)}
         needed = [segment for segment in missing if segment.sequence not in covered]
 
-        lost = [name for name in (IDENTITY, HARD_STATE) if self._data.path / name not in present]
         log_start = self._writer.indexes_until(expected_index).start
         if snapshot_index < expected_index and log_start > snapshot_index + 1:
             # The newest snapshot is gone, and the log does not reach back to the one before it.
@@ -87,19 +86,12 @@ class MissingFiles:
         if lost and self._would_snapshot_help(needed, snapshot_index, unreadable_index):
             self._snapshotter.start_if_available()
 
-    def _find_snapshot_index(self, present: set[Path], durable_index: int) -> int:
-        """Return the index of the newest snapshot that exists and is known to be durable, or 0."""
-        directory = self._data.path / SNAPSHOTS
-        positions = (snapshot_position(path.name) for path in present if path.parent == directory)
-        indexes = (index for index, _, _ in filter(None, positions))
-        return max((index for index in indexes if index <= durable_index), default=0)
-
     def _record_loss(self, lost: list[str]) -> None:
         if set(lost) - set(self._lost):
             self._noticed_index = self._core.applied_index
             log.error(
                 "storage.files_missing",
-                reason=f"the data directory has lost {_abbreviate(lost)}",
+                reason=f"another process has deleted, emptied or replaced {_abbreviate(lost)}",
                 effect="a restart would fail or lose writes",
                 hint="do not restart this member; take a backup (docs/runbook/files-missing.md)",
             )
@@ -112,7 +104,7 @@ class MissingFiles:
         if gap_index > self.gap_index:
             log.warning(
                 "history.segments_missing",
-                reason=f"another process has deleted log segments up to entry {gap_index}",
+                reason=f"another process has deleted, emptied or replaced log segments up to entry {gap_index}",
                 effect="a snapshot covers them, but this member cannot restore an earlier state",
             )
         self.gap_index = gap_index

@@ -1,10 +1,10 @@
-"""Tests that the disk check reports files that another process has deleted, and nothing that the member does itself."""
+"""Tests that the disk check reports files that another process has changed, and nothing that the member does itself."""
 
 import asyncio
 import errno
 from collections.abc import Callable
 from dataclasses import replace
-from itertools import combinations
+from itertools import combinations, product
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -17,7 +17,8 @@ from harness.polling import TIMEOUT_S
 from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper.server.driver.retention import MEASURE_EVERY_US, Retention
 from raftkeeper.server.lifecycle.shutdown import save_if_files_are_missing
-from raftkeeper.storage import SnapshotMeta, StorageFailed, StorageFull
+from raftkeeper.storage import SnapshotMeta, StorageError, StorageFailed, StorageFull
+from raftkeeper.storage.data_directory import FileReport
 from raftkeeper.storage.layout import HARD_STATE, IDENTITY, LOG, SNAPSHOTS
 
 ACTIVE, SPARE = -2, -1
@@ -33,6 +34,32 @@ def delete(member: Member, *files: Path) -> None:
     for file in files:
         member.files.remove(file)
         member.files.sync_directory(file.parent)
+
+
+def empty(member: Member, file: Path) -> None:
+    member.files.truncate(file, 0)
+
+
+def cut(member: Member, file: Path) -> None:
+    member.files.truncate(file, len(member.files.content(file)) - 1)
+
+
+def replace_with_zeros(member: Member, file: Path) -> None:
+    member.files.replace_with_copy(file, keeps_time=False)
+    member.files.content(file)[:] = bytes(len(member.files.content(file)))
+
+
+def replace_with_copy(member: Member, file: Path) -> None:
+    member.files.replace_with_copy(file)
+
+
+def replace_with_short_copy(member: Member, file: Path) -> None:
+    member.files.replace_with_copy(file)
+    del member.files.content(file)[-1:]
+
+
+Change = Callable[[Member, Path], None]
+DESTRUCTIVE: list[Change] = [delete, empty, cut, replace_with_zeros, replace_with_short_copy]
 
 
 async def check(member: Member, retention: Retention) -> bool:
@@ -68,15 +95,15 @@ def around_listing(
     after: Callable[[], None] = lambda: None,
 ) -> None:
     """Let the member work while a slow disk lists its directories."""
-    list_files = member.data.list_files
+    check_files = member.data.check_files
 
-    def list_slowly() -> set[Path]:
+    def list_slowly(*arguments: Any) -> FileReport:
         before()
-        found = list_files()
+        found = check_files(*arguments)
         after()
         return found
 
-    patch.setattr(member.data, "list_files", list_slowly)
+    patch.setattr(member.data, "check_files", list_slowly)
 
 
 @pytest.mark.parametrize(
@@ -99,13 +126,29 @@ async def test_snapshot_replaces_deleted_full_segments(
     assert member.after_power_failure().core.last_index == 55
 
 
+@pytest.mark.parametrize("change", DESTRUCTIVE)
+async def test_snapshot_replaces_a_changed_full_segment(new_member: Member, change: Change) -> None:
+    member = new_member
+    member.append_until(55)
+    retention = await member.start_retention(retention_ms=60_000)
+    change(member, paths(member, LOG)[1])
+    with pytest.raises(StorageFull, match="Do not restart"):
+        member.writer.read_later(1, 55, 1 << 20).result()  # for a follower, before the check
+    assert await check(member, retention)
+    assert not await check(member, retention)
+    assert member.after_power_failure().core.last_index == 55
+
+
+@pytest.mark.parametrize("change", [delete, empty, replace_with_copy])
 @pytest.mark.parametrize("position", [ACTIVE, SPARE])
-async def test_open_segment_is_lost_until_it_is_full(member: Member, position: int) -> None:
+async def test_open_segment_is_lost_until_it_is_full(
+    member: Member, position: int, change: Change
+) -> None:
     member.append_until(130)
     retention = await member.start_retention()
     segment = member.writer.wal.list_segments()[position]
     assert bool(segment.last_index) is (position == ACTIVE)
-    delete(member, segment.path)
+    change(member, segment.path)
     taken = member.snapshotter.taken
     while segment.write_fds:
         assert await check(member, retention)
@@ -139,13 +182,115 @@ async def test_no_snapshot_replaces_the_identity_or_the_vote(member: Member, nam
     assert not await check(member, retention)
 
 
+@pytest.mark.parametrize(
+    ("name", "change"),
+    [*product([IDENTITY, HARD_STATE], DESTRUCTIVE), (HARD_STATE, replace_with_copy)],
+)
+@pytest.mark.parametrize("is_written", [False, True])
+async def test_changed_identity_or_vote_is_a_loss(
+    member: Member, name: str, change: Change, *, is_written: bool
+) -> None:
+    retention = await member.start_retention()
+    change(member, member.data.path / name)
+    if is_written:
+        member.append_until(LAST_INDEX + 1)
+    # A write replaces the mark, which is all that a cut of one byte has damaged.
+    is_repaired = is_written and (name, change) == (HARD_STATE, cut)
+    assert await check(member, retention) is not is_repaired
+
+
+async def test_second_loss_gets_a_snapshot_of_its_own(member: Member) -> None:
+    retention = await member.start_retention()
+    delete(member, member.data.path / HARD_STATE)
+    assert await check(member, retention)
+    member.append_until(LAST_INDEX + 3)
+    assert await check(member, retention)
+    assert member.snapshotter.last_index == LAST_INDEX
+    delete(member, paths(member, LOG)[ACTIVE])
+    assert await check(member, retention)
+    assert member.snapshotter.last_index == LAST_INDEX + 3
+
+
+@pytest.mark.parametrize("gap", [0, 1])
+async def test_older_snapshot_counts_only_if_the_log_begins_right_after_it(
+    new_member: Member, gap: int
+) -> None:
+    member = new_member
+    member.append_until(20)
+    first_segment = member.writer.wal.list_segments()[0].last_index
+    boundary = 2 * first_segment
+    for index in (boundary - gap, boundary + 10):
+        member.append_until(index)
+        assert await member.snapshotter.take()
+    assert member.writer.purge(boundary) == boundary + 1
+    retention = await member.start_retention()
+    delete(member, paths(member, SNAPSHOTS)[-1])
+    member.why_blocked = "no further check must follow"
+    await retention.missing_files.check()
+    assert bool(retention.missing_files.problem) is bool(gap)
+
+
+async def test_deleted_snapshot_covers_no_segment(member: Member) -> None:
+    retention = await member.start_retention(retain=2)
+    segment = member.writer.wal.locate(100, 100, 1)[0].segment
+    delete(member, segment.path, paths(member, SNAPSHOTS)[-1])
+    assert await check(member, retention)
+    assert not await check(member, retention)
+    assert member.after_power_failure().core.last_index == LAST_INDEX
+
+
+async def test_emptied_snapshot_is_taken_again_without_another_write(member: Member) -> None:
+    retention = await member.start_retention()
+    assert await member.snapshotter.take()
+    empty(member, paths(member, SNAPSHOTS)[-1])
+    assert await check(member, retention)
+    assert not await check(member, retention)
+    assert member.after_power_failure().snapshotter.last_index == LAST_INDEX
+
+
+@pytest.mark.parametrize("number", [errno.EACCES, errno.EROFS])
+async def test_copy_of_a_snapshot_that_cannot_be_opened_is_a_loss(
+    member: Member, monkeypatch: pytest.MonkeyPatch, number: int
+) -> None:
+    retention = await member.start_retention()
+    assert not await check(member, retention)
+    (snapshot,), open_file = paths(member, SNAPSHOTS), member.files.open
+
+    def refuse(path: Path) -> int:
+        if path == snapshot:
+            raise OSError(number, "refused")
+        return open_file(path)
+
+    replace_with_copy(member, snapshot)
+    monkeypatch.setattr(member.files, "open", refuse)
+    member.why_blocked = "no further check must follow"
+    await retention.missing_files.check()
+    assert retention.missing_files.problem
+
+
+@pytest.mark.parametrize("number", [errno.EACCES, errno.ENOTDIR])
+async def test_directory_that_cannot_be_entered_is_a_loss(
+    member: Member, monkeypatch: pytest.MonkeyPatch, number: int
+) -> None:
+    def refuse(_path: Path) -> None:
+        raise OSError(number, "refused")
+
+    retention = await member.start_retention()
+    monkeypatch.setattr(member.files, "names", refuse)
+    monkeypatch.setattr(member.files, "status", refuse)
+    member.why_blocked = "no further check must follow"
+    await retention.missing_files.check()
+    assert retention.missing_files.problem
+
+
+@pytest.mark.parametrize("change", DESTRUCTIVE)
 @pytest.mark.parametrize("retain", [1, 2])
-async def test_deleted_snapshot_is_a_loss_unless_the_log_reaches_an_older_one(
-    member: Member, retain: int
+async def test_changed_snapshot_is_a_loss_unless_the_log_reaches_an_older_one(
+    member: Member, retain: int, change: Change
 ) -> None:
     retention = await member.start_retention(retain)
     assert not await check(member, retention)
-    delete(member, paths(member, SNAPSHOTS)[-1])
+    change(member, paths(member, SNAPSHOTS)[-1])
     assert await check(member, retention) is (retain == 1)
     assert not await check(member, retention)
     assert member.after_power_failure().core.last_index == LAST_INDEX
@@ -206,6 +351,25 @@ async def test_read_of_a_deleted_segment_can_be_retried(member: Member) -> None:
         member.writer.read_later(1, 2, 1).result()
 
 
+@pytest.mark.parametrize("change", [empty, replace_with_zeros])
+async def test_open_segment_is_read_from_its_descriptor_unless_it_is_emptied(
+    member: Member, change: Change
+) -> None:
+    change(member, paths(member, LOG)[ACTIVE])
+    records = member.writer.read(LAST_INDEX, LAST_INDEX)
+    if change is empty:
+        with pytest.raises(StorageFull, match="Do not restart"):
+            next(records)
+    else:
+        assert next(records)[0] == LAST_INDEX
+
+
+async def test_corrupt_block_in_the_original_file_is_not_retried(member: Member) -> None:
+    member.files.rot(paths(member, LOG)[0], 600, 0)
+    with pytest.raises(StorageError, match="a log block is corrupt"):
+        member.writer.read_later(1, 2, 1).result()
+
+
 async def test_backlog_is_read_from_the_last_two_segments_after_their_deletion(
     new_member: Member,
 ) -> None:
@@ -237,7 +401,8 @@ async def test_snapshots_before_a_gap_are_kept_if_the_only_later_one_is_corrupt(
 ) -> None:
     retention = await member.start_retention(retain=3)
     delete(member, member.writer.wal.locate(100, 100, 1)[0].segment.path)
-    member.files.write(member.files.open(paths(member, SNAPSHOTS)[-1]), b"garbage", 1000)
+    newest = paths(member, SNAPSHOTS)[-1]
+    member.files.rot(newest, len(member.files.content(newest)) - 1, 0)
     await retention.check()
     assert member.snapshot_indexes == [40, 80]
 
@@ -305,6 +470,48 @@ async def test_last_snapshot_has_the_writes_since_the_one_in_progress(member: Me
 
 
 # False alarms
+
+
+async def test_complete_copy_of_a_finished_file_is_no_loss(member: Member) -> None:
+    """A file system that renumbers closed files looks the same."""
+    member.append_until(160)
+    retention = await member.start_retention(retain=3, retention_ms=60_000)
+    finished = [
+        member.data.path / IDENTITY,
+        *paths(member, SNAPSHOTS),
+        *paths(member, LOG)[:ACTIVE],
+    ]
+    for path in finished:
+        replace_with_copy(member, path)
+    assert not await check(member, retention)
+    assert retention.missing_files.gap_index == 0
+
+
+async def test_files_of_an_earlier_process_are_no_loss(member: Member) -> None:
+    member = member.after_power_failure()
+    retention = await member.start_retention(retain=3, retention_ms=60_000)
+    replace_with_copy(member, paths(member, LOG)[0])
+    await retention.missing_files.check()
+    assert (retention.missing_files.problem, retention.missing_files.gap_index) == ("", 0)
+
+
+async def test_unchanged_snapshot_is_not_read_again(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    retention = await member.start_retention()
+    opened, open_file = [], member.files.open
+
+    def record(path: Path) -> int:
+        opened.append(path.parent.name)
+        return open_file(path)
+
+    monkeypatch.setattr(member.files, "open", record)
+    await retention.missing_files.check()
+    assert opened.count(SNAPSHOTS) == 0
+    replace_with_copy(member, paths(member, SNAPSHOTS)[-1])
+    for _ in range(2):
+        await retention.missing_files.check()
+    assert opened.count(SNAPSHOTS) == 1
 
 
 @pytest.mark.parametrize("is_stalled", [False, True])
@@ -386,16 +593,17 @@ async def test_snapshot_that_a_repair_removes_during_the_check_is_no_loss(
 
 @pytest.mark.parametrize("is_lost", [False, True])
 @pytest.mark.parametrize("number", [errno.EIO, errno.EMFILE])
-async def test_failed_listing_changes_nothing(
-    member: Member, monkeypatch: pytest.MonkeyPatch, number: int, *, is_lost: bool
+@pytest.mark.parametrize("operation", ["names", "status"])
+async def test_failed_check_changes_nothing(
+    member: Member, monkeypatch: pytest.MonkeyPatch, operation: str, number: int, *, is_lost: bool
 ) -> None:
-    def fail(_directory: Path) -> list[str]:
+    def fail(_path: Path) -> None:
         raise OSError(number, "failed")
 
     retention = await member.start_retention()
     if is_lost:
         delete(member, member.data.path / HARD_STATE)
     await check(member, retention)
-    monkeypatch.setattr(member.files, "names", fail)
+    monkeypatch.setattr(member.files, operation, fail)
     with capture_logs():
         assert await check(member, retention) is is_lost
