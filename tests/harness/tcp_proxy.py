@@ -1,4 +1,4 @@
-"""A user-space TCP proxy that injects delay, bandwidth limits, resets and stalls, in one or both directions.
+"""A user-space TCP proxy that injects delay, bandwidth limits, resets, stalls and flipped bits, in either direction.
 
 The proxy runs on the test's event loop, and needs neither root nor netem. Changes apply to both existing and new
 connections. It cannot simulate packet loss; freeze one direction instead.
@@ -33,6 +33,8 @@ class Direction:
     bytes_per_s: int = 0
     """The bandwidth limit in bytes per second. 0 means unlimited."""
     passed_bytes: int = 0
+    flip_bit: int | None = None
+    """The position of a bit to flip in the next data. It is reset when the bit has been flipped."""
     open: asyncio.Event = field(default_factory=asyncio.Event)
     """Set while this direction is forwarding. While it is clear, incoming data is buffered."""
 
@@ -180,6 +182,8 @@ class TcpProxy:
                 return
             if way.bytes_per_s:
                 await asyncio.sleep(len(data) / way.bytes_per_s)
+            if way.flip_bit is not None:
+                data, way.flip_bit = with_flipped_bit(data, way.flip_bit), None
             try:
                 await loop.sock_sendall(sink, data)
             except OSError:
@@ -190,6 +194,13 @@ class TcpProxy:
     def _end(self, connection: "_Connection", *, reset: bool) -> None:
         self._carried.discard(connection)
         connection.end(reset=reset)
+
+
+def with_flipped_bit(data: bytes, bit: int) -> bytes:
+    """Return `data` with one bit flipped. Bit 0 is the lowest bit of the first byte."""
+    flipped = bytearray(data)
+    flipped[bit // 8] ^= 1 << bit % 8
+    return bytes(flipped)
 
 
 class _Connection:

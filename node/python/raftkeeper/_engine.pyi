@@ -1551,7 +1551,7 @@ class FdWakeup:
 # Framing and encoding of peer messages
 
 def frame_body(body: bytes) -> bytes:
-    """Return `body` prefixed with its length and checksum."""
+    """Return `body` prefixed with a header, which has its length and the checksums of both."""
 
 @final
 class FrameReader:
@@ -1565,8 +1565,8 @@ class FrameReader:
         """Return the next frame's body, or None if it is incomplete.
 
         Raises:
-            ValueError: The frame is too large or has a bad checksum. The stream is unusable
-                afterwards.
+            ValueError: The frame is too large or has a bad checksum. A corrupt header is reported
+                without waiting for the body. The stream is unusable afterwards.
         """
 
     def take_rest(self) -> bytes:
@@ -1594,7 +1594,7 @@ class MessageCodec:
         """
 
     def frame(self, message: tuple[Any, ...]) -> bytes:
-        """Encode a peer message as one frame, including its length and checksum."""
+        """Encode a peer message as one frame, including its header."""
 
     def read(self, reader: FrameReader, data: bytes) -> list[Any]:
         """Consume one socket read and return the complete messages, in order.

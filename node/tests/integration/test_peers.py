@@ -438,6 +438,34 @@ async def test_link_recovers_after_a_network_failure() -> None:
     await stop(one, two)
 
 
+@pytest.mark.parametrize("is_linked", [False, True], ids=["handshake", "link"])
+@pytest.mark.parametrize("direction", ["forward", "reverse"])
+@on_uvloop
+async def test_members_reconnect_after_a_flipped_bit_in_a_length(
+    direction: str, monkeypatch: pytest.MonkeyPatch, *, is_linked: bool
+) -> None:
+    monkeypatch.setattr(link_limits, "HANDSHAKE_TIMEOUT_S", 1000.0)
+    one, two = await PeerNode(1).serve(), await PeerNode(2).serve()
+    sender, receiver = (one, two) if direction == "forward" else (two, one)
+    heartbeat = Heartbeat(sender.member_id, receiver.member_id, 1, 1, 1)
+    bit = 11  # The length grows by 2 KiB, which even the limit of a handshake allows.
+    async with TcpProxy(("127.0.0.1", two.port)) as proxy:
+        way = getattr(proxy, direction)
+        way.flip_bit = None if is_linked else bit
+        one.set_peers(two, m2=proxy.address)
+        if is_linked:
+            await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
+            way.flip_bit = bit
+            sender.transport.send(heartbeat)
+            await async_wait_until(lambda: receiver.transport.metrics.links_established == 2)
+        await async_wait_until(lambda: one.is_up(two) and two.is_up(one))
+        assert way.flip_bit is None
+        sender.transport.send(heartbeat)
+        await async_wait_until(lambda: receiver.received)
+        assert receiver.received == [heartbeat]
+    await stop(one, two)
+
+
 @on_uvloop
 async def test_messages_are_not_lost_during_a_one_way_network_stall() -> None:
     one, two = await PeerNode(1).serve(), await PeerNode(2).serve()

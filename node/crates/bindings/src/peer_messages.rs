@@ -1,11 +1,16 @@
 //! Wire format of peer messages. Each frame holds one msgpack array, `[message type, field, …]`.
 //!
 //! ```text
-//! frame = body length u32, crc32c of the body u32, body
+//! frame  = header, body
+//! header = body length u32, crc32c of the body u32, crc32c of the preceding 8 bytes u32
 //! ```
 //!
-//! The header is little-endian. The CRC is needed because TCP's checksum is weak. Without it, a follower could
-//! write data that was corrupted in transit to its log, where the data would get a new, valid checksum.
+//! The header is little-endian. The CRCs are needed because TCP's checksum is weak. Without the body's, a follower
+//! could write data that was corrupted in transit to its log, where the data would get a new, valid checksum.
+//!
+//! The header has its own CRC, so that the length is verified before the reader waits for the body. A corrupt length
+//! would otherwise make it take later frames for that body. Heartbeats need hours to fill a few megabytes, and the
+//! link would deliver nothing meanwhile, although it looks healthy to TCP.
 //!
 //! The decoder checks the type and range of every field, so the Raft core only receives well-formed messages.
 
@@ -18,7 +23,9 @@ use pyo3::types::{PyBool, PyBytes, PyInt, PyString, PyTuple, PyType};
 use raftkeeper_engine::wal::frame::crc32c;
 use rmp::{decode, encode};
 
-const HEADER_BYTES: usize = 8;
+const HEADER_BYTES: usize = 12;
+/// The offset of the header's own checksum, which covers everything before it.
+const HEADER_CRC_AT: usize = 8;
 /// Initial buffer capacity, enough for a frame with a few small writes.
 const SHORT_FRAME_BYTES: usize = 512;
 /// Size above which a message field is copied directly into the frame, bypassing the intermediate buffer. Copying a
@@ -30,6 +37,32 @@ const COUNT_MAX: u64 = (1 << 63) - 1;
 #[pyfunction]
 pub fn frame_body<'py>(py: Python<'py>, body: &[u8]) -> PyResult<Bound<'py, PyBytes>> {
     build_frame(py, body, &[])
+}
+
+/// The fields that precede a frame's body.
+struct Header {
+    length: u32,
+    body_crc: u32,
+}
+
+impl Header {
+    fn encode(&self) -> [u8; HEADER_BYTES] {
+        let mut bytes = [0; HEADER_BYTES];
+        let (fields, crc) = bytes.split_at_mut(HEADER_CRC_AT);
+        fields[..4].copy_from_slice(&self.length.to_le_bytes());
+        fields[4..].copy_from_slice(&self.body_crc.to_le_bytes());
+        crc.copy_from_slice(&crc32c(fields, 0).to_le_bytes());
+        bytes
+    }
+
+    /// Decodes a header. Fails if it does not match its checksum.
+    fn decode(bytes: &[u8; HEADER_BYTES]) -> PyResult<Self> {
+        let u32_at = |at| u32::from_le_bytes(std::array::from_fn(|byte| bytes[at + byte]));
+        if crc32c(&bytes[..HEADER_CRC_AT], 0) != u32_at(HEADER_CRC_AT) {
+            return Err(malformed("frame header checksum mismatch"));
+        }
+        Ok(Self { length: u32_at(0), body_crc: u32_at(4) })
+    }
 }
 
 /// A message field that is too large for the intermediate encoding buffer, as (offset in the message body,
@@ -53,8 +86,7 @@ fn build_frame<'py>(
             from = *offset;
         }
         rest.write_all(&buffered[from..])?;
-        header[..4].copy_from_slice(&length.to_le_bytes());
-        header[4..].copy_from_slice(&crc32c(body, 0).to_le_bytes());
+        header.copy_from_slice(&Header { length, body_crc: crc32c(body, 0) }.encode());
         Ok(())
     })
 }
@@ -93,11 +125,11 @@ impl FrameReader {
 impl FrameReader {
     /// Returns the body of the frame at offset `start` in the buffer, or `None` if the frame is incomplete.
     fn body_at(&self, start: usize) -> PyResult<Option<&[u8]>> {
-        let Some((length, rest)) = self.buffer[start..].split_first_chunk() else {
+        let Some((header, rest)) = self.buffer[start..].split_first_chunk() else {
             return Ok(None);
         };
-        let Some((crc, rest)) = rest.split_first_chunk() else { return Ok(None) };
-        let length = u32::from_le_bytes(*length) as usize;
+        let header = Header::decode(header)?;
+        let length = header.length as usize;
         if length > self.bytes_max {
             let limit = self.bytes_max;
             return Err(malformed(format!(
@@ -105,7 +137,7 @@ impl FrameReader {
             )));
         }
         let Some(body) = rest.get(..length) else { return Ok(None) };
-        if crc32c(body, 0) != u32::from_le_bytes(*crc) {
+        if crc32c(body, 0) != header.body_crc {
             return Err(malformed("frame checksum mismatch"));
         }
         Ok(Some(body))
