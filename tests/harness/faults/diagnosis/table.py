@@ -96,6 +96,7 @@ TABLE = {
     "one-way stall": Row(CUT_OFF, "ensemble.no_leader", PARTITIONED, may_fire=LAG),
     # The leader still hears from the member for as long as their connection carries only small packets.
     "large packets lost": Row(CUT_OFF + LAGGING, "peer.disconnected", may_fire=PARTITIONED | LAG),
+    "bits flipped": Row(BRIEF, "peer.disconnected"),
     # Disks
     "slow leader disk": Row(
         HEALTHY + STALLED, "storage.slow", SLOW_FSYNC, may_fire=STALL | SLOW_DISK_EFFECTS

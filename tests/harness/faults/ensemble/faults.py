@@ -16,6 +16,7 @@ from harness.faults.kill.torn_write import BLOCK_MAGIC
 from raftkeeper.server.basics.limits import OUTAGE_TOLERANCE_MS
 
 from .controller import Ensemble, UnhealthyError
+from .corrupting_link import CorruptingLink
 from .slow_link import Impairment, SlowLink
 
 HOLD_S = (1.0, 6.0)
@@ -29,6 +30,12 @@ GRAY_HOLD_S = (6.0, 12.0)
 
 Nodes can detect a gray failure only by timing out, so the failure must outlast the shortest session timeout.
 """
+LENGTH_RANGES = (range(8), range(8, 16), range(16, 20), range(20, 24), range(24, 32))
+"""The bits of a frame's length. Bits 20 to 23 add megabytes, so a node that trusts them always misses the deadline."""
+FLIPPED_RANGES = (*LENGTH_RANGES, range(32, 96), None)
+"""Where `flip_bits` flips one bit each: in a frame's length, in the rest of its header, and anywhere."""
+CLOSE_DEADLINE_S = 10.0
+"""The time within which a node must close a corrupt connection. It only has to be scheduled once."""
 
 
 @dataclass(slots=True)
@@ -233,6 +240,40 @@ async def _drop_one_way(context: FaultContext, *match: str) -> None:
     dropped = sum(map(testbed.count_dropped, receivers))
     context.note(f"{dropped} packets from {sorted(senders)} to {sorted(receivers)} dropped")
     testbed.heal()
+
+
+async def flip_bits(context: FaultContext) -> None:
+    """Flip bits between the leader and a follower, one at a time. Each must make its receiver close the connection."""
+    rng = context.rng
+    slots = await context.pick_leader(), await context.pick_follower()
+    async with CorruptingLink(*slots, random.Random(rng.random())) as link:
+        for bits in rng.sample(FLIPPED_RANGES, len(FLIPPED_RANGES)):
+            header_bit = rng.choice(bits) if bits else None
+            await _flip_bit(context.ensemble, link, rng.choice(slots), header_bit)
+    context.note(f"{len(FLIPPED_RANGES)} flipped bits were received")
+
+
+async def _flip_bit(
+    ensemble: Ensemble, link: CorruptingLink, sender: int, header_bit: int | None
+) -> None:
+    where = "a bit" if header_bit is None else f"bit {header_bit} of a frame header"
+    flip = link.flip(sender, header_bit)
+
+    async def is_received() -> bool:
+        nonlocal flip
+        if flip.is_closed and not flip.is_received:  # The connection was closing anyway.
+            flip = link.flip(sender, header_bit)
+        return flip.is_received
+
+    async def is_closed() -> bool:
+        return flip.is_closed
+
+    await ensemble.until(is_received, f"{where} from node {sender} is flipped and received")
+    await ensemble.until(
+        is_closed,
+        f"the connection is closed after {where} from node {sender} was flipped",
+        CLOSE_DEADLINE_S,
+    )
 
 
 async def slow_leader_disk(context: FaultContext) -> None:
@@ -443,6 +484,7 @@ FAULTS = (
     Fault("limited bandwidth", limit_bandwidth),
     Fault("one-way stall", stall_one_way),
     Fault("large packets lost", drop_large_packets),
+    Fault("bits flipped", flip_bits),
     Fault("slow leader disk", slow_leader_disk),
     Fault("all disks slow", slow_election),
     Fault("disk full", fill_disk),

@@ -79,6 +79,10 @@ class SlowLink:
             os.close(file)
         self._devices.clear()
 
+    def alter(self, slot: int, packet: bytes) -> bytes:
+        """Return the packet from `slot` as it is. A subclass can inspect or change it."""
+        return packet
+
     def _open(self, slot: int) -> None:
         """Create a TUN device that this process owns, and move it into the network namespace of a testbed node."""
         name = f"slow{self._slots[0]}{self._slots[1]}at{slot}"
@@ -113,7 +117,7 @@ class SlowLink:
         self._queued[slot] -= len(packet)
         self.carried += 1
         try:
-            os.write(sink, packet)
+            os.write(sink, self.alter(slot, packet))
         except OSError:
             # The write fails if the network device has been removed or its queue is full. Count the packet as lost.
             self.lost += 1
