@@ -43,6 +43,7 @@ DEBIAN = {
     "mvn": "maven",
     "nft": "nftables",
     "qemu-aarch64-static": "qemu-user-static binfmt-support",
+    "ss": "iproute2",
     "systemctl": "systemd",
 }
 
@@ -74,7 +75,7 @@ FAULTS = ".venv-wheel/bin/python -P -m harness.faults"
 CAN_RUN_KUBERNETES = ".venv-wheel/bin/python -P -m e2e check"
 
 BASIC = f"make cc {' '.join(PYTHONS)}"
-FOR_TESTS = f"{BASIC} chromium curl helm jq promtool rclone"
+FOR_TESTS = f"{BASIC} chromium curl helm jq promtool rclone ss"
 FOR_FAULTS = f"{BASIC} ip iptables mkfs.ext4 mkfs.xfs /usr/include/fuse3"
 FOR_IMAGES = f"{BASIC} debootstrap dockerd ip iptables"
 FOR_KUBERNETES = (

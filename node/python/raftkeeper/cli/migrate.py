@@ -146,7 +146,8 @@ def _takeover_options(
         typer.Option(
             metavar="COMMAND",
             help="Shell command that stops the source server {id} on {host}. It must return only "
-            "when the server is dead and will not be restarted.",
+            "when the server is dead and will not be restarted, and should fail unless the server's "
+            "election port is closed.",
         ),
     ] = "",
     start_command: Annotated[
@@ -250,7 +251,9 @@ def _parse_routes(addresses: str, option: str, *, is_tls: bool) -> list[ClientRo
     "migrate",
     "zk-1,zk-2,zk-3 rk-1,rk-2,rk-3 --dry-run \\\n"
     "    --target-auth digest:super:secret --source-config zoo.cfg \\\n"
-    "    --stop-command 'ssh {host} sudo systemctl disable --now zookeeper' \\\n"
+    "    --stop-command 'open=$(ssh {host} \"\n"
+    "      sudo systemctl disable --now zookeeper &&\n"
+    '      ss -Hltn sport = :3888 2>&1") && test -z "$open"\' \\\n'
     "    --start-command 'ssh {host} sudo systemctl enable --now zookeeper'",
     "zk-1,zk-2,zk-3 rk-1 --znode-copy",
     "zk-1:2181 rk-1:2181 --path /app",

@@ -22,11 +22,14 @@ from tests.compat.java import curator_client
 from tests.compat.takeover.deployment import Deployment, Voter
 from tests.compat.tls import c_client
 from tests.integration.migration_process import MigrationProcess
+from tests.unit.migration.takeover.test_stop_command import run_stop_command
 
 from harness.cluster.certificates import CertificateAuthority, openssl
 from harness.cluster.process import InteractiveProcess
 from harness.cluster.zookeeper import NEWEST, REFERENCE
+from harness.guides import takeover_stop_command
 from harness.polling import wait_until
+from raftkeeper.client.errors import ClientError
 
 # Use a long timeout, because the first run downloads the ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
@@ -278,6 +281,50 @@ def test_follower_that_is_stalled_instead_of_stopped(tmp_path: Path, *, resumes:
                 site.release(tool)
                 stops[1].thaw()
             app.check()
+
+
+def test_guides_stop_command_aborts_if_it_misses_a_frozen_follower(tmp_path: Path) -> None:
+    """The fence alone would take that follower for stopped, as in the test above."""
+    stops: list[Voter] = []
+    errors: list[str] = []
+
+    def on_command(verb: str, argument: str) -> bool | None:
+        if verb != "stop":
+            return None
+        server = site.source.nodes[int(argument)]
+        stops.append(server)
+        # This is the effect of `systemctl stop`, which succeeds either way.
+        if len(stops) == 2:
+            server.freeze()
+        else:
+            server.kill()
+        zoo_cfg = (server.directory / "zoo.cfg").read_text()
+        (port,) = re.findall(rf"(?m)^server\.{argument}=[^:]+:\d+:(\d+)", zoo_cfg)
+        try:
+            run_stop_command(takeover_stop_command(), server.directory, int(port))
+        except ClientError as error:
+            errors.append(str(error))
+            return False
+        return True
+
+    with Deployment(tmp_path, REFERENCE) as site:
+        tool = site.migrate().follow()
+        with application(site.address) as app:
+            site.on_command = on_command
+            tool.process.send_signal(tool.CUTOVER)
+            wait_until(lambda: "aborting the cutover" in tool.stderr() or tool.check_running())
+            (error,) = errors
+            assert "not known to be stopped: LISTEN" in error
+            assert len(stops) == 2
+
+            # Follow the guide: end the process, let the supervisor start the server, and resume.
+            stops[1].kill()
+            assert tool.process.wait(300) == 1
+            assert "The source serves again" in tool.stderr()
+            app.check()
+            site.release(site.migrate("--resume").follow())
+            app.check()
+            assert errors == [error]
 
 
 def test_source_that_comes_back_is_reported(tmp_path: Path) -> None:
