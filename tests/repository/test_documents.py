@@ -163,6 +163,18 @@ def test_yaml_examples_parse() -> None:
     assert invalid == []
 
 
+def test_every_warning_about_older_znodes_names_kafka() -> None:
+    """A reader who runs neither ClickHouse nor HBase would take a warning about only those for an all-clear."""
+    warnings = [
+        (name_of(path), " ".join(warning.split()))
+        for path in files(".md")
+        for warning in re.findall(r"(?s)hbase\.md#recovery.*?(?:\n\n|\Z)", path.read_text())
+    ]
+    assert warnings
+    assert [name for name, text in warnings if "no tested procedure" not in text] == []
+    assert [name for name, text in warnings if "Kafka" not in text] == []
+
+
 def test_every_decision_record_is_in_the_index() -> None:
     directory = ROOT / "docs/adr"
     listed = re.findall(

@@ -171,6 +171,7 @@ def test_status_shows_recovery_progress() -> None:
     cells = {row.split()[0]: row.split()[1:] for row in rows if row.startswith(("zoo-2", "zoo-0"))}
     assert cells == {"zoo-2": ["Intact", "7", "90"], "zoo-0": ["Lost", "-", "-", "gone"]}
     assert "proposed survivor: zoo-2" in rows
+    assert any("Kafka" in row for row in rows)
     last = {"recovery": {"phase": "Completed", "epoch": 2, "survivor": "zoo-2"}}
     assert "recovery 2 from zoo-2: Completed" in output_of(
         Resources(STATUS | last), "status", "zoo"

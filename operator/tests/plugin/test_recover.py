@@ -99,7 +99,14 @@ def test_recovery_shows_the_copies_asks_and_waits_for_the_result() -> None:
     cluster = without_majority()
     cluster.recover(typed=("x",))
     assert cluster.world.offer.phase == "Completed"
-    for text in ("x-2   Intact", "x-0   Empty", "Survivor: x-2", "are lost", "x is recovered"):
+    for text in (
+        "x-2   Intact",
+        "x-0   Empty",
+        "Survivor: x-2",
+        "are lost",
+        "Kafka",
+        "x is recovered",
+    ):
         assert text in cluster.output
 
 

@@ -8,6 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
+from raftkeeper.cli.application_advice import print_with_next_step
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
 from raftkeeper.cli.directory_owner import check_used_directory
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, DataDirOption
@@ -20,7 +21,6 @@ from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.ensemble_sections import parse_recovery
 from raftkeeper.server.settings.sources import ConfigError, flag_name, load_config
 from raftkeeper.server.state.forced_recovery import (
-    APPLICATION_RECOVERY,
     Outcome,
     RecoveryRejected,
     Survivor,
@@ -73,8 +73,11 @@ def recover(
     term and index in `raftkeeper data inspect`.
 
     Set ensemble.recovery = "EPOCH@ADDRESS" on all other nodes, so that those with old data cannot
-    vote. Then recover the applications: see docs/runbook/clickhouse-recovery.md and
-    docs/applications/hbase.md#recovery.
+    vote.
+
+    ClickHouse and HBase need steps of their own after a recovery: see
+    docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery. Any application
+    with data of its own can lose some, including Kafka, for which we have no tested procedure.
     """
     flags = {flag_name("storage", "data_dir"): str(data_dir)} if data_dir else {}
     settings = load_config(config, os.environ, flags)
@@ -87,7 +90,8 @@ def recover(
         raise ConfigError([f"--epoch and --address: {error}"]) from error
     with progress_bar("Recovering") as progress:
         result = _recover(settings, survivor, progress)
-    print_result(result, format_fields(result), as_json=as_json, result_file=result_file)
+    show = print_with_next_step if result["recovered"] else print_result
+    show(result, format_fields(result), as_json=as_json, result_file=result_file)
 
 
 def _recover(settings: Config, survivor: Survivor, progress: Progress) -> dict[str, Any]:
@@ -130,5 +134,4 @@ def _describe(outcome: Outcome) -> dict[str, Any]:
         "old_data": str(outcome.old_data),
         "may_be_missing": "; ".join(missing)
         or "nothing, unless the directory is an older copy: this member was the only voter",
-        "next_step": APPLICATION_RECOVERY,
     }

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from dataclasses import replace as with_fields
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
 
@@ -14,6 +14,7 @@ from raftkeeper import history
 from raftkeeper.backup.operations import RestoreTarget, restore_member
 from raftkeeper.backup.repository import BackupError, open_repository
 from raftkeeper.backup.selection import find_backup
+from raftkeeper.cli.application_advice import print_with_next_step
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
 from raftkeeper.cli.connection import DEFAULT_SERVERS, Credentials, with_node_defaults
 from raftkeeper.cli.directory_owner import check_new_directory, explain_root_files
@@ -29,7 +30,6 @@ from raftkeeper.client.session import Server
 from raftkeeper.history import HistoryError, Point, ZxidRange
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config
-from raftkeeper.server.state.forced_recovery import APPLICATION_RECOVERY
 from raftkeeper.transfer.subtree_merge import Mode
 from raftkeeper.wording import count
 
@@ -205,7 +205,8 @@ def restore(
     as described by --config and --address. Start it, then add the other members.
 
     ClickHouse and HBase need steps of their own after a restore: see
-    docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery.
+    docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery. Any application
+    with data of its own can lose some, including Kafka, for which we have no tested procedure.
     """
     if isinstance(state, ZxidRange) and (live.mode == "replace" or to_backup or to_data_dir):
         raise typer.BadParameter(
@@ -281,7 +282,7 @@ def restore(
     if result.get("restored") or result.get("applied"):
         if to_data_dir and (owner := explain_root_files(to_data_dir)):
             text += f"\n{fit_terminal(owner, sys.stdout)}"
-        _print_with_next_step(result, text, as_json=as_json)
+        print_with_next_step(result, text, as_json=as_json)
     else:
         print_result(result, text, as_json=as_json)
 
@@ -337,7 +338,7 @@ def _restore_live(
     result = history.to_json(report) | {"plan": plan.as_json()}
     # Undoing one deletion returns nothing else to an older state.
     if report.applied and not isinstance(state, ZxidRange):
-        _print_with_next_step(result, text, as_json=as_json)
+        print_with_next_step(result, text, as_json=as_json)
     else:
         print_result(result, text, as_json=as_json)
     if report.applied and report.recreated.count:
@@ -348,13 +349,6 @@ def _restore_live(
             else "they are ephemeral; run the command again when their sessions have ended",
             exit_code=EXIT_INCOMPLETE,
         )
-
-
-def _print_with_next_step(result: dict[str, Any], text: str, *, as_json: bool) -> None:
-    text = "\n".join(
-        filter(None, [text, fit_terminal(f"Next: {APPLICATION_RECOVERY}.", sys.stdout)])
-    )
-    print_result(result | {"next_step": APPLICATION_RECOVERY}, text, as_json=as_json)
 
 
 def _skip_reason(settings: Config) -> str:

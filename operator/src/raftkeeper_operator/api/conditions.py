@@ -17,6 +17,11 @@ RECOVER_APPLICATIONS = (
     "docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery"
 )
 """The sentence that ends every message that advises or reports a return to older data."""
+APPLICATION_DATA_LOSS = (
+    "Any application with data of its own can lose some, including Kafka, for which we have no "
+    "tested procedure"
+)
+"""The sentence that follows RECOVER_APPLICATIONS in the plugin."""
 REMOVE_RESTORE = (
     "Remove bootstrap.restore from the manifest, or applying it without these volumes restores "
     "that backup again"
