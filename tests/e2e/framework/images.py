@@ -7,7 +7,7 @@ import hashlib
 import os
 from pathlib import Path
 
-from e2e.framework import archive, debian
+from e2e.framework import archive, debian, dockerfile
 from e2e.framework.cache import REPOSITORY, home, progress
 from e2e.framework.docker import Engine, engine
 from e2e.framework.provider import Provider, choose_name
@@ -23,12 +23,6 @@ TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
 
 DEFAULT_BASE = "debian:bookworm-slim"
 LOCAL_BASE = "localhost/raftkeeper-base"
-# The packages that the Dockerfile needs with WHEELS=prebuilt. A build on the local base image has no network
-# access, so that image must already contain them.
-BASE_PACKAGES = (
-    *("ca-certificates", "python3", "python3-gssapi", "python3-venv", "tini"),
-    *("curl", "netcat-openbsd", "openssl", "procps", "wget"),
-)
 WHEELS_TIMEOUT_S = 1200
 
 
@@ -76,7 +70,7 @@ def make_wheels() -> None:
 
 def build_target(docker: Engine, target: str, name: str) -> None:
     """Build a Dockerfile target from the output of `make_wheels`."""
-    base = _base(docker)
+    base = _base(docker, target)
     progress(f"building the image {name}")
     args = ["--target", target, "--tag", name]
     args += ["--build-arg", f"BASE={base}", "--build-arg", "WHEELS=prebuilt"]
@@ -93,8 +87,8 @@ def _build_one(docker: Engine, target: str, path: Path) -> None:
     unfinished.rename(path)
 
 
-def _base(docker: Engine) -> str:
-    """Return the name of the base image, building it from Debian packages if necessary.
+def _base(docker: Engine, target: str) -> str:
+    """Return the name of a target's base image, building it from Debian packages if necessary.
 
     RAFTKEEPER_E2E_BASE overrides the choice.
     """
@@ -106,7 +100,10 @@ def _base(docker: Engine) -> str:
     # access, so it always uses the local base image.
     if not docker.is_temporary and (DEFAULT_BASE in known or choose_name() != "local"):
         return DEFAULT_BASE
-    packed = debian.root("base", BASE_PACKAGES)
+    # The build has no network access, so this image must already contain the packages. It gets no others, or a test
+    # could use a program that users do not have. The operator shares the node's, which saves building a second one.
+    packages = dockerfile.list_packages(target) | dockerfile.list_packages("node")
+    packed = debian.root("base", sorted(packages))
     image = f"{LOCAL_BASE}:{packed.name}"
     if image not in known:
         docker.call("import", packed, image)
