@@ -1,25 +1,26 @@
-"""Reads from the Dockerfile which Debian packages a build needs."""
+"""Reads from the Dockerfile which stages and Debian packages an image needs."""
 
 import re
 
 from e2e.framework.cache import REPOSITORY
 
 
+def reduce_to(target: str) -> str:
+    """Return the Dockerfile without the stages that `target` does not use. The legacy builder would build them."""
+    text = (REPOSITORY / "Dockerfile").read_text()
+    header, *stages = re.split(r"^(?=FROM )", text, flags=re.MULTILINE)
+    needed, kept = {target}, []
+    # A stage can use only those above it.
+    for stage in reversed(stages):
+        if stage.splitlines()[0].split()[-1] in needed:
+            needed.update(re.findall(r"^(?:FROM |COPY --from=)(\S+)", stage, re.MULTILINE))
+            kept.append(stage)
+    return header + "".join(reversed(kept))
+
+
 def list_packages(target: str) -> set[str]:
-    """Return the packages that the stage `target`, and the stages that it uses, install with WHEELS=prebuilt."""
-    stages = _read_stages()
-    text = stages[target]
+    """Return the packages that a build of `target` installs with WHEELS=prebuilt."""
+    text = reduce_to(target).replace("\\\n", " ")
     # An installation that follows a condition is for builds from source.
     lists = re.findall(r"^RUN apt-install ([^&\n]+)", text, re.MULTILINE)
-    packages = {package for listed in lists for package in listed.split()}
-    for source in re.findall(r"^(?:FROM |COPY --from=)(\S+)", text, re.MULTILINE):
-        if source in stages:
-            packages |= list_packages(source)
-    return packages
-
-
-def _read_stages() -> dict[str, str]:
-    """Return the text of each stage by its name, with every instruction on one line."""
-    text = (REPOSITORY / "Dockerfile").read_text().replace("\\\n", " ")
-    _, *stages = re.split(r"^(?=FROM )", text, flags=re.MULTILINE)
-    return {stage.splitlines()[0].split()[-1]: stage for stage in stages}
+    return {package for listed in lists for package in listed.split()}

@@ -75,8 +75,11 @@ def build_target(docker: Engine, target: str, name: str) -> None:
     args = ["--target", target, "--tag", name]
     args += ["--build-arg", f"BASE={base}", "--build-arg", "WHEELS=prebuilt"]
     if base.startswith(LOCAL_BASE):
-        args += ["--network", "none"]  # the local base image already has all required packages
-    docker.call("build", *args, REPOSITORY)
+        # The local base image has the packages of this target, and lacks those of the other stages.
+        args += ["--network", "none", "--file", "-"]
+        docker.call("build", *args, REPOSITORY, stdin=dockerfile.reduce_to(target))
+    else:
+        docker.call("build", *args, REPOSITORY)
 
 
 def _build_one(docker: Engine, target: str, path: Path) -> None:
