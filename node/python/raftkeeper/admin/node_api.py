@@ -240,6 +240,7 @@ def _disk(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
     return {
         "writes_rejected": parts.writer.full,
         "warning": " and ".join(disk_warnings(node.view)),
+        "lost_files": parts.retention.missing_files.problem,
         "log_bytes": config["dataLogSize"],
         "snapshot_bytes": config["dataDirSize"],
         "free_bytes": next((one.free_bytes for one in volumes if one.has_snapshots), -1),

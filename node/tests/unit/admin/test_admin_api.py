@@ -4,7 +4,7 @@ import asyncio
 import hashlib
 import re
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import pytest
 from aiohttp.test_utils import TestClient
@@ -14,6 +14,7 @@ from tests.unit.admin.fake_ensemble import CLUSTER, FakeEnsemble, incarnation
 from harness.polling import TIMEOUT_S
 from raftkeeper.admin import membership_api, snapshot_api
 from raftkeeper.admin.errors import Code
+from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper.server.basics import limits
 
 Client = TestClient[Any, Any]
@@ -124,6 +125,14 @@ async def test_status_is_available_without_a_leader(node: AdminNode) -> None:
     assert (status["leader_age_ms"], status["corruption"]) == (700, "")
     assert status["fallen_behind"] is False
     assert status["digest"] == {"index": 42, "value": "0000000000d16e57"}
+
+
+async def test_status_reports_lost_files_without_a_leader(node: AdminNode) -> None:
+    node.ensemble.leader = 0
+    async with serving(node) as client:
+        assert (await done(client, "GET", "/v1/status"))["disk"]["lost_files"] == ""
+        cast("Any", node.view.parts).retention.missing_files.problem = HAS_LOST_FILES
+        assert (await done(client, "GET", "/v1/status"))["disk"]["lost_files"] == HAS_LOST_FILES
 
 
 async def test_member_list_includes_replication_progress(node: AdminNode) -> None:

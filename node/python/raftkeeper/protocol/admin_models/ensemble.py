@@ -274,6 +274,8 @@ class DiskStatus(TypedDict):
     """Why the log rejects writes, or empty if it accepts them."""
     warning: str
     """Why a volume is nearly full or about to be outgrown by the state, or empty."""
+    lost_files: str
+    """Why a restart would fail or lose writes, as a phrase that follows the member's name, or empty."""
     log_bytes: int
     snapshot_bytes: int
     free_bytes: int
