@@ -2803,6 +2803,7 @@ spec:
                       - Lagging
                       - Unreachable
                       - VolumeLost
+                      - FilesMissing
                       - Retiring
                     version:
                       type: string

@@ -29,6 +29,7 @@ PARTS = {
     "operator/tests/flow": REST,
     "operator/tests/flow/test_flow.py::test_new_version_is_rolled_out_despite_operator_crashes": QUICK,
     "operator/tests/model": REST,
+    "operator/tests/model/test_lost_files.py": QUICK,
     "operator/tests/model/test_observers.py::test_spec_change_completes_despite_operator_crashes": QUICK,
     # The longest of the other tests.
     "node/tests/unit/backup/test_object_store.py": REST,

@@ -2220,6 +2220,7 @@ spec:
                       - Lagging
                       - Unreachable
                       - VolumeLost
+                      - FilesMissing
                       - Retiring
                     version:
                       type: string

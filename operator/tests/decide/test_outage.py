@@ -68,6 +68,11 @@ def test_every_row_has_a_test() -> None:
 # May the pod stop?
 
 
+def test_lost_files_keep_the_pod_and_let_the_repair_reach_the_others() -> None:
+    assert stopped(REPAIR) == "x-0"
+    assert stopped(change_node(REPAIR, "x-0", lost_files="has lost files")) == "x-1"
+
+
 def test_local_volume_keeps_its_pod_even_for_a_repair() -> None:
     assert stopped(local(REPAIR, "x-0")) == "x-0"
     assert stopped(local(REPAIR, "x-0", **CORDONED)) == "x-1"

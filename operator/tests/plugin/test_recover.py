@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 from tests.model.run import Run
+from tests.model.test_lost_files import with_losses
 from tests.model.world import World, first_desired, want
 from tests.plugin.test_commands import NOW, Resources, context_of
 
@@ -16,6 +17,7 @@ from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.plugin.commands import TimedOut
 from raftkeeper_operator.plugin.main import build_parser, run
 from raftkeeper_operator.plugin.resources_api import Object, RequestFailed, Unavailable
+from raftkeeper_operator.report.verdict import merge_conditions
 
 
 class Cluster(Resources):
@@ -116,6 +118,34 @@ def test_healthy_cluster_is_not_recovered() -> None:
     with pytest.raises(RequestFailed, match="has a leader"):
         cluster.recover("--yes")
     assert not cluster.world.recovery_requests
+
+
+def lose_files(cluster: Cluster, pod: str) -> None:
+    """Let a pod report lost files from now on, and put the resulting conditions in the status."""
+    world = cluster.world
+    observe, uid = world.observe, world.kube.pods[pod].uid
+    world.observe = lambda: with_losses(observe(), {uid})  # type: ignore[method-assign]
+    cluster.model.step()
+    cluster.more_status = {"conditions": merge_conditions([], cluster.model.conditions, 1, 0)}
+
+
+@pytest.mark.parametrize("flags", [(), ("--survivor", "x-2"), ("--restored",)])
+def test_no_recovery_is_offered_while_a_pod_has_lost_files(flags: tuple[str, ...]) -> None:
+    cluster = without_majority()
+    lose_files(cluster, "x-2")
+    with pytest.raises(RequestFailed, match=r"x-2 has lost files.*files-missing\.md"):
+        cluster.recover(*flags)
+    assert (cluster.prompts, cluster.world.recovery_requests) == ([], [])
+    assert "Intact" not in cluster.output
+
+
+def test_command_ends_if_lost_files_hold_a_recovery_in_progress() -> None:
+    cluster = without_majority()
+    cluster.model.force()
+    cluster.model.step()
+    lose_files(cluster, "x-2")
+    with pytest.raises(RequestFailed, match=r"on hold: x-2 has lost files.*files-missing\.md"):
+        cluster.recover()
 
 
 def test_older_survivor_takes_a_confirmation_that_yes_does_not_give() -> None:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from tests.decide.states import healthy_cluster, leaderless, want
+from tests.decide.states import change_node, healthy_cluster, leaderless, want
 from tests.fake_api.objects import Object
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
@@ -136,3 +136,18 @@ async def test_cluster_that_was_never_observed_says_why_it_cannot_be_recovered(
     harness = Harness(api, kube)
     await harness.reporter.report_unobserved(harness.body(), Reason.SPEC_INVALID, "no such backup")
     assert harness.body()["status"]["recovery"] == {"blockedBy": "no such backup"}
+
+
+async def test_lost_files_cause_one_warning_whatever_the_plan_is(api: FakeApi, kube: Kube) -> None:
+    harness = Harness(api, kube)
+    state = change_node(healthy_cluster(hibernate=True), "x-1", lost_files="has lost files")
+    for _ in range(2):
+        await harness.report(state)
+    assert harness.body()["status"]["plan"]["action"] == "SetDisruptionBudget"
+    (warning,) = (each for each in api.objects.of("events") if each["type"] == "Warning")
+    assert warning["reason"] == "FilesMissing"
+    assert "x-1 has lost files" in warning["note"]
+    assert "files-missing.md" in warning["note"]
+    # A hibernated cluster's alerts are silenced.
+    hibernated = f'cluster_hibernated{{cluster="{NAME}",namespace="{NAMESPACE}"}} 0.0'
+    assert hibernated in harness.metrics.page().decode()

@@ -166,6 +166,8 @@ class Reason(StrEnum):
     """A member's volume has not been created yet."""
     VOLUME_LOST = "VolumeLost"
     """A member's volume is missing, empty or corrupt."""
+    FILES_MISSING = "FilesMissing"
+    """A running member has lost files. Its memory may be the last copy of the data, so its pod is not stopped."""
     VOLUME_RESIZING = "VolumeResizing"
     """Volumes are being expanded."""
     VOLUME_RESIZE_FAILED = "VolumeResizeFailed"

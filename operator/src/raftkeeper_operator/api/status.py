@@ -54,7 +54,9 @@ class MemberStatus(ApiModel):
     """Name of the pod. For a member of another site, its full host name."""
     zone: str | None = None
     role: Literal["leader", "follower", "learner", "observer", "outgoing"]
-    state: Literal["Joining", "Healthy", "Lagging", "Unreachable", "VolumeLost", "Retiring"]
+    state: Literal[
+        "Joining", "Healthy", "Lagging", "Unreachable", "VolumeLost", "FilesMissing", "Retiring"
+    ]
     version: str | None = None
     match_index: int | None = None
     """Index of the last log entry known to be persisted by the member."""

@@ -72,6 +72,9 @@ class Facts:
         if state.deleting and state.desired.site:
             # A site leaves the ensemble by scaling to zero.
             self.desired = replace(state.desired, replicas=0, observers=0)
+        if state.desired.hibernate and any(not p.terminating for p in self.pods_with_lost_files):
+            # A hibernation would stop that pod, so the cluster is run as usual. See `storage/lost_files.py`.
+            self.desired = replace(self.desired, hibernate=False)
 
     @property
     def has_other_sites(self) -> bool:
@@ -302,6 +305,22 @@ class Facts:
         if self.is_recovering:
             return None
         return ensemble if ensemble is not None and ensemble.settled else None
+
+    @cached_property
+    def pods_with_lost_files(self) -> tuple[Pod, ...]:
+        """The pods that report lost files, except those whose member a leader has removed. They must not be stopped."""
+        return tuple(
+            pod
+            for pod in self.state.pods
+            if pod.node is not None and pod.node.lost_files and not self._is_removed(pod.node)
+        )
+
+    def _is_removed(self, node: NodeStatus) -> bool:
+        """Return whether the leader of the node's own ensemble has committed the removal of its member."""
+        ensemble = self.settled
+        if ensemble is None or ensemble.cluster_id != node.cluster_id:
+            return False
+        return ensemble.member(node.member_id) is None
 
     @property
     def plan_age_ms(self) -> int:

@@ -31,6 +31,9 @@ happen to a cluster that is paused or not yet bootstrapped.
 
 A rule must not assume that an earlier rule has completed, because the earlier rule may be waiting or in backoff. A
 rule that handles several objects must return the first action that is not in backoff (see `Facts.first_possible`).
+
+A plan that would stop a pod whose data may be only in its memory is discarded, whichever rule made it, and the next
+rule is tried (`storage/lost_files.py`).
 """
 
 from collections.abc import Callable
@@ -122,6 +125,11 @@ from raftkeeper_operator.decide.rollouts.target_template import (
 )
 from raftkeeper_operator.decide.storage.first_apply import delete_unbound_volumes, restart_bootstrap
 from raftkeeper_operator.decide.storage.foreign_claims import adopt_claims_of_members
+from raftkeeper_operator.decide.storage.lost_files import (
+    explain_lost_files_without_leader,
+    mention_lost_files,
+    risks_last_copy,
+)
 from raftkeeper_operator.decide.storage.volume_expansion import expand_volumes, replace_unbound
 from raftkeeper_operator.decide.storage.volumes import retire_volumes, wipe_removed
 from raftkeeper_operator.observe.observed_state import ObservedState
@@ -185,6 +193,8 @@ QUORUM: Phase = (
     give_way,
     adopt_claims_of_members,
     adopt_volumes,
+    # The status shows the first plan that waits, and those below may advise a forced recovery.
+    explain_lost_files_without_leader,
     explain_restore,
     force_recovery,
     explain_change_in_outage,
@@ -282,12 +292,22 @@ SHARED_RULES: Phase = (*QUORUM, *MEMBERSHIP, *SPEC, *ROLLOUT, *UPKEEP)
 def decide(state: ObservedState) -> Plan:
     """Return the next plan for a cluster."""
     facts = Facts(state)
+    return mention_lost_files(facts, _choose_plan(facts))
+
+
+def _evaluate(rule: Rule, facts: Facts) -> Plan | None:
+    """Return the rule's plan, unless it could destroy the last copy of the data."""
+    plan = rule(facts)
+    return None if plan is None or risks_last_copy(facts, plan) else plan
+
+
+def _choose_plan(facts: Facts) -> Plan:
     for rule in EXCLUSIVE_RULES:
-        if plan := rule(facts):
+        if plan := _evaluate(rule, facts):
             return plan
     waiting = backed_off = idle = None
     for rule in SHARED_RULES:
-        plan = rule(facts)
+        plan = _evaluate(rule, facts)
         if plan is not None and plan.action is not None:
             backoff = facts.backoff(plan)
             if backoff is None:

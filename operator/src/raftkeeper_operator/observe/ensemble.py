@@ -196,6 +196,8 @@ class NodeStatus:
     """Description of on-disk corruption that prevents the node from serving. Empty if there is none."""
     writes_rejected: str = ""
     """Why the node is rejecting writes, such as a full disk. Empty if it accepts writes."""
+    lost_files: str = ""
+    """Why a restart would lose data that is only in memory, as a phrase that follows the node's name, or ''."""
     diverged: str = ""
     memory_level: str = ""
     """The ensemble's memory usage level (ok, warning or alarm), as recorded in this member's replicated state."""

@@ -164,6 +164,7 @@ def read_status(response: Mapping[str, Any], site: Names | None = None) -> NodeS
         removed=text("state") == "removed",
         corruption=text("corruption"),
         writes_rejected=str(get_field(response, "disk", "writes_rejected") or ""),
+        lost_files=str(get_field(response, "disk", "lost_files") or ""),
         diverged=text("diverged"),
         memory_level=str(get_field(response, "memory", "level") or ""),
         memory_reason=str(get_field(response, "memory", "reason") or ""),

@@ -76,6 +76,11 @@ def recover(context: CommandContext, name: str, options: RecoverOptions) -> None
         raise
 
 
+def _why_pods_must_stay(status: ClusterStatus) -> str:
+    """Return the operator's report of pods that have lost files, or ''."""
+    return next((c.message for c in status.conditions if c.reason == Reason.FILES_MISSING), "")
+
+
 class _Recovery:
     """The steps of one run of the command."""
 
@@ -104,6 +109,8 @@ class _Recovery:
             uid, status, recovery = self._wait_for_offer(needs_copies=False)
             if recovery.phase == "Isolated":
                 return
+            if why := _why_pods_must_stay(status):
+                raise RequestFailed(f"cannot isolate {self._name}: {why}")
             self._show_cluster()
             if status.leader is not None:
                 clients = sum(member.clients or 0 for member in status.members)
@@ -168,6 +175,8 @@ class _Recovery:
                 raise RequestFailed(message)
             if phase == "Completed":
                 return status
+            if why := _why_pods_must_stay(status):
+                raise RequestFailed(f"the recovery is on hold: {why}")
             if status.plan and status.plan.reason == "Recovering":
                 self._show_progress(message)
             return None

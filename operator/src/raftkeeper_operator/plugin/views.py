@@ -34,7 +34,7 @@ PHASE_STYLES = {
     "Paused": DIM,
     "Hibernated": DIM,
 }
-STATE_STYLES = {"Healthy": GOOD, "Unreachable": BAD, "VolumeLost": BAD}
+STATE_STYLES = {"Healthy": GOOD, "Unreachable": BAD, "VolumeLost": BAD, "FilesMissing": BAD}
 GOOD_WHEN_FALSE = frozenset(
     {ConditionType.RECOVERY_REQUIRED, ConditionType.RECONCILING, ConditionType.STALLED}
 )

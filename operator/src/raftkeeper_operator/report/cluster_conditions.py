@@ -56,6 +56,7 @@ from raftkeeper_operator.decide.rollouts.rollback import (
 )
 from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
+from raftkeeper_operator.decide.storage.lost_files import why_pods_must_stay
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp
@@ -101,6 +102,8 @@ def phase_of(facts: Facts) -> str:
         return "Paused"
     if facts.desired.hibernate:
         return "Hibernated"
+    if facts.pods_with_lost_files:
+        return "Blocked"
     if facts.is_isolated or facts.is_recovering:
         return "Blocked" if explain_stalled_recovery(facts) else "Recovering"
     blockers = (explain_cluster_id_mismatch, explain_moved_volumes, protect_running_members)
@@ -170,7 +173,7 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
             f"{where}; {healthy} of {len(ensemble.voters)} voters are healthy",
         )
     if (moved := explain_moved_volumes(facts)) is not None:
-        return no(C.READY, R.ADDRESS_CHANGED, moved.message)
+        return no(C.READY, R.ADDRESS_CHANGED, why_pods_must_stay(facts) or moved.message)
     if not facts.known_cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
     lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
@@ -507,6 +510,9 @@ def _certificates(facts: Facts) -> Verdict:
 
 def _recovery(facts: Facts) -> Verdict:
     kind = C.RECOVERY_REQUIRED
+    if facts.state.ensemble is None and (why := why_pods_must_stay(facts)):
+        # A recovery would destroy that copy, so what is required depends on whether it can be saved.
+        return kind.value, "Unknown", R.FILES_MISSING.value, why
     if (restore := explain_restore(facts)) is not None:
         return yes(kind, R.VOLUMES_RESTORED, restore.message)
     if (stalled := explain_stalled_recovery(facts)) is not None:

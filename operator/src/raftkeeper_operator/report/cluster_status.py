@@ -78,7 +78,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
     pending = state.upgrade_queue is not None and not is_rolled_out(facts, target_revision(facts))
     status: Object = {
         "observedGeneration": state.generation,
-        "observedAt": _heartbeat(state),
+        "observedAt": _heartbeat(facts),
         "ready": f"{ready}/{expected}",
         "clusterId": facts.cluster_id or (ensemble.cluster_id if ensemble else ""),
         "version": versions[0] if versions else before.get("version"),
@@ -110,9 +110,10 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
     return {key: value for key, value in status.items() if value not in (None, "", [], {})}
 
 
-def _heartbeat(state: ObservedState) -> str | None:
+def _heartbeat(facts: Facts) -> str | None:
     """Return `status.observedAt`. During an outage, the pods cannot show whether the operator is still running."""
-    if state.ensemble is not None or state.desired.hibernate:
+    state = facts.state
+    if state.ensemble is not None or facts.desired.hibernate:
         return None
     return timestamp(state.now_ms - state.now_ms % HEARTBEAT_MS)
 
@@ -193,6 +194,8 @@ def _state(facts: Facts, ensemble: Ensemble, member: Member) -> str:
         other_incarnation = pod.node.incarnation not in {"", member.incarnation}
         if pod.node.corruption or other_incarnation:
             return "VolumeLost"
+        if pod.node.lost_files:
+            return "FilesMissing"
         if pod.node.draining:
             return "Retiring"
     if not member.active or not (member.is_foreign or (pod and pod.node)):
@@ -206,10 +209,18 @@ def _state(facts: Facts, ensemble: Ensemble, member: Member) -> str:
 def _last_known_member(row: Mapping[str, Any], state: ObservedState) -> Object:
     """Return a member's last known status, updated with its pod's current reachability."""
     pod = state.pod(str(row.get("pod") or ""))
-    reachable = pod is not None and pod.node is not None
+    node = pod.node if pod is not None else None
     kept = {key: value for key, value in row.items() if key not in {"lag", "clients"}}
     role = "follower" if row.get("role") == "leader" else row.get("role")
-    return {**kept, "role": role, "state": row.get("state") if reachable else "Unreachable"}
+    if node is None:
+        member_state = "Unreachable"
+    elif node.lost_files:
+        member_state = "FilesMissing"
+    elif row.get("state") == "FilesMissing":
+        member_state = "Unreachable"  # the report has ended, and no leader has seen the member since
+    else:
+        member_state = str(row.get("state"))
+    return {**kept, "role": role, "state": member_state}
 
 
 def _zones(facts: Facts, ensemble: Ensemble) -> list[Object]:

@@ -38,6 +38,7 @@ WARNINGS = frozenset(
         "ActionBackOff",
         "ClientsMissing",
         "ClusterIdMismatch",
+        "FilesMissing",
         "ImportFailed",
         "LogTruncated",
         "NameConflict",

@@ -18,6 +18,7 @@ from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.lifecycle.imports import AWAITING_CUTOVER, COPYING
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollouts.target_template import ROLLOUT_RESTART_IGNORED
+from raftkeeper_operator.decide.storage.lost_files import explain_lost_files
 from raftkeeper_operator.observe.fields import Object, condition, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.acceptance import with_acceptance_conditions
@@ -79,6 +80,9 @@ class Reporter:
         failure = ""
         if report is not None and report.result in {Result.REJECTED, Result.FAILED}:
             failure = report.message
+        if loss := explain_lost_files(Facts(observation.state)):
+            # The plan may be about something else for as long as the loss lasts.
+            await self._events.record(observation.body, loss)
         if report is None or report.result is not Result.STALE:
             await self._events.record(
                 observation.body, plan, failure, _event_subject(observation, plan)
@@ -194,7 +198,7 @@ class Reporter:
             metrics.ready.labels(*cluster).set(
                 ensemble is not None and plan.reason != Reason.CLUSTER_ID_MISMATCH
             )
-        metrics.hibernated.labels(*cluster).set(state.desired.hibernate)
+        metrics.hibernated.labels(*cluster).set(Facts(state).desired.hibernate)
         metrics.desired_voters.labels(*cluster).set(state.desired.replicas)
         if ensemble is not None:
             metrics.voters.labels(*cluster).set(len(Facts(state).own_voters(ensemble)))

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.facts import Facts, Slot
+from raftkeeper_operator.decide.storage.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.storage.volume_states import wanted_bytes
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.report.verdict import Verdict, no, unknown, yes
@@ -15,6 +16,8 @@ KIND = ConditionType.STORAGE_HEALTHY
 
 def storage_condition(facts: Facts) -> Verdict:
     """Compute the StorageHealthy condition, which is True only if all members report intact volumes with free space."""
+    if why := why_pods_must_stay(facts):
+        return no(KIND, R.FILES_MISSING, why)  # the pages of the other reasons may advise a restart
     if lost := lost_disks(facts):
         return no(KIND, R.VOLUME_LOST, "; ".join(lost))
     if pending := list(_pending(facts)):

@@ -29,7 +29,7 @@ STALLING = frozenset(
         *(Reason.VOLUME_RESIZE_FAILED, Reason.BACKUP_FAILED, Reason.RECONCILE_FAILED),
         *(Reason.LOG_TRUNCATED, Reason.RECOVERY_STALLED, Reason.OBJECT_NOT_APPLIED),
         *(Reason.POD_UNSCHEDULABLE, Reason.POD_REJECTED, Reason.VOLUME_RETAINED),
-        *(Reason.HELD_BY_LOCAL_VOLUME, Reason.LEARNER_STALLED),
+        *(Reason.HELD_BY_LOCAL_VOLUME, Reason.LEARNER_STALLED, Reason.FILES_MISSING),
     }
 )
 """The reasons for which a resource cannot reach its spec until someone intervenes."""

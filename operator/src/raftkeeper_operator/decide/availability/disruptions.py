@@ -205,8 +205,10 @@ def reconcile_budget(facts: Facts) -> Plan | None:
     if ensemble is None:
         # A single site's budget is safe by itself, so it keeps its count if the operator cannot reach the members.
         # One site of several can no longer tell whether it has the grant. An unusable Secret closes any budget: it
-        # may be the very reason why the members cannot be reached.
-        is_unsafe = bool(facts.desired.site or why_secrets_unusable(facts))
+        # may be the very reason why the members cannot be reached. So do lost files.
+        is_unsafe = bool(
+            facts.desired.site or why_secrets_unusable(facts) or facts.pods_with_lost_files
+        )
         must_close = is_unsafe and is_budget_open(facts)
         return _set_budget(facts, is_open=False) if must_close else _update_policy(facts)
     return _set_budget(facts, is_open=_may_be_open(facts, ensemble)) or _update_policy(facts)

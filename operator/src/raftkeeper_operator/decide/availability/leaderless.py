@@ -36,6 +36,13 @@ def why_leader_unreachable(facts: Facts) -> str:
         errors = "".join(f"; site {s.name}: {s.problem}" for s in facts.state.other_sites)
         if (pod := facts.state.pod(leader.pod)) and pod.status_error:
             errors = f": {pod.status_error}"
+        rejecting = ", ".join(one.name for one in pods if one.node and one.node.writes_rejected)
+        if rejecting and facts.node_in(leader.pod) is not None:
+            # It answers, so the network is not the cause. A new leader confirms nothing until it has committed.
+            return (
+                f"the members follow {leader.pod}, but it cannot confirm that it leads, and "
+                f"writes are rejected by {rejecting}"
+            )
         return f"the members follow {leader.pod}, but the operator cannot reach it{errors}"
     # A member that responds without a leader contradicts the ready pods. A node that waits to be added does not.
     if not serving or any(pod.node and (pod.ready or pod.node.member_id) for pod in pods):

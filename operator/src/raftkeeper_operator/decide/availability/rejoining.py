@@ -34,6 +34,9 @@ def why_cannot_rejoin(facts: Facts, member: Member) -> str:
         return ""
     if why := why_secrets_unusable(facts):
         return why
+    if (pod := facts.pod_of(member)) and pod.node and pod.node.lost_files:
+        # The leader hears of this only while the member is in contact with it.
+        return f"member {member.id} {pod.node.lost_files}"
     if not member.restart_blocker:
         return ""
     # Another Secret does not bring back a deleted log. The leader then names the blocker in this verdict too.

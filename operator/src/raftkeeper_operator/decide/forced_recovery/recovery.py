@@ -266,6 +266,8 @@ def _fence_stale_members(facts: Facts) -> Plan | None:
         in_contact = any(member.active for member in ensemble.at(pod.name))
         if node is None or in_contact or pod.terminating:
             continue
+        if pod in facts.pods_with_lost_files:
+            continue  # it stays, so the others must be fenced before they form a quorum with it
         is_of_other_ensemble = node.state == "member" and node.cluster_id != ensemble.cluster_id
         if is_of_other_ensemble and node.recovery_epoch < order.epoch:
             return act(

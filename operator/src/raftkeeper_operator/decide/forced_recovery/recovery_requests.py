@@ -38,6 +38,7 @@ from raftkeeper_operator.decide.forced_recovery.survivors import (
     why_no_request,
 )
 from raftkeeper_operator.decide.plan import Plan, RemoveRecoveryRequest, StartRecovery, act, wait
+from raftkeeper_operator.decide.storage.lost_files import why_pods_must_stay
 from raftkeeper_operator.observe.observed_state import BootstrapConfig
 
 TOKEN_LENGTH = 16
@@ -104,6 +105,9 @@ def answer_to_request(facts: Facts) -> Answer | None:
     if state.bootstrap is not None and state.bootstrap.request == state.recovery_request:
         # The ConfigMap is the record, because the operator can crash between the action and the status.
         return Answer("Accepted", _describe_accepted(request))
+    if why := why_pods_must_stay(facts):
+        # The loss may have changed the token too, but that answer would advise another request.
+        return _refusal(why)
     options = recovery_options(facts)
     if request.token != request_token(facts, options):
         return Answer(

@@ -33,6 +33,7 @@ from raftkeeper_operator.decide.availability.quorum import (
 )
 from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
+from raftkeeper_operator.decide.storage.lost_files import why_pods_must_stay
 from raftkeeper_operator.observe.ensemble import NodeStatus
 from raftkeeper_operator.observe.observed_state import Pod
 
@@ -83,7 +84,7 @@ class _Copy:
 
 def recovery_options(facts: Facts) -> RecoveryOptions:
     """Return the copies from which a forced recovery could start now, or why there can be none."""
-    if why := why_no_request(facts) or _why_not_needed(facts):
+    if why := why_pods_must_stay(facts) or why_no_request(facts) or _why_not_needed(facts):
         return RecoveryOptions(blocked_by=why)
     if why := why_isolation_is_held(facts):
         # That pod's log is not final, and offering only the others could lead to an older copy.

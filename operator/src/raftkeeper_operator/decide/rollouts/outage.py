@@ -5,6 +5,7 @@ template. The first row that matches is the answer of `why_kept`:
 
     Row            Situation                               Kept     Reason
     ------------   -------------------------------------   ------   ---------------------------------------------------
+    lost_files     It reports lost files                   Yes      Its memory may be the last copy (`lost_files.py`)
     local_volume   It could not return to its volume       Yes      Its node could be deleted. `rollout.py` checks this
     failed_node    Its node has failed                     Yes      It would not stop, and so would not come back
     starting       A pod is starting on the target         Yes      That pod may end the outage, or fail the rollout

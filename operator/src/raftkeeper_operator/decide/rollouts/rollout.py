@@ -89,7 +89,8 @@ def _pods_to_restart(facts: Facts) -> list[Pod]:
         # pods running until all voters have joined, because a restart in an incomplete ensemble could cause an
         # outage.
         pods = [pod for pod in pods if pod.revision != target + BOOTSTRAP_SUFFIX]
-    # `explain_held_rollout` reports the pods that are left out.
+    # `lost_files.py` and `explain_held_rollout` report the pods that are left out. The target may repair the others.
+    pods = [pod for pod in pods if pod not in facts.pods_with_lost_files]
     return [pod for pod in pods if not why_restart_strands(facts, pod)]
 
 
