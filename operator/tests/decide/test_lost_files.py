@@ -279,6 +279,11 @@ def test_plan_still_says_why_there_is_no_leader() -> None:
     assert "x-0 (member 1): its container is not running" in next_plan(state).blocked_by[-1]
 
 
+def test_outdated_pod_is_not_listed_as_one_to_be_restarted() -> None:
+    _, reason, message = conditions(losing(rolling(), "x-1"))["Upgraded"]
+    assert (reason, PAGE in message) == ("Blocked", True)
+
+
 def test_paused_cluster_reports_the_loss() -> None:
     plan = next_plan(losing(healthy_cluster(paused=True), "x-1"))
     assert (plan.reason, PAGE in plan.message) == ("Paused", True)

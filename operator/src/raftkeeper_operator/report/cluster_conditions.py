@@ -356,6 +356,8 @@ def _upgraded(facts: Facts) -> Verdict:
             R.POD_NOT_RUNNING,
             f"{not_running.name}: {why_not_running(facts, not_running)}",
         )
+    if any(pod.name in old for pod in facts.pods_with_lost_files):
+        return no(C.UPGRADED, R.BLOCKED, why_pods_must_stay(facts))
     if old:
         return no(C.UPGRADED, R.ROLLING_OUT, f"to be restarted: {', '.join(old)}")
     if starting := [pod.name for pod in facts.state.pods if untried and not pod.ready]:

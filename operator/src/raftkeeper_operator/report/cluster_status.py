@@ -217,7 +217,9 @@ def _last_known_member(row: Mapping[str, Any], state: ObservedState) -> Object:
     elif node.lost_files:
         member_state = "FilesMissing"
     elif row.get("state") == "FilesMissing":
-        member_state = "Unreachable"  # the report has ended, and no leader has seen the member since
+        member_state = (
+            "Unreachable"  # the report has ended, and no leader has seen the member since
+        )
     else:
         member_state = str(row.get("state"))
     return {**kept, "role": role, "state": member_state}

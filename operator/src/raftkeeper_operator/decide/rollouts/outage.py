@@ -39,6 +39,7 @@ Each row has a test in tests/decide/test_outage.py, whose name begins with `test
 
 The tables apply in an outage, and if the operator only cannot reach the leader. They bind only the rollout. A forced
 recovery, isolation, bootstrap, hibernation, `giving_way.py` and `retry_unscheduled` also stop pods without a leader.
+`lost_files.py` binds them all.
 `rollback.py` decides when the target has failed.
 """
 
