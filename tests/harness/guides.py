@@ -33,9 +33,14 @@ call_test() {
 
 def shell_blocks(page: str, heading: str) -> list[str]:
     """Return the `sh` blocks under a second-level heading. `page` is relative to `docs`."""
+    return code_blocks(page, heading, "sh")
+
+
+def code_blocks(page: str, heading: str, language: str) -> list[str]:
+    """Return the blocks of one language under a second-level heading. `page` is relative to `docs`."""
     section = (DOCUMENTS / page).read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-    blocks = re.findall(r"(?ms)^ *```sh\n(.*?)^ *```", section)
-    assert blocks, f"{page} has no commands under {heading!r}"
+    blocks = re.findall(rf"(?ms)^ *```{language}\n(.*?)^ *```", section)
+    assert blocks, f"{page} has no {language} block under {heading!r}"
     return [dedent(block) for block in blocks]
 
 

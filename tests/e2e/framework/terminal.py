@@ -21,9 +21,12 @@ def follow(provider: Provider, ensemble: Ensemble, commands: str, *typed: str) -
     `typed` has the lines that answer their questions. Raise CommandFailed if a command fails.
     """
     kubectl = shlex.join(provider.kubectl)
-    # kubectl finds a plugin only if no flag precedes its name.
     flags = shlex.join([f"--kubeconfig={provider.kubeconfig}", f"--namespace={ensemble.namespace}"])
-    alias = f'kubectl() {{ command {kubectl} "$@" {flags}; }}'
+    # kubectl finds a plugin only if no flag precedes its name, and `exec` passes on the flags that follow its command.
+    alias = (
+        f'kubectl() {{ if [ "$1" = raftkeeper ]; then command {kubectl} "$@" {flags}; '
+        f'else command {kubectl} {flags} "$@"; fi; }}'
+    )
     commands = re.sub(r"\bNAME\b", ensemble.name, commands)
     keyboard, terminal = os.openpty()
     try:
