@@ -44,6 +44,7 @@ from tests.decide.test_sites import first_site
 from tests.report.test_cluster_status import status_of
 
 from raftkeeper.protocol.problems import HAS_LOST_FILES
+from raftkeeper_operator.decide.availability.lost_files import risks_last_copy
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
     Action,
@@ -56,7 +57,6 @@ from raftkeeper_operator.decide.plan import (
     act,
 )
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.decide.storage.lost_files import risks_last_copy
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import with_stalled

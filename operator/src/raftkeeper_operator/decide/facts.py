@@ -73,7 +73,7 @@ class Facts:
             # A site leaves the ensemble by scaling to zero.
             self.desired = replace(state.desired, replicas=0, observers=0)
         if state.desired.hibernate and any(not p.terminating for p in self.pods_with_lost_files):
-            # A hibernation would stop that pod, so the cluster is run as usual. See `storage/lost_files.py`.
+            # A hibernation would stop that pod, so the cluster is run as usual. See `availability/lost_files.py`.
             self.desired = replace(self.desired, hibernate=False)
 
     @property

@@ -33,7 +33,7 @@ A rule must not assume that an earlier rule has completed, because the earlier r
 rule that handles several objects must return the first action that is not in backoff (see `Facts.first_possible`).
 
 A plan that would stop a pod whose data may be only in its memory is discarded, whichever rule made it, and the next
-rule is tried (`storage/lost_files.py`).
+rule is tried (`availability/lost_files.py`).
 """
 
 from collections.abc import Callable
@@ -59,6 +59,11 @@ from raftkeeper_operator.decide.availability.leadership import (
     update_member_zones,
 )
 from raftkeeper_operator.decide.availability.local_volumes import explain_held_rollout
+from raftkeeper_operator.decide.availability.lost_files import (
+    explain_lost_files_without_leader,
+    mention_lost_files,
+    risks_last_copy,
+)
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_pod_not_running,
     retry_unscheduled,
@@ -125,11 +130,6 @@ from raftkeeper_operator.decide.rollouts.target_template import (
 )
 from raftkeeper_operator.decide.storage.first_apply import delete_unbound_volumes, restart_bootstrap
 from raftkeeper_operator.decide.storage.foreign_claims import adopt_claims_of_members
-from raftkeeper_operator.decide.storage.lost_files import (
-    explain_lost_files_without_leader,
-    mention_lost_files,
-    risks_last_copy,
-)
 from raftkeeper_operator.decide.storage.volume_expansion import expand_volumes, replace_unbound
 from raftkeeper_operator.decide.storage.volumes import retire_volumes, wipe_removed
 from raftkeeper_operator.observe.observed_state import ObservedState

@@ -27,6 +27,7 @@ from raftkeeper_operator.decide.availability.local_volumes import (
     explain_held_rollout,
     hibernation_warning,
 )
+from raftkeeper_operator.decide.availability.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.availability.pod_obstacles import why_not_running
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_overdue_pod,
@@ -56,7 +57,6 @@ from raftkeeper_operator.decide.rollouts.rollback import (
 )
 from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out, wait_in_upgrade_queue
-from raftkeeper_operator.decide.storage.lost_files import why_pods_must_stay
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_status import describe_crash, timestamp

@@ -14,11 +14,11 @@ from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import CLUSTERS, STATEFUL_SETS
+from raftkeeper_operator.decide.availability.lost_files import explain_lost_files
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.lifecycle.imports import AWAITING_CUTOVER, COPYING
 from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollouts.target_template import ROLLOUT_RESTART_IGNORED
-from raftkeeper_operator.decide.storage.lost_files import explain_lost_files
 from raftkeeper_operator.observe.fields import Object, condition, get_field, name_of, uid_of
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.acceptance import with_acceptance_conditions

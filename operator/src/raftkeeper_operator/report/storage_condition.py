@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
+from raftkeeper_operator.decide.availability.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.facts import Facts, Slot
-from raftkeeper_operator.decide.storage.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.storage.volume_states import wanted_bytes
 from raftkeeper_operator.observe.ensemble import Member
 from raftkeeper_operator.report.verdict import Verdict, no, unknown, yes

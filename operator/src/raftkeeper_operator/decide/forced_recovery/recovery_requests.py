@@ -28,6 +28,7 @@ from raftkeeper_operator.api.labels import RECOVER
 from raftkeeper_operator.api.recovery_request import FORMAT, RecoveryRequest
 from raftkeeper_operator.api.status import RequestResult
 from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
+from raftkeeper_operator.decide.availability.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.forced_recovery.restored_volumes import isolate
@@ -38,7 +39,6 @@ from raftkeeper_operator.decide.forced_recovery.survivors import (
     why_no_request,
 )
 from raftkeeper_operator.decide.plan import Plan, RemoveRecoveryRequest, StartRecovery, act, wait
-from raftkeeper_operator.decide.storage.lost_files import why_pods_must_stay
 from raftkeeper_operator.observe.observed_state import BootstrapConfig
 
 TOKEN_LENGTH = 16

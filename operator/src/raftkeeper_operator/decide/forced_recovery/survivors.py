@@ -24,6 +24,7 @@ from raftkeeper_operator.decide.availability.address_change import (
 )
 from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
+from raftkeeper_operator.decide.availability.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.availability.quorum import (
     known_voters,
     logged_voters,
@@ -33,7 +34,6 @@ from raftkeeper_operator.decide.availability.quorum import (
 )
 from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
-from raftkeeper_operator.decide.storage.lost_files import why_pods_must_stay
 from raftkeeper_operator.observe.ensemble import NodeStatus
 from raftkeeper_operator.observe.observed_state import Pod
 

@@ -13,7 +13,7 @@ Invariants:
     hibernation.
 3.  No status advises a forced recovery.
 
-Such a pod keeps its claims too, because `volumes.py` deletes only those of a member that has been removed.
+Such a pod keeps its claims too, because `storage/volumes.py` deletes only those of a member that has been removed.
 
 The protection ends when a leader has committed the member's removal, or when the user deletes the pod or the cluster.
 A node that does not answer reports nothing, and is not protected.
