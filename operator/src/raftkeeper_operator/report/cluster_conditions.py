@@ -27,6 +27,7 @@ from raftkeeper_operator.decide.availability.local_volumes import (
     explain_held_rollout,
     hibernation_warning,
 )
+from raftkeeper_operator.decide.availability.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.availability.pod_obstacles import why_not_running
 from raftkeeper_operator.decide.availability.pods_not_running import (
     explain_overdue_pod,
@@ -101,6 +102,8 @@ def phase_of(facts: Facts) -> str:
         return "Paused"
     if facts.desired.hibernate:
         return "Hibernated"
+    if facts.pods_with_lost_files:
+        return "Blocked"
     if facts.is_isolated or facts.is_recovering:
         return "Blocked" if explain_stalled_recovery(facts) else "Recovering"
     blockers = (explain_cluster_id_mismatch, explain_moved_volumes, protect_running_members)
@@ -170,7 +173,7 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
             f"{where}; {healthy} of {len(ensemble.voters)} voters are healthy",
         )
     if (moved := explain_moved_volumes(facts)) is not None:
-        return no(C.READY, R.ADDRESS_CHANGED, moved.message)
+        return no(C.READY, R.ADDRESS_CHANGED, why_pods_must_stay(facts) or moved.message)
     if not facts.known_cluster_id:
         return no(C.READY, R.BOOTSTRAPPING, plan.message)
     lines = "; ".join(evidence(facts)) or f"all voters are reachable{peer_errors(facts)}"
@@ -353,6 +356,8 @@ def _upgraded(facts: Facts) -> Verdict:
             R.POD_NOT_RUNNING,
             f"{not_running.name}: {why_not_running(facts, not_running)}",
         )
+    if any(pod.name in old for pod in facts.pods_with_lost_files):
+        return no(C.UPGRADED, R.BLOCKED, why_pods_must_stay(facts))
     if old:
         return no(C.UPGRADED, R.ROLLING_OUT, f"to be restarted: {', '.join(old)}")
     if starting := [pod.name for pod in facts.state.pods if untried and not pod.ready]:
@@ -507,6 +512,9 @@ def _certificates(facts: Facts) -> Verdict:
 
 def _recovery(facts: Facts) -> Verdict:
     kind = C.RECOVERY_REQUIRED
+    if facts.state.ensemble is None and (why := why_pods_must_stay(facts)):
+        # A recovery would destroy that copy, so what is required depends on whether it can be saved.
+        return kind.value, "Unknown", R.FILES_MISSING.value, why
     if (restore := explain_restore(facts)) is not None:
         return yes(kind, R.VOLUMES_RESTORED, restore.message)
     if (stalled := explain_stalled_recovery(facts)) is not None:

@@ -14,6 +14,7 @@ from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import CLUSTERS, STATEFUL_SETS
+from raftkeeper_operator.decide.availability.lost_files import explain_lost_files
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.lifecycle.imports import AWAITING_CUTOVER, COPYING
 from raftkeeper_operator.decide.plan import Plan, wait
@@ -79,6 +80,9 @@ class Reporter:
         failure = ""
         if report is not None and report.result in {Result.REJECTED, Result.FAILED}:
             failure = report.message
+        if loss := explain_lost_files(Facts(observation.state)):
+            # The plan may be about something else for as long as the loss lasts.
+            await self._events.record(observation.body, loss)
         if report is None or report.result is not Result.STALE:
             await self._events.record(
                 observation.body, plan, failure, _event_subject(observation, plan)
@@ -194,7 +198,7 @@ class Reporter:
             metrics.ready.labels(*cluster).set(
                 ensemble is not None and plan.reason != Reason.CLUSTER_ID_MISMATCH
             )
-        metrics.hibernated.labels(*cluster).set(state.desired.hibernate)
+        metrics.hibernated.labels(*cluster).set(Facts(state).desired.hibernate)
         metrics.desired_voters.labels(*cluster).set(state.desired.replicas)
         if ensemble is not None:
             metrics.voters.labels(*cluster).set(len(Facts(state).own_voters(ensemble)))

@@ -28,6 +28,7 @@ from raftkeeper_operator.api.labels import RECOVER
 from raftkeeper_operator.api.recovery_request import FORMAT, RecoveryRequest
 from raftkeeper_operator.api.status import RequestResult
 from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
+from raftkeeper_operator.decide.availability.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.forced_recovery.restored_volumes import isolate
@@ -104,6 +105,9 @@ def answer_to_request(facts: Facts) -> Answer | None:
     if state.bootstrap is not None and state.bootstrap.request == state.recovery_request:
         # The ConfigMap is the record, because the operator can crash between the action and the status.
         return Answer("Accepted", _describe_accepted(request))
+    if why := why_pods_must_stay(facts):
+        # The loss may have changed the token too, but that answer would advise another request.
+        return _refusal(why)
     options = recovery_options(facts)
     if request.token != request_token(facts, options):
         return Answer(

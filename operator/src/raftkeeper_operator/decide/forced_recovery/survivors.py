@@ -24,6 +24,7 @@ from raftkeeper_operator.decide.availability.address_change import (
 )
 from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
+from raftkeeper_operator.decide.availability.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.availability.quorum import (
     known_voters,
     logged_voters,
@@ -83,7 +84,7 @@ class _Copy:
 
 def recovery_options(facts: Facts) -> RecoveryOptions:
     """Return the copies from which a forced recovery could start now, or why there can be none."""
-    if why := why_no_request(facts) or _why_not_needed(facts):
+    if why := why_pods_must_stay(facts) or why_no_request(facts) or _why_not_needed(facts):
         return RecoveryOptions(blocked_by=why)
     if why := why_isolation_is_held(facts):
         # That pod's log is not final, and offering only the others could lead to an older copy.
