@@ -97,6 +97,11 @@ def log_after_two_snapshots(situation: Situation) -> None:
     situation.write(2)
 
 
+def write_follows_a_snapshot(situation: Situation) -> None:
+    situation.write(1)
+    situation.ensemble.members[2].take_snapshot()
+
+
 def write_is_in_the_only_snapshot(situation: Situation) -> None:
     situation.write(7)
     situation.after_last_write = lambda: situation.ensemble.members[2].take_snapshot(
@@ -273,6 +278,7 @@ every_layout = pytest.mark.parametrize(
         write_begins_a_segment,
         write_has_several_sectors,
         log_after_two_snapshots,
+        write_follows_a_snapshot,
         write_is_in_the_only_snapshot,
         log_after_an_installed_snapshot,
         log_with_replaced_entries,

@@ -138,10 +138,10 @@ def _build_result(
 ) -> Recovered:
     index, mark = image.index, hard_state.mark
     snapshot_index = snapshot.index if snapshot else 0
-    # A clean shutdown records the log's last entry in `mark.last`. If the snapshot reaches that entry, or the log still
-    # ends with it, nothing was lost. A log that seems more recent is no proof, because the lost block may have replaced
-    # entries of a later term. After a power failure, `mark.last` may be out of date and proves nothing.
-    is_complete = mark.closed and (mark.last <= _position_of(snapshot) or mark.last == image.last)
+    # A clean shutdown records the log's last entry in `mark.last`. If the snapshot reaches that entry, nothing was
+    # lost. A log that seems to reach it is no proof, because the lost block may have replaced entries of a later term.
+    # After a power failure, `mark.last` may be out of date and proves nothing.
+    is_complete = mark.closed and mark.last <= _position_of(snapshot)
     lost = None if is_complete else image.ends_early
     return Recovered(
         term=hard_state.state.term,

@@ -174,6 +174,16 @@ def test_copy_that_is_mounted_over_a_directory_is_a_loss(tmp_path: Path, changed
         assert member.list_lost() == []
 
 
+def test_empty_file_is_a_loss_until_the_original_is_back(tmp_path: Path) -> None:
+    path = tmp_path / "data" / HARD_STATE
+    with running(tmp_path / "data") as member:
+        path.rename(tmp_path / "original")
+        path.touch()
+        assert member.list_lost() == [HARD_STATE]
+        (tmp_path / "original").rename(path)
+        assert member.list_lost() == []
+
+
 def test_copy_of_a_segment_stays_a_loss_once_the_original_is_full(tmp_path: Path) -> None:
     path = tmp_path / "data" / LOG
     with running(tmp_path / "data") as member:

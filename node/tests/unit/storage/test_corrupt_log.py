@@ -1,15 +1,23 @@
 """Tests of recovery from a corrupt or truncated log, with and without a snapshot that covers the lost entries."""
 
+import errno
 import logging
+import random
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.unit.storage.restartable_directory import CLUSTER, ROOT, RestartableDirectory, settle
+from tests.unit.storage.restartable_directory import (
+    CLUSTER,
+    OPTIONS,
+    ROOT,
+    RestartableDirectory,
+    settle,
+)
 
-from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor
+from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor, Survival
 from raftkeeper._engine import crc32c, encode_mark
-from raftkeeper.storage import Recovered, SnapshotMeta, StorageError
+from raftkeeper.storage import DataDirectory, Recovered, SnapshotMeta, StorageError, StorageFailed
 from raftkeeper.storage.hard_state import EMPTY_LOG, MARK_OFFSET, LogPosition, decode_mark
 from raftkeeper.storage.layout import quarantine_path, segment_name, segment_sequence
 
@@ -230,6 +238,27 @@ def test_recovery_marks_the_blocks_that_it_keeps_before_any_writer_starts(member
     member.files.rot(member.path(3), 512 + 4 * 1536 + 600, 3)
     recovered = member.recover()
     assert (recovered.last_index, recovered.lost_tail) == (LAST, (1, LAST + 1))
+
+
+def test_block_whose_fsync_failed_is_rewritten_before_it_is_marked(member: Member) -> None:
+    _, writer = member.start()
+    member.files.fail_at[member.files.steps + 2] = errno.EIO
+    writer.write(1, None, [(LAST + 1, 1, 2, bytes(1000))])
+    with pytest.raises(StorageFailed):
+        settle(writer)
+    files = member.files.after_crash(Survival.KILLED, random.Random(0))
+    assert DataDirectory.open(ROOT, OPTIONS, files=files).recover().last_index == LAST + 1
+    member.files = files.after_crash(Survival.LOST, random.Random(0))
+    recovered = member.recover()
+    assert (recovered.last_index, recovered.lost) == (LAST + 1, None)
+
+
+def test_lost_tail_is_reported_beside_corruption_that_a_snapshot_covers(member: Member) -> None:
+    member.snapshot(12)
+    corrupt_first_segment(member)
+    left = corrupt_last_block(member)
+    recovered = member.recover()
+    assert (recovered.last_index, recovered.lost_tail) == (left, (1, LAST))
 
 
 def test_recovery_fails_if_the_mark_does_not_advance(
