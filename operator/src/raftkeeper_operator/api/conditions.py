@@ -14,14 +14,10 @@ from raftkeeper_operator.api.model import ApiModel, map_list
 
 RECOVER_APPLICATIONS = (
     "After a restore or a forced recovery, the applications need their own: see "
-    "docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery"
+    "docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery. Any application "
+    "with data of its own can lose some, including Kafka, for which we have no tested procedure"
 )
-"""The sentence that ends every message that advises or reports a return to older data."""
-APPLICATION_DATA_LOSS = (
-    "Any application with data of its own can lose some, including Kafka, for which we have no "
-    "tested procedure"
-)
-"""The sentence that follows RECOVER_APPLICATIONS in the plugin."""
+"""The advice that ends every message that advises or reports a return to older data."""
 REMOVE_RESTORE = (
     "Remove bootstrap.restore from the manifest, or applying it without these volumes restores "
     "that backup again"

@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from rich.text import Text
 
-from raftkeeper_operator.api.conditions import APPLICATION_DATA_LOSS, RECOVER_APPLICATIONS, Reason
+from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS, Reason
 from raftkeeper_operator.api.labels import RECOVER
 from raftkeeper_operator.api.recovery_request import REQUEST_NAME, RecoveryRequest
 from raftkeeper_operator.api.status import ClusterStatus, CopyStatus, RecoveryStatus, RequestStatus
@@ -281,8 +281,7 @@ class _Recovery:
             self.say(f"Warning: {survivor.warning}.", views.BAD)
         self.say(recovery.loss or "")
         self.say("The other members move their data aside and rejoin. No volume is deleted.")
-        self.say(f"Stop the applications before you continue. {RECOVER_APPLICATIONS}")
-        self.say(f"{APPLICATION_DATA_LOSS}.\n")
+        self.say(f"Stop the applications before you continue. {RECOVER_APPLICATIONS}.\n")
         return survivor
 
     def _confirm(self, word: str, purpose: str, *, is_given: bool) -> None:

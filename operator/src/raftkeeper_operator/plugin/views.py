@@ -9,7 +9,6 @@ from rich.table import Table
 from rich.text import Text
 
 from raftkeeper_operator.api.conditions import (
-    APPLICATION_DATA_LOSS,
     RECOVER_APPLICATIONS,
     Condition,
     ConditionType,
@@ -255,7 +254,6 @@ def _recovery(recovery: RecoveryStatus) -> RenderableType:
             Text.assemble(f"recovery {recovery.epoch}{source}: ", (recovery.phase or NONE, style))
         )
     lines.append(Text(RECOVER_APPLICATIONS, DIM))
-    lines.append(Text(f"{APPLICATION_DATA_LOSS}.", DIM))
     return Group(*lines)
 
 
