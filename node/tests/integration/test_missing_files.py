@@ -37,6 +37,14 @@ def assert_written(node: Node, *parents: str) -> None:
         assert [len(client.get_children(parent)) for parent in parents] == [WRITES] * len(parents)
 
 
+def restore_last_snapshot(old: Node, directory: Path) -> Node:
+    """Return a new node, not yet started, with the last snapshot of a stopped one."""
+    new = Node(directory)
+    snapshot = max((old.data_directory / SNAPSHOTS).iterdir())
+    run_command("restore", "/", "--from-backup", snapshot, "--to-data-dir", new.data_directory)
+    return new
+
+
 def empty(file: Path) -> None:
     os.truncate(file, 0)
 
@@ -151,10 +159,7 @@ def test_stopped_member_saves_the_writes_to_its_deleted_segment(tmp_path: Path) 
         wait_until(partial(old.events, "snapshot.taken"), "the member has taken a snapshot")
         write(old.address, "/a", 10)
         old.stop()
-    new = Node(tmp_path / "new")
-    snapshot = max((old.data_directory / SNAPSHOTS).iterdir())
-    run_command("restore", "/", "--from-backup", snapshot, "--to-data-dir", new.data_directory)
-    with new:
+    with restore_last_snapshot(old, tmp_path / "new") as new:
         assert_written(new, "/a")
 
 
@@ -169,8 +174,5 @@ def test_standalone_node_with_a_moved_directory_is_restored_from_its_last_snapsh
         wait_until(partial(old.events, "storage.files_missing"), "the node reports the loss")
         write(old.address, "/b", 10)
         old.stop()
-    new = Node(tmp_path / "new")
-    snapshot = max((old.data_directory / SNAPSHOTS).iterdir())
-    run_command("restore", "/", "--from-backup", snapshot, "--to-data-dir", new.data_directory)
-    with new:
+    with restore_last_snapshot(old, tmp_path / "new") as new:
         assert_written(new, "/a", "/b")
