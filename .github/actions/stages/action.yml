@@ -18,6 +18,15 @@ runs:
       with:
         workspaces: node
         key: ${{ inputs.stages }}
+    # Each of kind's four nodes stores every image twice. That takes an estimated 13 GB for `e2e`, and over 25 GB for
+    # `e2e-full`, but GitHub promises only 14 GB.
+    - if: contains(inputs.stages, 'e2e')
+      name: Free disk space, by removing toolchains that no stage uses
+      shell: bash
+      run: |
+        sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/share/swift /usr/local/.ghcup \
+          /opt/hostedtoolcache/CodeQL
+        df -h /
     - if: contains(inputs.stages, 'e2e')
       uses: helm/kind-action@ef37e7f390d99f746eb8b610417061a60e82a6cc # v1.14.0
       with:
