@@ -208,7 +208,7 @@ need-pinned-rust: need-rust
 
 # Install Rust with rustup, and use zig from PyPI as the C linker. Both stay inside .toolchain.
 $(TOOLCHAIN)/cargo/bin/cargo: | $(VENV_READY)
-	@echo "make: Rust $(RUST_OLDEST) or later not found; installing $(RUST_PINNED) into .toolchain (700 MB)" >&2
+	@echo "make: Rust $(RUST_OLDEST) or later not found; installing $(RUST_PINNED) into .toolchain (about 900 MB)" >&2
 	@$(STEP) 'downloading the Rust installer' \
 	  $(INSTALL) --require-hashes -r requirements/rust.txt --target $(TOOLCHAIN)/installer
 	@# Without a default toolchain, the installer would download the latest stable one too.
