@@ -77,7 +77,7 @@ def recover(
 
     ClickHouse and HBase need steps of their own after a recovery: see
     docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery. Any application
-    with data of its own can lose some, including Kafka, for which we have no tested procedure.
+    with data of its own, such as Kafka, can lose some of it. We have no tested procedure for Kafka.
     """
     flags = {flag_name("storage", "data_dir"): str(data_dir)} if data_dir else {}
     settings = load_config(config, os.environ, flags)

@@ -206,7 +206,7 @@ def restore(
 
     ClickHouse and HBase need steps of their own after a restore: see
     docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery. Any application
-    with data of its own can lose some, including Kafka, for which we have no tested procedure.
+    with data of its own, such as Kafka, can lose some of it. We have no tested procedure for Kafka.
     """
     if isinstance(state, ZxidRange) and (live.mode == "replace" or to_backup or to_data_dir):
         raise typer.BadParameter(

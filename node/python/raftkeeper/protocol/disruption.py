@@ -168,7 +168,7 @@ def check_disruption(
     damaged = [voter.id for voter in voters if voter.restart_blocker == HAS_LOST_FILES]
     if needs_grant and is_intact and damaged:
         return verdict(
-            f"another voter must be replaced first: member {damaged[0]} {HAS_LOST_FILES}"
+            f"another voter must be replaced first; member {damaged[0]} {HAS_LOST_FILES}"
         )
     if not member.fault and not member.drained and all(one.fault or one.drained for one in others):
         reasons = (f"; member {one.id} {one.fault or 'is drained'}" for one in others)

@@ -15,7 +15,7 @@ from raftkeeper_operator.api.model import ApiModel, map_list
 RECOVER_APPLICATIONS = (
     "After a restore or a forced recovery, the applications need their own: see "
     "docs/runbook/clickhouse-recovery.md and docs/applications/hbase.md#recovery. Any application "
-    "with data of its own can lose some, including Kafka, for which we have no tested procedure"
+    "with data of its own, such as Kafka, can lose some of it. We have no tested procedure for Kafka"
 )
 """The advice that ends every message that advises or reports a return to older data."""
 REMOVE_RESTORE = (

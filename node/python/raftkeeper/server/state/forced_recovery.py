@@ -43,8 +43,8 @@ to tell apart. A larger step would put the term far ahead of the clock that prot
 
 APPLICATION_RECOVERY = (
     "before ClickHouse or HBase connects, follow docs/runbook/clickhouse-recovery.md or "
-    "docs/applications/hbase.md#recovery. With older znodes, any application with data of its own "
-    "can lose some, including Kafka, for which we have no tested procedure"
+    "docs/applications/hbase.md#recovery. With older znodes, any application with data of its own, "
+    "such as Kafka, can lose some of it. We have no tested procedure for Kafka"
 )
 """The next step after any operation that returns to an older state."""
 
