@@ -50,6 +50,7 @@ from raftkeeper_operator.decide.plan import (
     Action,
     DeletePod,
     DeleteVolume,
+    DrainMember,
     EvictPod,
     FinishDeletion,
     Plan,
@@ -353,6 +354,12 @@ def test_pod_is_stopped_once_the_removal_of_its_member_is_committed() -> None:
     assert conditions(state)["StorageHealthy"][0] == "True"
     for unproven in (change_ensemble(state, commit_index=6), leaderless(state)):
         assert [pod.name for pod in Facts(unproven).pods_with_lost_files] == ["x-3"]
+
+
+def test_scale_down_begins_with_the_surplus_voter_that_has_lost_files() -> None:
+    """The leader refuses to remove an intact voter meanwhile."""
+    state = losing(want(healthy_cluster(replicas=5), replicas=3), "x-3")
+    assert decide_when_granted(state).action == DrainMember("x-3", "uid-x-3", 4)
 
 
 def test_claim_is_deleted_only_after_the_removal_of_its_member() -> None:

@@ -229,7 +229,7 @@ def _join(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod) -> Plan | None
 class _RemovalOrder(NamedTuple):
     """A surplus voter's place in a scale-down. The lowest comes first, and each field decides the ties."""
 
-    is_healthy: bool
+    is_sound: bool
     negated_members_in_stateful_set: int
     is_leader: bool
     pod: str
@@ -241,20 +241,24 @@ def _shrink(
     occupied: dict[Slot, tuple[Member, ...]],
     extra: set[Slot],
 ) -> Plan:
-    """Remove a surplus voter. Prefer an unhealthy voter, then one in the largest StatefulSet, then a follower."""
+    """Remove a surplus voter. Prefer a faulty voter, then one in the largest StatefulSet, then a follower."""
     member_counts = Counter(slot.stateful_set for slot in occupied)
     highest = {slot.stateful_set: slot for slot in sorted(extra, key=lambda slot: slot.ordinal)}
-    # A voter that is down would block the removal of every other one, so it goes first, whatever its ordinal. Its
-    # pod stays until those above it are gone.
-    down = {slot for slot in extra if not any(map(facts.healthy, occupied[slot]))}
+
+    def is_sound(member: Member) -> bool:
+        return facts.healthy(member) and facts.pod_of(member) not in facts.pods_with_lost_files
+
+    # A voter that is down or has lost files would block the removal of every other one, so it goes first, whatever its
+    # ordinal. Its pod stays until those above it are gone.
+    faulty = {slot for slot in extra if not any(map(is_sound, occupied[slot]))}
     voters = {
         slot: next(member for member in occupied[slot] if member.votes)
-        for slot in {*down, *highest.values()}
+        for slot in {*faulty, *highest.values()}
     }
 
     def removal_order(slot: Slot) -> _RemovalOrder:
         return _RemovalOrder(
-            is_healthy=facts.healthy(voters[slot]),
+            is_sound=is_sound(voters[slot]),
             negated_members_in_stateful_set=-member_counts[slot.stateful_set],
             is_leader=voters[slot].id == ensemble.leader_id,
             pod=slot.pod,
