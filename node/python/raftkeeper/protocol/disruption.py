@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from raftkeeper.protocol.problems import HAS_LOST_FILES
+from raftkeeper.protocol.problems import HAS_LOST_FILES, Runbook
 
 GRANT_STUCK_MS: Final = 15 * 60_000
 """The age at which a grant is reported as a problem. The operator rolls back a failed restart after ten minutes."""
@@ -168,7 +168,8 @@ def check_disruption(
     damaged = [voter.id for voter in voters if voter.restart_blocker == HAS_LOST_FILES]
     if needs_grant and is_intact and damaged:
         return verdict(
-            f"another voter must be replaced first; member {damaged[0]} {HAS_LOST_FILES}"
+            f"another voter must be replaced first; member {damaged[0]} {HAS_LOST_FILES}; "
+            f"see docs/runbook/{Runbook.FILES_MISSING}.md"
         )
     if not member.fault and not member.drained and all(one.fault or one.drained for one in others):
         reasons = (f"; member {one.id} {one.fault or 'is drained'}" for one in others)

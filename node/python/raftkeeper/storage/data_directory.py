@@ -11,8 +11,7 @@ from typing import NamedTuple
 from raftkeeper._engine import DiskThread
 from raftkeeper.storage.data_faults import DataFault, read_fault, remove_fault, write_fault
 from raftkeeper.storage.directory_swap import DirectorySwap, finish_swap
-from raftkeeper.storage.files import Files, RealFiles, opened, translate_os_errors
-from raftkeeper.storage.hard_state import read_slots
+from raftkeeper.storage.files import Files, RealFiles, translate_os_errors
 from raftkeeper.storage.identity import Identity, read_identity, write_identity
 from raftkeeper.storage.known_file import KnownFile
 from raftkeeper.storage.layout import (
@@ -251,13 +250,8 @@ class DataDirectory:
         )
 
     def _is_intact(self, file: KnownFile) -> bool:
-        if not file.is_in_place(self._files):
-            return False
-        if file.path.name != HARD_STATE:
-            return True
-        # The mark is at the end of the file, so the next write gives an emptied file its size back.
-        with opened(self._files, self._files.open(file.path)) as fd:
-            return any(read_slots(self._files, fd))
+        # The mark is at the end of the hard state file, so every write would give an emptied one its size back.
+        return file.is_in_place(self._files) and not file.has_regrown(self._files)
 
     def prepare_swap(self) -> DirectorySwap:
         """Create a staging area for replacement data. It has no effect until `replace` is called."""

@@ -22,8 +22,8 @@ from raftkeeper.storage.storage_errors import StorageError, StorageFull
 NO_SPACE = frozenset({errno.ENOSPC, errno.EDQUOT})
 NO_DESCRIPTOR = frozenset({errno.EMFILE, errno.ENFILE})
 NOT_SUPPORTED = frozenset({errno.EINVAL, errno.ENOSYS, errno.ENOTSUP})
-UNREACHABLE = (FileNotFoundError, NotADirectoryError, PermissionError)
-"""The errors which show that a path leads to no file that this process can use, although the disk works."""
+NO_SUCH_PATH = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP})
+NOT_WRITABLE = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
 _O_DIRECT: int = getattr(os, "O_DIRECT", 0)
 
 
@@ -258,6 +258,16 @@ def _physical_sector_bytes(fd: int) -> int:
         with suppress(FileNotFoundError, PermissionError):
             return int((directory / queue / "physical_block_size").read_text())
     return 0
+
+
+@contextmanager
+def skip_if_unusable() -> Iterator[None]:
+    """Leave the `with` block if a path leads to no file that a restart could open. Other errors are raised."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in NO_SUCH_PATH | NOT_WRITABLE:
+            raise
 
 
 @contextmanager

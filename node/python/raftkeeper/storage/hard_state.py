@@ -124,11 +124,6 @@ def decode_mark(data: bytes) -> LogMark | None:
     return LogMark(LogEnd(*end), LogPosition(*last), LogPosition(*lost_tail), closed)
 
 
-def read_slots(files: Files, fd: int) -> list[SlotState | None]:
-    """Return each copy of the term and vote in an open hard state file, or None for one that is unreadable."""
-    return [decode_slot(files.read(fd, SECTOR_BYTES, offset)) for offset in SLOT_OFFSETS]
-
-
 def read_mark(files: Files, fd: int) -> LogMark | None:
     """Return the mark in an open hard state file, or None if it is unreadable."""
     return decode_mark(files.read(fd, SECTOR_BYTES, MARK_OFFSET))
@@ -163,7 +158,7 @@ class HardStateFile:
     def open(cls, files: Files, path: Path) -> "HardStateFile":
         """Open the file, and repair either copy of the term and vote if it is corrupt or older than the other."""
         fd = files.open(path)
-        slots = read_slots(files, fd)
+        slots = [decode_slot(files.read(fd, SECTOR_BYTES, offset)) for offset in SLOT_OFFSETS]
         state = max((slot for slot in slots if slot is not None), default=None)
         if state is None:
             files.close(fd)

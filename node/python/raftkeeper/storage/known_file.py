@@ -15,7 +15,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from raftkeeper.storage.files import UNREACHABLE, Files, FileStatus
+from raftkeeper.storage.files import Files, FileStatus, opened, skip_if_unusable
+from raftkeeper.storage.layout import SECTOR_BYTES
 
 
 @dataclass(slots=True)
@@ -45,14 +46,26 @@ class KnownFile:
         Raises:
             OSError: The disk has failed to answer.
         """
-        try:
-            found = files.status(self.path)
-        except UNREACHABLE:
-            return False
+        with skip_if_unusable():
+            return self._matches(files.status(self.path))
+        return False
+
+    def has_regrown(self, files: Files) -> bool:
+        """Return whether the file is seen to begin with zeros. One that cannot be opened is not.
+
+        A write at the end of an emptied file gives it its size back, but not its first sector.
+
+        Raises:
+            OSError: The disk has failed to answer.
+        """
+        with skip_if_unusable(), opened(files, files.open(self.path)) as fd:
+            return not any(files.read(fd, SECTOR_BYTES, 0))
+        return False
+
+    def _matches(self, found: FileStatus) -> bool:
         is_original = found.identity == self.identity
         if is_original and found.size != self.size:
             self.was_resized = True
         is_complete_copy = found.modified_ns == self.final_modified_ns
-        return (
-            (is_original or is_complete_copy) and found.size == self.size and not self.was_resized
-        )
+        has_size = found.size == self.size and not self.was_resized
+        return (is_original or is_complete_copy) and has_size

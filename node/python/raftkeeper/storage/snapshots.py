@@ -19,7 +19,13 @@ from typing import Self
 import zstandard
 
 from raftkeeper.progress import Progress, no_progress
-from raftkeeper.storage.files import UNREACHABLE, Files, FileStatus, opened, translate_os_errors
+from raftkeeper.storage.files import (
+    Files,
+    FileStatus,
+    opened,
+    skip_if_unusable,
+    translate_os_errors,
+)
 from raftkeeper.storage.layout import (
     is_unfinished,
     quarantine_path,
@@ -225,7 +231,7 @@ class SnapshotStore:
         Raises:
             OSError: The disk has failed to answer.
         """
-        with suppress(*UNREACHABLE):
+        with skip_if_unusable():
             for position in self._positions():
                 if position.index <= index_max and self._is_intact(position):
                     return position.index
@@ -324,14 +330,10 @@ class SnapshotStore:
         self._files.sync_directory(self._directory)
 
     def _is_intact(self, position: _Position) -> bool:
-        try:
+        with skip_if_unusable():
             is_unchanged = self._files.status(position.path) == self._verified.get(position.path)
             return is_unchanged or self._verify_or_quarantine(position, no_progress)
-        except OSError as error:
-            # A restart opens the file for writing too, so it would fail on a copy that is mounted read-only.
-            if isinstance(error, UNREACHABLE) or error.errno == errno.EROFS:
-                return False
-            raise
+        return False
 
     def _verify_or_quarantine(self, position: _Position, progress: Progress) -> bool:
         """Return whether a snapshot is valid. If it is not, rename it to `*.corrupt`."""

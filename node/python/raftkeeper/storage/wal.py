@@ -11,7 +11,7 @@ from itertools import takewhile
 from pathlib import Path
 
 from raftkeeper._engine import LogWriter, scan_block
-from raftkeeper.storage.files import Files, translate_os_errors
+from raftkeeper.storage.files import Files, skip_if_unusable, translate_os_errors
 from raftkeeper.storage.log_index import Extent, LogIndex
 from raftkeeper.storage.log_scan import LogImage
 from raftkeeper.storage.segments import CLOSED, Segment
@@ -151,7 +151,7 @@ def read_entries(files: Files, index: LogIndex, first: int, last: int) -> Iterat
 
     Raises:
         KeyError: An entry is not in the log.
-        SegmentMissing: A segment has been emptied, or has been deleted or replaced and is not open.
+        SegmentMissing: Another process has changed a segment's file, and no open descriptor has the entries.
         StorageFull: No file descriptor is available.
         StorageError: A block is corrupt or cannot be read.
     """
@@ -182,9 +182,8 @@ def _read_extent(files: Files, extent: Extent, *, fallback_fd: int) -> list[Reco
 
     with translate_os_errors(segment.path, "reading the log"):
         try:
-            return decode(segment.read(files, extent.start, extent.end))
-        except FileNotFoundError:
-            pass
+            with skip_if_unusable():
+                return decode(segment.read(files, extent.start, extent.end))
         except (OSError, StorageError):
             # A fault of the member's own file stops the node. The work of another process must not.
             if segment.is_in_place(files):

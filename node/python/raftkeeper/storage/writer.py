@@ -14,11 +14,19 @@ import errno
 import logging
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
+from contextlib import suppress
 from pathlib import Path
 from typing import ParamSpec, Protocol, Self, TypeGuard, TypeVar
 
 from raftkeeper._engine import LogWriter
-from raftkeeper.storage.files import NO_DESCRIPTOR, DiskWrite, Files, is_shortage
+from raftkeeper.storage.files import (
+    NO_DESCRIPTOR,
+    NO_SUCH_PATH,
+    NOT_WRITABLE,
+    DiskWrite,
+    Files,
+    is_shortage,
+)
 from raftkeeper.storage.hard_state import MARK_OFFSET, HardStateFile
 from raftkeeper.storage.layout import LOG
 from raftkeeper.storage.log_scan import LogImage
@@ -35,8 +43,6 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 _STOP = "The node is stopping because the state on disk is unknown. Check the disk, then restart the node"
-
-NOT_WRITABLE = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
 
 RECLAIM_TICKS_MAX = 40
 """For how many 250 ms ticks writes may wait for space that is being freed, before they are rejected."""
@@ -346,17 +352,28 @@ class Writer(LogWriter):
     def _can_retry(self, error: BaseException | None) -> TypeGuard[OSError]:
         """Return whether the node keeps running after this error in creating or removing a segment.
 
-        If the directory has been deleted, the node's memory may be the last copy of the data.
+        If the directory has been deleted or replaced, the node's memory may be the last copy of the data.
         """
-        if isinstance(error, OSError) and error.errno in NOT_WRITABLE:
-            # The administrator may have recreated the directory with the wrong owner.
-            return self.space is not None and self.space.has_lost_files()
-        return is_shortage(error) or isinstance(error, FileNotFoundError)
+        if not isinstance(error, OSError):
+            return False
+        if error.errno in NOT_WRITABLE:
+            # The administrator may have recreated or copied the directory with the wrong owner.
+            return self._has_lost_files()
+        return is_shortage(error) or error.errno in NO_SUCH_PATH
+
+    def _has_lost_files(self) -> bool:
+        """Return whether the member has lost files. The directory may have been replaced since the last check."""
+        if self.space is not None and self.space.has_lost_files():
+            return True
+        # A path that does not even answer shows a failed disk.
+        with suppress(OSError):
+            return not self.wal.list_segments()[-1].is_in_place(self._files)
+        return False
 
     def _describe_allocation_error(self, error: OSError) -> str:
         if error.errno in NOT_WRITABLE:
             return f"{self._directory / LOG} is not writable; correct that, and do not restart the member"
-        if isinstance(error, FileNotFoundError):
+        if error.errno in NO_SUCH_PATH:
             return f"{self._directory / LOG} is missing; recreate it, and do not restart the member"
         if error.errno in NO_DESCRIPTOR:
             return f"no file descriptor left for the log in {self._directory}; raise the open file limit"

@@ -268,7 +268,7 @@ async def test_copy_of_a_snapshot_that_cannot_be_opened_is_a_loss(
     assert retention.missing_files.problem
 
 
-@pytest.mark.parametrize("number", [errno.EACCES, errno.ENOTDIR])
+@pytest.mark.parametrize("number", [errno.EACCES, errno.ENOTDIR, errno.ELOOP])
 async def test_directory_that_cannot_be_entered_is_a_loss(
     member: Member, monkeypatch: pytest.MonkeyPatch, number: int
 ) -> None:
@@ -305,10 +305,11 @@ async def test_deleted_directory_is_a_loss(member: Member) -> None:
     assert retention.missing_files.problem
 
 
-async def test_member_outlives_its_log_directory(member: Member) -> None:
+@pytest.mark.parametrize("number", [errno.ENOENT, errno.ENOTDIR, errno.ELOOP])
+async def test_member_outlives_its_log_directory(member: Member, number: int) -> None:
     def fail(step: str) -> None:
         if step.startswith(("create", "sync directory")):
-            raise FileNotFoundError(errno.ENOENT, "no such directory")
+            raise OSError(number, "no such directory")
 
     member.files.on_step = fail
     member.append_until(LAST_INDEX + 16)
@@ -345,6 +346,59 @@ async def test_unwritable_directory_stops_only_a_member_that_could_restart(
             member.append_until(LAST_INDEX + 16)
 
 
+@pytest.mark.parametrize("number", [errno.EACCES, errno.EROFS])
+async def test_unwritable_copy_of_the_log_does_not_stop_the_member_before_the_check(
+    member: Member, number: int
+) -> None:
+    def fail(step: str) -> None:
+        if step.startswith("create"):
+            raise OSError(number, "failed")
+
+    await member.start_retention()
+    for path in paths(member, LOG):
+        replace_with_copy(member, path)
+    member.files.on_step = fail
+    member.append_until(LAST_INDEX + 16)
+    assert "log is not writable" in member.writer.allocation_error
+
+
+@pytest.mark.parametrize("position", [ACTIVE, SPARE])
+async def test_emptied_segment_that_is_filled_before_the_check_is_a_loss(
+    member: Member, position: int
+) -> None:
+    retention = await member.start_retention()
+    assert not await check(member, retention)
+    segment = member.writer.wal.list_segments()[position]
+    empty(member, segment.path)
+    member.append_until(160)
+    assert len(member.files.content(segment.path)) == segment.size
+    member.why_blocked = "no snapshot is taken"
+    assert await check(member, retention)
+    assert await check(member, retention)
+    member.why_blocked = ""
+    assert await check(member, retention)
+    assert not await check(member, retention)
+    assert member.after_power_failure().core.last_index == 160
+
+
+async def test_vote_that_cannot_be_opened_hides_no_other_loss(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    open_file = member.files.open
+
+    def refuse(path: Path) -> int:
+        if path.name == HARD_STATE:
+            raise OSError(errno.EACCES, "refused")
+        return open_file(path)
+
+    retention = await member.start_retention()
+    monkeypatch.setattr(member.files, "open", refuse)
+    delete(member, segment := paths(member, LOG)[ACTIVE])
+    with capture_logs() as lines:
+        assert await check(member, retention)
+    assert lines[0]["reason"].endswith(f"replaced {LOG}/{segment.name}")
+
+
 async def test_read_of_a_deleted_segment_can_be_retried(member: Member) -> None:
     delete(member, paths(member, LOG)[0])
     with pytest.raises(StorageFull, match="Do not restart"):
@@ -362,6 +416,18 @@ async def test_open_segment_is_read_from_its_descriptor_unless_it_is_emptied(
             next(records)
     else:
         assert next(records)[0] == LAST_INDEX
+
+
+async def test_read_of_a_complete_copy_that_cannot_be_opened_can_be_retried(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(_path: Path) -> int:
+        raise OSError(errno.EROFS, "refused")
+
+    replace_with_copy(member, paths(member, LOG)[0])
+    monkeypatch.setattr(member.files, "open", refuse)
+    with pytest.raises(StorageFull, match="Do not restart"):
+        member.writer.read_later(1, 2, 1).result()
 
 
 async def test_corrupt_block_in_the_original_file_is_not_retried(member: Member) -> None:
@@ -495,7 +561,7 @@ async def test_files_of_an_earlier_process_are_no_loss(member: Member) -> None:
     assert (retention.missing_files.problem, retention.missing_files.gap_index) == ("", 0)
 
 
-async def test_unchanged_snapshot_is_not_read_again(
+async def test_unchanged_snapshot_or_segment_is_not_read_again(
     member: Member, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     retention = await member.start_retention()
@@ -508,10 +574,11 @@ async def test_unchanged_snapshot_is_not_read_again(
     monkeypatch.setattr(member.files, "open", record)
     await retention.missing_files.check()
     assert opened.count(SNAPSHOTS) == 0
+    opened.clear()
     replace_with_copy(member, paths(member, SNAPSHOTS)[-1])
     for _ in range(2):
         await retention.missing_files.check()
-    assert opened.count(SNAPSHOTS) == 1
+    assert (opened.count(SNAPSHOTS), opened.count(LOG)) == (1, 0)
 
 
 @pytest.mark.parametrize("is_stalled", [False, True])
