@@ -11,6 +11,7 @@ The header holds no entry index; the first block does. A log may have thousands 
 being written stay open.
 """
 
+import errno
 import struct
 from collections.abc import Callable
 from contextlib import suppress
@@ -163,9 +164,12 @@ class SegmentAllocator:
             ).ljust(HEADER_BYTES - 4, b"\0")
             files.write(fd, header + crc32c(header).to_bytes(4, "little"), 0)
             files.sync(fd)
-            file = KnownFile.of(path, files.status(fd))
             files.rename(temporary, path)
             files.sync_directory(self._directory)
+            file = KnownFile.of(path, files.status(fd))
+            if not file.is_in_place(files):
+                # The directory was replaced during the fill, so the rename has named a copy that lacks the header.
+                raise OSError(errno.ENOENT, "the new segment was replaced", str(path))
         except OSError:
             files.close(fd)
             # Try to remove the temporary file. If the error came after the rename, the file already has its final

@@ -19,7 +19,7 @@ from raftkeeper.server.driver.retention import MEASURE_EVERY_US, Retention
 from raftkeeper.server.lifecycle.shutdown import save_if_files_are_missing
 from raftkeeper.storage import SnapshotMeta, StorageError, StorageFailed, StorageFull
 from raftkeeper.storage.data_directory import FileReport
-from raftkeeper.storage.layout import HARD_STATE, IDENTITY, LOG, SNAPSHOTS
+from raftkeeper.storage.layout import HARD_STATE, IDENTITY, LOG, SNAPSHOTS, is_unfinished
 
 ACTIVE, SPARE = -2, -1
 """Positions in the list of segments."""
@@ -378,6 +378,18 @@ async def test_emptied_segment_that_is_filled_before_the_check_is_a_loss(
     member.why_blocked = ""
     assert await check(member, retention)
     assert not await check(member, retention)
+    assert member.after_power_failure().core.last_index == 160
+
+
+async def test_copy_of_an_unfinished_segment_is_not_adopted(member: Member) -> None:
+    def copy_before_the_header(step: str) -> None:
+        unfinished = [path for path in paths(member, LOG) if is_unfinished(path.name)]
+        if step == "write" and unfinished:
+            member.files.on_step = lambda _: None
+            replace_with_zeros(member, unfinished[0])
+
+    member.files.on_step = copy_before_the_header
+    member.append_until(160)
     assert member.after_power_failure().core.last_index == 160
 
 
