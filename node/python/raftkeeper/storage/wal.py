@@ -192,7 +192,8 @@ def _read_extent(files: Files, extent: Extent, *, fallback_fd: int) -> list[Reco
             with suppress(StorageError):  # The open file may be the one that was emptied.
                 return decode(files.read(fallback_fd, extent.end - extent.start, extent.start))
     hint = "Do not restart the member; see docs/runbook/files-missing.md"
-    raise SegmentMissing(segment.path, "the log segment is missing, emptied or replaced", hint)
+    problem = "the log segment is missing, emptied, replaced or not writable"
+    raise SegmentMissing(segment.path, problem, hint)
 
 
 def decode_blocks(

@@ -14,8 +14,11 @@ from raftkeeper.raft import DiskRead, Entry, MemberId, RaftCore, Role
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.interfaces import Loop
+from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.write_path.step_runner import StepRunner
 from raftkeeper.storage import Record, StorageFull, Writer
+
+log = get_logger(__name__)
 
 
 class CatchUpReads:
@@ -105,6 +108,9 @@ class CatchUpReads:
             # then retries or sends a snapshot instead.
             is_purged = wanted.first < self._writer.first_index
             has_failed = is_purged or isinstance(reading.exception(), StorageFull)
+            if has_failed and not is_purged:
+                # The check for missing files does not see a segment that only refuses to open.
+                log.error("log.read_failed", reason=str(reading.exception()), member=wanted.to)
             self._deliver(wanted, [] if has_failed else reading.result())
         self._due = False
         self._work_soon()

@@ -4,15 +4,20 @@ The reads run one at a time, and their rate limit grows with the write rate.
 """
 
 from collections.abc import Callable
+from concurrent.futures import Future
+from pathlib import Path
 from typing import Any
 
 import pytest
+from structlog.testing import capture_logs
 from tests.unit.server.ensemble.fakes import FakeCore, FakeLogWriter
 
 from harness.memory_nodes import FakeClock
 from raftkeeper.raft import DiskRead
 from raftkeeper.server.basics import limits
 from raftkeeper.server.ensemble.catch_up_reads import CatchUpReads
+from raftkeeper.storage import Record
+from raftkeeper.storage.storage_errors import SegmentMissing
 
 RATE = 1_000_000
 ENTRY_BYTES = 200_000
@@ -202,6 +207,19 @@ def test_catch_up_read_of_purged_entries_is_empty(fixture: Fixture) -> None:
     assert fixture.core.disk_read == [(DiskRead(2, 4, 1, 20), ())]
 
 
+def test_catch_up_read_that_can_be_retried_is_empty_and_reported(fixture: Fixture) -> None:
+    failed: Future[list[Record]] = Future()
+    failed.set_exception(SegmentMissing(Path("7.wal"), "cannot be opened", "Correct that"))
+    fixture.writer.read_later = lambda *_: failed
+    fixture.request(2)
+    with capture_logs() as lines:
+        fixture.loop.turn()
+    assert fixture.core.disk_read == [(DiskRead(2, 4, 1, 20), ())]
+    assert [(line["event"], "7.wal" in line["reason"]) for line in lines] == [
+        ("log.read_failed", True)
+    ]
+
+
 @pytest.mark.parametrize("deposed", [True, False])
 def test_catch_up_requests_from_an_old_term_are_dropped(fixture: Fixture, deposed: bool) -> None:
     fixture.request(2, term=4)
@@ -225,5 +243,7 @@ def test_catch_up_read_waits_for_the_disk_without_blocking(
     elif event == "election":
         fixture.core.lead(term=6)
     fixture.writer.reader.run()
-    fixture.run(10_000)
+    with capture_logs() as lines:
+        fixture.run(10_000)
+    assert not lines
     assert [len(entries) for _, entries in fixture.core.disk_read] == lengths
