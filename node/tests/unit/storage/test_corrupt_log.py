@@ -18,7 +18,7 @@ from tests.unit.storage.restartable_directory import (
 from harness.faulty_files import CountingWakeup, FaultyDisk, InlineExecutor, Survival
 from raftkeeper._engine import crc32c, encode_mark
 from raftkeeper.storage import DataDirectory, Recovered, SnapshotMeta, StorageError, StorageFailed
-from raftkeeper.storage.hard_state import EMPTY_LOG, MARK_OFFSET, LogPosition, decode_mark
+from raftkeeper.storage.hard_state import EMPTY_LOG, MARK_OFFSET, LogMark, LogPosition, decode_mark
 from raftkeeper.storage.layout import quarantine_path, segment_name, segment_sequence
 
 LAST = 14
@@ -271,6 +271,16 @@ def test_recovery_fails_if_the_mark_does_not_advance(
         data.recover()
 
 
+def test_recovery_fails_if_the_mark_stays_unreadable(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    member.files.rot(ROOT / "hard_state", MARK_OFFSET, 3)
+    data = member.open()
+    monkeypatch.setattr(member.files, "write", lambda *_: None)
+    with pytest.raises(StorageError, match="should have advanced"):
+        data.recover()
+
+
 def test_forced_recovery_leaves_the_mark_as_it_is(member: Member) -> None:
     write_unmarked_block(member)
     before = bytes(member.files.content(ROOT / "hard_state"))
@@ -294,6 +304,49 @@ def test_snapshot_does_not_replace_a_fully_corrupt_log_with_later_entries(member
     for sequence in member.segments():
         member.files.rot(member.path(sequence), 20, 3)
     with pytest.raises(StorageError, match=r"00001\.wal.*header is corrupt"):
+        member.recover()
+
+
+def test_snapshot_does_not_replace_a_fully_corrupt_log_if_the_mark_names_no_entry(
+    member: Member,
+) -> None:
+    member.snapshot(LAST - 1)
+    member.files.content(ROOT / "hard_state")[MARK_OFFSET:] = encode_mark(LogMark(closed=True))
+    for sequence in member.segments():
+        member.files.rot(member.path(sequence), 20, 3)
+    with pytest.raises(StorageError, match="header is corrupt"):
+        member.recover()
+
+
+def test_corruption_is_never_skipped_without_a_snapshot(member: Member) -> None:
+    _, writer = member.start()
+    writer.write(1, (2, 1), [(1, 2, 2, b"replaces every entry")])
+    settle(writer)
+    corrupt_last_block(member)
+    with pytest.raises(StorageError, match="corrupt block"):
+        member.recover()
+
+
+def misplace_block(member: Member, index: int, *, place_of: int) -> None:
+    """Copy the block of an entry to the place of another one in the third segment."""
+    content = member.files.content(member.path(3))
+    source, target = (512 + (one - 11) * 1536 for one in (index, place_of))
+    content[target : target + 1536] = content[source : source + 1536]
+
+
+def test_misplaced_block_is_harmless_if_the_snapshot_has_every_entry(member: Member) -> None:
+    member.snapshot(LAST)
+    misplace_block(member, 12, place_of=LAST)
+    recovered = member.recover()
+    assert (recovered.last_index, recovered.lost) == (LAST, None)
+
+
+def test_second_misplaced_block_does_not_hide_the_entries_before_the_first(member: Member) -> None:
+    member.snapshot(12)
+    misplace_block(member, 12, place_of=LAST)
+    misplace_block(member, 11, place_of=LAST + 1)
+    member.files.rot(ROOT / "hard_state", MARK_OFFSET, 3)  # The mark would show the loss too.
+    with pytest.raises(StorageError, match=r"00003\.wal"):
         member.recover()
 
 
