@@ -227,6 +227,49 @@ def test_previous_snapshot_is_used_after_a_corrupt_one_is_quarantined(
     assert store.newest_index() == 9
 
 
+def test_quarantine_ends_at_the_newest_valid_snapshot(
+    files: FaultyFiles, store: SnapshotStore
+) -> None:
+    for index in (3, 5, 7, 9):
+        take(store, index)
+    oldest, _valid, *newer = sorted(files.paths())
+    for path in (oldest, *newer):
+        files.rot(path, 40, 3)
+    store.quarantine_corrupt()
+    assert [path.suffix for path in sorted(files.paths())] == [".snap"] * 2 + [".corrupt"] * 2
+
+
+def test_snapshot_that_is_removed_after_the_listing_is_passed_over(
+    files: FaultyFiles, store: SnapshotStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    take(store, 7)
+    take(store, 9)
+    names = files.names(ROOT)
+    files.remove(max(files.paths()))
+    monkeypatch.setattr(files, "names", lambda _: names)
+    store.quarantine_corrupt()
+    assert store.find_intact_index(9) == 7
+
+
+def test_snapshot_that_has_failed_a_verification_is_not_intact(
+    files: FaultyFiles, store: SnapshotStore
+) -> None:
+    take(store, 7)
+    files.rot(max(files.paths()), 40, 3)  # The file's status stays the same.
+    assert store.newest_valid(CLUSTER)[0] is None
+    assert store.find_intact_index(7) == 0
+
+
+def test_only_existing_snapshots_are_remembered_as_verified(
+    files: FaultyFiles, store: SnapshotStore
+) -> None:
+    take(store, 5)
+    take(store, 7)
+    files.remove(min(files.paths()))
+    take(store, 9)
+    assert set(store._verified) == set(files.paths())
+
+
 def test_failed_snapshot_start_leaks_no_resources(files: FaultyFiles, store: SnapshotStore) -> None:
     files.capacity_bytes = 10
     for _ in range(3):
