@@ -19,7 +19,9 @@ from raftkeeper.server.driver.retention import MEASURE_EVERY_US, Retention
 from raftkeeper.server.lifecycle.shutdown import save_if_files_are_missing
 from raftkeeper.storage import SnapshotMeta, StorageError, StorageFailed, StorageFull
 from raftkeeper.storage.data_directory import FileReport
+from raftkeeper.storage.files import FileStatus
 from raftkeeper.storage.layout import HARD_STATE, IDENTITY, LOG, SNAPSHOTS, is_unfinished
+from raftkeeper.storage.segments import CLOSED
 
 ACTIVE, SPARE = -2, -1
 """Positions in the list of segments."""
@@ -199,6 +201,14 @@ async def test_changed_identity_or_vote_is_a_loss(
     assert await check(member, retention) is not is_repaired
 
 
+async def test_copy_of_the_vote_is_a_loss_before_the_first_write(member: Member) -> None:
+    member = member.after_power_failure()
+    retention = await member.start_retention()
+    replace_with_copy(member, member.data.path / HARD_STATE)
+    await retention.missing_files.check()
+    assert retention.missing_files.problem
+
+
 async def test_second_loss_gets_a_snapshot_of_its_own(member: Member) -> None:
     retention = await member.start_retention()
     delete(member, member.data.path / HARD_STATE)
@@ -346,7 +356,7 @@ async def test_unwritable_directory_stops_only_a_member_that_could_restart(
             member.append_until(LAST_INDEX + 16)
 
 
-@pytest.mark.parametrize("number", [errno.EACCES, errno.EROFS])
+@pytest.mark.parametrize("number", [errno.EACCES, errno.EPERM, errno.EROFS])
 async def test_unwritable_copy_of_the_log_does_not_stop_the_member_before_the_check(
     member: Member, number: int
 ) -> None:
@@ -360,6 +370,35 @@ async def test_unwritable_copy_of_the_log_does_not_stop_the_member_before_the_ch
     member.files.on_step = fail
     member.append_until(LAST_INDEX + 16)
     assert "log is not writable" in member.writer.allocation_error
+
+
+def refuse_new_files(step: str) -> None:
+    if step.startswith("create"):
+        raise OSError(errno.EROFS, "refused")
+
+
+async def test_unwritable_directory_does_not_stop_a_member_that_has_lost_only_its_vote(
+    member: Member,
+) -> None:
+    retention = await member.start_retention()
+    delete(member, member.data.path / HARD_STATE)
+    assert await check(member, retention)
+    member.files.on_step = refuse_new_files
+    member.append_until(LAST_INDEX + 16)
+    assert "log is not writable" in member.writer.allocation_error
+
+
+async def test_unwritable_directory_stops_a_member_whose_disk_does_not_answer(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(_file: int | Path) -> FileStatus:
+        raise OSError(errno.EIO, "failed")
+
+    assert member.writer.space is None, "as before the first check"
+    monkeypatch.setattr(member.files, "status", fail)
+    member.files.on_step = refuse_new_files
+    with pytest.raises(StorageFailed, match="refused"):
+        member.append_until(LAST_INDEX + 16)
 
 
 @pytest.mark.parametrize("position", [ACTIVE, SPARE])
@@ -391,6 +430,17 @@ async def test_copy_of_an_unfinished_segment_is_not_adopted(member: Member) -> N
     member.files.on_step = copy_before_the_header
     member.append_until(160)
     assert member.after_power_failure().core.last_index == 160
+
+
+async def test_cut_segment_stays_a_loss_once_it_has_its_size_back(member: Member) -> None:
+    retention = await member.start_retention()
+    segment = member.writer.wal.list_segments()[ACTIVE]
+    member.files.truncate(segment.path, segment.sector_bytes)  # The header stays.
+    member.why_blocked = "no snapshot is taken"
+    assert await check(member, retention)
+    member.append_until(160)
+    assert len(member.files.content(segment.path)) == segment.size
+    assert await check(member, retention)
 
 
 async def test_vote_that_cannot_be_opened_hides_no_other_loss(
@@ -438,6 +488,18 @@ async def test_read_of_a_complete_copy_that_cannot_be_opened_can_be_retried(
 
     replace_with_copy(member, paths(member, LOG)[0])
     monkeypatch.setattr(member.files, "open", refuse)
+    with pytest.raises(StorageFull, match="Do not restart"):
+        member.writer.read_later(1, 2, 1).result()
+
+
+async def test_read_error_of_a_replaced_segment_can_be_retried(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(_path: Path) -> int:
+        raise OSError(errno.EIO, "failed")
+
+    replace_with_zeros(member, paths(member, LOG)[0])
+    monkeypatch.setattr(member.files, "open", fail)
     with pytest.raises(StorageFull, match="Do not restart"):
         member.writer.read_later(1, 2, 1).result()
 
@@ -563,6 +625,23 @@ async def test_complete_copy_of_a_finished_file_is_no_loss(member: Member) -> No
         replace_with_copy(member, path)
     assert not await check(member, retention)
     assert retention.missing_files.gap_index == 0
+
+
+async def test_segment_whose_status_fails_when_it_is_closed_is_no_loss(
+    member: Member, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    segment, status = member.writer.wal.list_segments()[ACTIVE], member.files.status
+
+    def fail(file: int | Path) -> FileStatus:
+        if file == segment.fd:
+            raise OSError(errno.EIO, "failed")
+        return status(file)
+
+    retention = await member.start_retention()
+    monkeypatch.setattr(member.files, "status", fail)
+    member.append_until(160)
+    assert segment.fd == CLOSED
+    assert not await check(member, retention)
 
 
 async def test_files_of_an_earlier_process_are_no_loss(member: Member) -> None:
