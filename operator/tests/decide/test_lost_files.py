@@ -17,6 +17,7 @@ from tests.decide.states import (
     decide_after_budget,
     decide_when_granted,
     drop_member,
+    drop_pod,
     healthy_cluster,
     leaderless,
     make_member,
@@ -211,11 +212,19 @@ def test_member_of_a_replaced_ensemble_stays_but_the_others_are_fenced() -> None
         (ScaleStatefulSet("x", 2, "rv-x"), False),
         (ScaleStatefulSet("x", 4, "rv-x"), False),
         (ScaleStatefulSet("x-observer", 0, "rv"), False),
+        (ScaleStatefulSet("unknown", 0, "rv"), False),
     ],
 )
 def test_actions_are_judged_by_the_pods_that_they_stop(action: Action, is_risky: bool) -> None:
     facts = Facts(losing(healthy_cluster(observers=2), "x-1"))
     assert risks_last_copy(facts, act(action, "Any", "")) == is_risky
+
+
+@pytest.mark.parametrize("state", [RECOVERING, ISOLATING], ids=["recovery", "isolation"])
+def test_action_that_stops_no_pod_is_allowed_in_a_recovery(state: ObservedState) -> None:
+    facts = Facts(losing(state, state.pods[-1].name))
+    assert risks_last_copy(facts, act(deletion("x-1"), "Any", ""))
+    assert not risks_last_copy(facts, act(keep(3), "Any", ""))
 
 
 # Requests for a recovery
@@ -275,14 +284,32 @@ def test_member_state_ends_with_the_report_even_without_a_leader() -> None:
     assert after["members"][1]["state"] == "Unreachable"
 
 
+def test_member_state_ends_with_the_pod_even_without_a_leader() -> None:
+    before = status_of(losing(healthy_cluster(), "x-1"))
+    after = status_of(drop_pod(leaderless(healthy_cluster()), "x-1"), before)
+    assert [row["state"] for row in after["members"]] == ["Healthy", "Unreachable", "Healthy"]
+
+
 def test_plan_still_says_why_there_is_no_leader() -> None:
     state = losing(break_pod(leaderless(healthy_cluster()), "x-0"), "x-1")
     assert "x-0 (member 1): its container is not running" in next_plan(state).blocked_by[-1]
+    assert "there is no leader" in next_plan(state).blocked_by
 
 
 def test_outdated_pod_is_not_listed_as_one_to_be_restarted() -> None:
     _, reason, message = conditions(losing(rolling(), "x-1"))["Upgraded"]
     assert (reason, PAGE in message) == ("Blocked", True)
+
+
+def test_loss_calls_neither_for_an_upgrade_nor_for_a_recovery_while_there_is_a_leader() -> None:
+    before, after = conditions(healthy_cluster()), conditions(losing(healthy_cluster(), "x-1"))
+    for kind in ("Upgraded", "RecoveryRequired"):
+        assert after[kind] == before[kind]
+
+
+def test_moved_volumes_are_explained_unless_files_are_lost() -> None:
+    assert conditions(moved())["Ready"][2] == decide(moved()).message
+    assert PAGE in conditions(losing(moved(), "x-1"))["Ready"][2]
 
 
 def test_paused_cluster_reports_the_loss() -> None:
@@ -300,6 +327,14 @@ def test_leader_that_answers_but_rejects_writes_is_not_called_unreachable() -> N
     state = losing(state, "x-0", "x-1", "x-2")
     assert next_plan(state).reason == "FilesMissing"
     assert "cannot reach" not in repr((next_plan(state), conditions(state)))
+    assert "writes are rejected by x-0, x-1, x-2" in next_plan(state).blocked_by[1]
+
+
+def test_leader_is_called_unreachable_if_no_member_rejects_writes() -> None:
+    state = leaderless(healthy_cluster())
+    for pod in state.pods:
+        state = change_node(state, pod.name, leader_id=1, config=state.previous.members)
+    assert "x-0, but the operator cannot reach it" in decide(state).message
 
 
 # Node drains
@@ -360,6 +395,11 @@ def test_scale_down_begins_with_the_surplus_voter_that_has_lost_files() -> None:
     """The leader refuses to remove an intact voter meanwhile."""
     state = losing(want(healthy_cluster(replicas=5), replicas=3), "x-3")
     assert decide_when_granted(state).action == DrainMember("x-3", "uid-x-3", 4)
+
+
+def test_lost_files_come_before_the_other_reasons_to_remove_a_voter_first() -> None:
+    state = losing(want(healthy_cluster(replicas=5, zones=ZONES), replicas=3), "x-b-1")
+    assert decide_when_granted(state).action == DrainMember("x-b-1", "uid-x-b-1", 5)
 
 
 def test_claim_is_deleted_only_after_the_removal_of_its_member() -> None:

@@ -203,6 +203,7 @@ def test_node_status_with_missing_fields_uses_defaults() -> None:
     status = read_status({})
     assert (status.state, status.member_id, status.disk_warning) == ("starting", 0, "")
     assert read_status({"disk": {"warning": "why"}}).disk_warning == "why"
+    assert status.lost_files == ""
     assert read_status({"disk": {"lost_files": "why"}}).lost_files == "why"
 
 
