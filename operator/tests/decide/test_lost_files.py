@@ -37,6 +37,7 @@ from tests.decide.test_address_change import moved
 from tests.decide.test_capacity import displace, placed, with_observer
 from tests.decide.test_change_order import rolled_back
 from tests.decide.test_disruptions import keep
+from tests.decide.test_local_volumes import moving
 from tests.decide.test_outage import REPAIR
 from tests.decide.test_recovery import accepted, fenced, lost, ordered, recovered
 from tests.decide.test_restored_volumes import isolated
@@ -310,6 +311,13 @@ def test_loss_calls_neither_for_an_upgrade_nor_for_a_recovery_while_there_is_a_l
 def test_moved_volumes_are_explained_unless_files_are_lost() -> None:
     assert conditions(moved())["Ready"][2] == decide(moved()).message
     assert PAGE in conditions(losing(moved(), "x-1"))["Ready"][2]
+
+
+@pytest.mark.parametrize("pods", [("x-0",), ("x-1", "x-2")], ids=["its own", "the only intact one"])
+def test_held_rollout_names_no_volume_to_delete(pods: tuple[str, ...]) -> None:
+    assert "kubectl delete pvc/data-x-0" in next_plan(moving()).message
+    state = losing(moving(), *pods)
+    assert "kubectl delete" not in repr((next_plan(state), conditions(state)))
 
 
 def test_paused_cluster_reports_the_loss() -> None:

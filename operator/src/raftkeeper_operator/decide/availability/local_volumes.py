@@ -195,6 +195,8 @@ def _can_spare(facts: Facts, slot: Slot) -> bool:
     ensemble = facts.settled
     if ensemble is None:
         return False
+    if facts.pods_with_lost_files:
+        return False  # such a member is healthy, but this volume may have the only durable copy
     if any(map(facts.is_observer, ensemble.at(slot.pod))):
         return True  # its disk holds nothing unique
     others = [voter for voter in ensemble.voters if voter.pod != slot.pod]
