@@ -88,6 +88,13 @@ def ensemble(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
         yield secured
 
 
+@pytest.fixture
+def own_ensemble(tmp_path: Path) -> Iterator[Secured]:
+    """An ensemble for a test whose files the members accept. They keep using those until they next load valid ones."""
+    with Secured(tmp_path) as secured:
+        yield secured
+
+
 def pair(content: bytes) -> dict[str, bytes]:
     return {"peer.pem": content, "peer.key": content}
 
@@ -136,8 +143,12 @@ def test_leader_with_unusable_files_may_stop_only_to_get_new_ones(ensemble: Secu
     ensemble.wait_until_refused()
 
 
-def test_certificate_that_a_peer_does_not_trust_stops_neither_of_them(ensemble: Secured) -> None:
+def test_certificate_that_a_peer_does_not_trust_stops_neither_of_them(
+    own_ensemble: Secured,
+) -> None:
     """A rotation skips member `late` in its first step. All files are valid by themselves, and all links stay up."""
+    ensemble = own_ensemble
+    ensemble.wait_until_refused()  # All links are up.
     leader = ensemble.leader()
     early, late = (number for number in ensemble.nodes if number != leader)
     both = {"ca.pem": ensemble.authority.file.read_bytes() + ensemble.stranger.file.read_bytes()}
