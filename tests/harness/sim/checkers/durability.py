@@ -251,6 +251,10 @@ class Durability(Checker):
         """Check that a member does not answer a heartbeat that reveals it has lost acknowledged entries."""
         disk = self._disks[machine.member]
         term, sequence, commit = self._heartbeats.get(machine.member, (0, 0, 0))
+        if machine.is_rolled_back and any(index == commit for index, _ in disk.waiting):
+            # The leader sent the entry again before it saw the old acknowledgement. The member's log has it, so the
+            # heartbeat reveals nothing. If this write is lost too, the next heartbeat does.
+            return
         if (reply.term, reply.sequence) == (term, sequence) and commit > max(disk.base, disk.last):
             self.fail(
                 f"{machine.name} still follows, although it had acknowledged entry {commit} and "
