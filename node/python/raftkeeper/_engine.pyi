@@ -326,6 +326,9 @@ class Engine:
     def set_quota_enforcement(self, *, enabled: bool) -> None:
         """Set whether hard quotas are enforced. The leader records this setting in each entry, for all members."""
 
+    def set_dated_sessions(self, *, enabled: bool) -> None:
+        """Set whether session IDs contain the time. The leader records this in each entry, which needs level 2."""
+
     def require_leases(self, required: bool, now_us: int) -> None:
         """Set whether serving a session requires a lease from the leader (ADR 13).
 
@@ -1110,9 +1113,12 @@ def uncompress_snappy(block: bytes) -> bytes:
         ValueError: The block is corrupt or too large.
     """
 
-@final
 class EngineError(Exception):
     """An entry, snapshot or imported file is invalid. Client requests never cause this error."""
+
+@final
+class DigestMismatch(EngineError):
+    """An imported tree does not match the digest that its source recorded."""
 
 IMPORT_EPOCH_BITS: int
 """The number of low bits of a zxid that an import epoch spans."""
@@ -1127,9 +1133,8 @@ def describe_entry(payload: bytes) -> dict[str, Any]:
     """Decode an entry payload for display.
 
     Returns:
-        A dict with time_ms, enforces_quotas and batches. Each batch has member, run, origin,
-        sequence and requests. Each request has conn, session, xid, op and text, a one-line summary
-        without znode data.
+        A dict with time_ms, enforces_quotas, dates_sessions and batches. Each batch has member, run, origin, sequence
+        and requests. Each request has conn, session, xid, op and text, a one-line summary without znode data.
 
     Raises:
         EngineError: The payload is malformed or has an unsupported version.

@@ -7,6 +7,7 @@ from harness.sim.failure import SimFailure
 from harness.sim.faults.restores import Restores
 from harness.sim.mutations import restores  # noqa: F401 - registers the mutations
 from harness.sim.mutations.core import MUTATIONS, injected
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 
 
 def start_newest_last(*, elections: int, alone_s: float, tail_entries: int = 1000) -> Restores:
@@ -62,3 +63,29 @@ def test_forced_recovery_of_the_newest_member_brings_the_service_back() -> None:
 def test_injected_bug_is_detected(bug: str, elections: int, message: str) -> None:
     with injected(MUTATIONS[bug]), pytest.raises(SimFailure, match=message):
         start_newest_last(elections=elections, alone_s=0.6)
+
+
+def restore_every_disk() -> None:
+    """Restore all members from a copy that lacks the sessions of their clients, which then open new ones."""
+    world = ScriptedWorld(small_volumes=False)
+    world.calming = True
+    scenario = Restores(world)
+    world.wait(0.3)
+    copies = scenario.copy()
+    scenario.restart_all()
+    world.wait(1.5)
+    scenario.restore(copies, world.machines)
+    for machine in world.machines:
+        machine.start()
+    scenario.watch()
+    assert world.running() == world.machines
+
+
+def test_restored_ensemble_issues_no_session_twice() -> None:
+    restore_every_disk()
+
+
+def test_counted_session_ids_are_issued_twice(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftkeeper.server.ensemble.peering.DATED_SESSIONS", FEATURE_LEVEL + 1)
+    with pytest.raises(SimFailure, match="issued to two clients"):
+        restore_every_disk()

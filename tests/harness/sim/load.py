@@ -65,6 +65,7 @@ class LoadClient:
         for frame in wire.take_frames(self._received):
             if not self._has_session:
                 self._has_session = True
+                self._world.checks.session_opened(wire.parse_connect_response(frame).session)
                 continue
             sent_us = self._sent_us.popleft()
             if not wire.parse_response(frame).error:

@@ -1,6 +1,6 @@
-"""Rolling upgrades to a simulated next release.
+"""Rolling upgrades from the previous feature level.
 
-The next release exists only in the simulator, and supports one more feature level. An upgrade is a
+A machine of the previous release runs today's code, but supports one feature level less. An upgrade is a
 restart with a new client address. Once all machines are upgraded, the administrator finalizes the
 upgrade, and the ensemble must record the new addresses.
 """
@@ -11,13 +11,11 @@ from typing import TYPE_CHECKING
 from harness.faulty_files import Survival
 from harness.sim.full_node import FullNode
 from raftkeeper.raft import ChangeRejected, NotLeader, RaiseLevel
-from raftkeeper.server.basics.feature_level import FEATURE_LEVEL, why_not_raise
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL, LOWEST_LEVEL, why_not_raise
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
     from harness.sim.world import World
-
-NEXT_LEVEL = FEATURE_LEVEL + 1
 
 FINALIZE_EVERY_US = 250_000
 DOWN_MAX_US = 300_000
@@ -32,7 +30,7 @@ class Releases:
         self._rng = world.rng.stream("releases")
         self._old: list[Machine] = []
         mixed = world.options.mixed_releases and world.level == "node"
-        self.newest = NEXT_LEVEL if mixed else FEATURE_LEVEL
+        self.newest = FEATURE_LEVEL
         for machine in world.machines:
             machine.feature_level = self.newest
             machine.client_address = f"{machine.name}:2181" if mixed else ""
@@ -40,7 +38,7 @@ class Releases:
             count = self._rng.below(len(world.machines) + 1)
             self._old = self._rng.sample(world.machines, count)
         for machine in self._old:
-            machine.feature_level = FEATURE_LEVEL
+            machine.feature_level = LOWEST_LEVEL
 
     def start(self) -> None:
         """Schedule each old machine's upgrade for a random time before the faults end."""

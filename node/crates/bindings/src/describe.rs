@@ -17,7 +17,7 @@ pub fn describe_entry<'py>(py: Python<'py>, payload: &[u8]) -> Dict<'py> {
     for batch in entry.batches {
         batches.append(describe_batch(py, batch)?)?;
     }
-    dict!(py, entry => [time_ms], enforces_quotas = entry.rules.enforces_quotas, batches = batches)
+    dict!(py, entry => [time_ms], enforces_quotas = entry.rules.enforces_quotas, dates_sessions = entry.rules.dates_sessions, batches = batches)
 }
 
 fn describe_batch<'py>(py: Python<'py>, mut batch: Batch<'_>) -> Dict<'py> {

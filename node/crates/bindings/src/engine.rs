@@ -317,6 +317,11 @@ impl Engine {
         self.with(|front| front.set_quota_enforcement(enabled));
     }
 
+    #[pyo3(signature = (*, enabled))]
+    fn set_dated_sessions(&mut self, enabled: bool) {
+        self.with(|front| front.set_dated_sessions(enabled));
+    }
+
     #[getter]
     fn has_urgent_touches(&mut self) -> bool {
         self.with(|front| front.has_urgent_touches())

@@ -63,6 +63,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<state_import::StateImport>()?;
     module.add_class::<state_import::ZookeeperSnapshot>()?;
     module.add("EngineError", module.py().get_type::<errors::EngineError>())?;
+    module.add("DigestMismatch", module.py().get_type::<errors::DigestMismatch>())?;
     module.add("DEBUG_BUILD", cfg!(debug_assertions))?;
     module.add("SECTOR_BYTES_MAX", raftkeeper_engine::wal::writer::SECTOR_BYTES_MAX)?;
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;

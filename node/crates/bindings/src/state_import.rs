@@ -12,7 +12,7 @@ use raftkeeper_engine::store::Meta;
 use raftkeeper_engine::zookeeper_format::{self, FileReader, ZookeeperExport, format_named};
 
 use crate::engine::Engine;
-use crate::errors::EngineError;
+use crate::errors::{EngineError, import_error};
 use crate::exclusive::Exclusive;
 use crate::views::CHUNK_CAPACITY_MAX;
 
@@ -63,7 +63,7 @@ impl StateImport {
     }
 
     fn replay(&mut self, transaction: &[u8]) -> PyResult<()> {
-        zookeeper_format::replay(transaction, self.state.get()).map_err(EngineError::new_err)?;
+        zookeeper_format::replay(transaction, self.state.get()).map_err(import_error)?;
         Ok(())
     }
 
@@ -96,7 +96,7 @@ impl StateImport {
     }
 
     fn verify(&mut self) -> PyResult<()> {
-        self.state.get().verify().map_err(EngineError::new_err)
+        self.state.get().verify().map_err(|error| import_error(&error))
     }
 
     fn end_dead_sessions(&mut self) {

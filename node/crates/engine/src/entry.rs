@@ -1,7 +1,7 @@
 //! The payload of a log entry: a timestamp and batches of requests from one or more members.
 //!
 //! ```text
-//! entry   = format u8 (2 or 3), time i64 (Unix milliseconds, set by the leader), batch*
+//! entry   = format u8 (2 to 5), time i64 (Unix milliseconds, set by the leader), batch*
 //! batch   = member u32, run u32, origin u64, sequence u64, length u32 (bytes of the rest of the batch),
 //!           auth_count u16, auth list*, request*
 //! auth    = count u16, count × (scheme str, id str)
@@ -25,8 +25,9 @@ use crate::jute::{Malformed, Reader, Writer, patch_i32};
 /// this value.
 pub const FORMAT: u8 = 2;
 /// The highest entry format byte that this version supports.
-pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS;
+pub const FORMAT_MAX: u8 = FORMAT + ENFORCES_QUOTAS + DATES_SESSIONS;
 const ENFORCES_QUOTAS: u8 = 1;
+const DATES_SESSIONS: u8 = 2;
 /// The bit in a request's `client` field that marks a ClickHouse client. The lower bits are the auth list's index.
 pub const FROM_CLICKHOUSE: u16 = 1 << 15;
 /// Maximum capacity that a `BatchBuilder` keeps between batches. Ordinary batches reuse the buffer, but a
@@ -39,16 +40,23 @@ const RETAINED_BYTES_MAX: usize = 4 << 20;
 pub struct Rules {
     /// Reject writes that exceed a hard quota.
     pub enforces_quotas: bool,
+    /// Derive the ID of a new session from the entry's time, instead of counting. Requires feature level 2.
+    pub dates_sessions: bool,
 }
 
 impl Rules {
     const fn format(self) -> u8 {
-        FORMAT + ENFORCES_QUOTAS * self.enforces_quotas as u8
+        FORMAT
+            + ENFORCES_QUOTAS * self.enforces_quotas as u8
+            + DATES_SESSIONS * self.dates_sessions as u8
     }
 
     fn of(format: u8) -> Option<Self> {
         let bits = format.checked_sub(FORMAT).filter(|_| format <= FORMAT_MAX)?;
-        Some(Self { enforces_quotas: bits & ENFORCES_QUOTAS != 0 })
+        Some(Self {
+            enforces_quotas: bits & ENFORCES_QUOTAS != 0,
+            dates_sessions: bits & DATES_SESSIONS != 0,
+        })
     }
 }
 /// Size of a request header, excluding the length field.
@@ -328,10 +336,12 @@ mod tests {
     }
 
     #[test]
-    fn entry_format_byte_records_whether_quotas_are_enforced() {
+    fn entry_format_byte_records_the_rules() {
         let mut formats = Vec::new();
-        for enforces_quotas in [false, true] {
-            let rules = Rules { enforces_quotas };
+        for (enforces_quotas, dates_sessions) in
+            [(false, false), (true, false), (false, true), (true, true)]
+        {
+            let rules = Rules { enforces_quotas, dates_sessions };
             let payload = begin_entry(77, rules, 0);
             assert_eq!(
                 Entry::decode(&payload).ok().map(|e| (e.time_ms, e.rules)),
@@ -339,13 +349,13 @@ mod tests {
             );
             formats.push(payload[0]);
         }
-        assert_eq!(formats, [2, 3]);
+        assert_eq!(formats, [2, 3, 4, 5]);
     }
 
     #[test]
     fn unknown_entry_format_and_truncated_entry_give_different_errors() {
         let mut payload = begin_entry(77, Rules::default(), 0);
-        for other in [0, 1, 4, 255] {
+        for other in [0, 1, 6, 255] {
             payload[0] = other;
             assert_eq!(Entry::decode(&payload).err(), Some(DecodeError::Format(other)));
         }

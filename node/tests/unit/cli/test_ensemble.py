@@ -66,7 +66,7 @@ async def test_status_lists_reachable_and_unreachable_endpoints(node: AdminNode)
         "10",
         "10",
         "3",
-        f"{FEATURE_LEVEL}",
+        *f"1 of {FEATURE_LEVEL}".split(),
     ]
     assert "cannot reach 127.0.0.1:1: Connection refused" in result.output
 

@@ -96,6 +96,9 @@ class FakeEngine:
     def reject_writes(self, reason: str) -> None:
         self.refusing = reason
 
+    def set_dated_sessions(self, *, enabled: bool) -> None:
+        self.dates_sessions = enabled
+
     def set_quota_enforcement(self, *, enabled: bool) -> None:
         self.enforces = enabled
 

@@ -14,6 +14,7 @@ from harness.sim.checkers.member_ids import MemberIds
 from harness.sim.checkers.no_lost_writes import NoLostWrites
 from harness.sim.checkers.sessions import (
     LinearizableWrites,
+    SessionIds,
     SessionLease,
     SessionLife,
     SessionOrder,
@@ -34,6 +35,7 @@ CHECKERS: tuple[type[Checker], ...] = (
     MemberIds,
     FeatureLevels,
     DivergedMemberFencing,
+    SessionIds,
     SessionOrder,
     SessionLife,
     SessionLease,

@@ -94,6 +94,9 @@ class Checker:
     def health(self, available: "list[Machine]") -> None:
         """Handle a sample of the machines that should be serving clients. Only `Incidents` takes samples."""
 
+    def session_opened(self, session: int) -> None:
+        """Handle a new session of the continuous load."""
+
     def load_served(self, client: "LoadClient") -> None:
         """Handle the acknowledgement of a write of the continuous load."""
 

@@ -3,7 +3,9 @@
 from typing import TYPE_CHECKING
 
 from harness.sim.checkers.base import Checker
-from raftkeeper.raft import BASE_LEVEL, EntryKind, Membership, Ready
+from raftkeeper._engine import describe_entry
+from raftkeeper.raft import BASE_LEVEL, Entry, EntryKind, Membership, Ready
+from raftkeeper.server.basics.feature_level import DATED_SESSIONS
 
 if TYPE_CHECKING:
     from harness.sim.machine import Machine
@@ -25,6 +27,13 @@ class FeatureLevels(Checker):
                 self._check_monotonic(entry.index, Membership.decode(entry.payload))
         if ready.snapshot is not None:
             self._check_monotonic(ready.snapshot.index, ready.snapshot.membership)
+
+    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+        is_old = self.world.level == "node" and machine.feature_level < DATED_SESSIONS
+        if is_old and entry.payload and describe_entry(entry.payload)["dates_sessions"]:
+            self.fail(
+                f"{machine.name} applies entry {entry.index}, whose format it does not support"
+            )
 
     def _check_supported(self, membership: Membership) -> None:
         for member in membership.member_ids if membership.level > BASE_LEVEL else ():

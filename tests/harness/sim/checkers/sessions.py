@@ -35,6 +35,18 @@ class SessionOrder(Checker):
             self._wrote[key] = operation.zxid
 
 
+class SessionIds(Checker):
+    """Checks that no session ID is issued twice, also after a restore. The password follows from the ID."""
+
+    def __init__(self) -> None:
+        self._issued: set[int] = set()
+
+    def session_opened(self, session: int) -> None:
+        if session in self._issued:
+            self.fail(f"session {session:x} was issued to two clients")
+        self._issued.add(session)
+
+
 class LinearizableWrites(Checker):
     """Checks that a write is ordered after every write that completed before it was sent."""
 

@@ -1,7 +1,8 @@
 """Restores of any subset of the disks, from copies that were taken at different moments.
 
 Raft's guarantees end here, and the ensemble may be left without a leader. Still, no leader or healthy member may stop,
-the members that serve must share one history, and a forced recovery must bring the service back.
+the members that serve must share one history, no session may be issued twice, and a forced recovery must bring the
+service back.
 """
 
 from collections.abc import Mapping, Sequence
@@ -12,6 +13,7 @@ from harness.engines import engine_with
 from harness.faulty_files import FaultyFiles, Survival
 from harness.sim.checkers.base import CheckerDispatcher
 from harness.sim.checkers.one_history import OneHistory
+from harness.sim.checkers.sessions import SessionIds
 from harness.sim.core_node import ROOT
 from harness.sim.full_node import RECORD_BYTES_MAX, SEGMENT_BYTES
 from harness.sim.loop import WALL_START_MS
@@ -104,8 +106,7 @@ class Restores:
         for machine in world.machines:
             machine.clock.wall_offset_ms += RESTORE_MS
             machine.is_rolled_back = True  # Any member may be the one whose history loses.
-        # The other checkers expect that nothing committed is ever lost.
-        world.checks = CheckerDispatcher(world, [OneHistory()])
+        self._replace_checkers()
         for machine in world.running():
             world.checks.assume(machine)
 
@@ -136,8 +137,13 @@ class Restores:
         survivor.incarnation = identity.incarnation
         survivor.is_rejected = survivor.is_rolled_back = False
         world.cluster_id = identity.cluster_id
-        world.checks = CheckerDispatcher(world, [OneHistory()])
+        self._replace_checkers()
         world.require_recovery()
+
+    def _replace_checkers(self) -> None:
+        # The other checkers expect that nothing committed is ever lost.
+        kept = [one for one in self._world.checks.checkers if isinstance(one, SessionIds)]
+        self._world.checks = CheckerDispatcher(self._world, [OneHistory(), *kept])
 
     def _pause(self) -> None:
         self._world.loop.run_until(self._world.loop.now_us + self._rng.below(PAUSE_MAX_US))

@@ -522,6 +522,11 @@ impl Front {
         self.proposals.set_quota_enforcement(enabled);
     }
 
+    /// Sets whether the entries that this node builds as leader derive session IDs from their time.
+    pub const fn set_dated_sessions(&mut self, enabled: bool) {
+        self.proposals.set_dated_sessions(enabled);
+    }
+
     /// Raises the size limit for ClickHouse clients from `frame_bytes_max` up to `bytes_max`. A log record
     /// must be able to hold a write of that size together with a full batch.
     pub const fn allow_large_writes(&mut self, bytes_max: usize) {

@@ -110,7 +110,7 @@ pub use set::SetAcl;
 pub use snapshot::{Corrupt, replace_snapshot_secret};
 pub use snapshot_verifier::SnapshotVerifier;
 pub use stat::{Kind, encode_stat, put as put_stat};
-pub use state_import::{StateImport, ZnodeHash, no_hash};
+pub use state_import::{DIGEST_MISMATCH, StateImport, ZnodeHash, no_hash};
 #[cfg(test)]
 pub use tests::import::record as import_record;
 pub use ttl::requests_ttl;
@@ -391,6 +391,9 @@ impl Machine {
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
             ops::CREATE_SESSION => {
                 self.admit_session()?;
+                if self.rules.dates_sessions {
+                    self.sessions.advance_to(self.time_ms, request.origin);
+                }
                 self.sessions.create(request.body, owner, effects)?;
             }
             ops::ATTACH_SESSION => {

@@ -139,6 +139,24 @@ impl Sessions {
         }
     }
 
+    /// Raises the next session ID to one that contains `time_ms`, for a client of the process `origin`.
+    ///
+    /// A disk that is restored from a copy has forgotten the sessions that were opened since, but their clients have
+    /// not. A counter would issue those IDs again, and with them the passwords. The invariants are:
+    ///
+    /// 1. IDs only rise, so one history never repeats an ID.
+    /// 2. An ID contains the time of its entry, within `AHEAD_MAX`, so a later history does not repeat it either.
+    /// 3. If the clock repeats itself too, `origin` still separates two sessions of one millisecond, except by chance.
+    pub(super) fn advance_to(&mut self, time_ms: i64, origin: u64) {
+        let dated = id_at(self.next_id, time_ms) + (origin % FIRST_COUNTS) as i64;
+        if self.next_id.saturating_sub(dated) <= AHEAD_MAX {
+            self.next_id = self.next_id.max(dated);
+        } else if let Some(above) = dated.checked_add(FIRST_ID) {
+            // The IDs were imported, or the clock was once wrong. The next value of the top byte restores invariant 2.
+            self.next_id = above;
+        }
+    }
+
     pub fn create(
         &mut self,
         body: &[u8],
@@ -298,6 +316,10 @@ pub const fn id_at(like: i64, now_ms: i64) -> i64 {
 }
 
 const TIME_BITS: i64 = 0x00FF_FFFF_FFFF_FFFF;
+/// The number of values at which the counter of a millisecond may start. The upper half is left for counting.
+const FIRST_COUNTS: u64 = 1 << 15;
+/// How far a burst of sessions may carry the IDs ahead of the time: 100 ms, which is less than a restart takes.
+const AHEAD_MAX: i64 = 100 << 16;
 
 /// Encoded size of one session in `EXPIRE_SESSIONS`: session i64, origin u64, connection u64.
 const EXPIRY_BYTES: usize = 8 + 8 + 8;

@@ -555,6 +555,7 @@ impl StateImport {
 /// Maximum number of paths listed in an error message, to keep it readable when a large part of the tree is affected.
 const LISTED_PATHS_MAX: usize = 100;
 const STORE_FULL: ImportError = "the number of znodes exceeds the store's capacity";
-const DIGEST_MISMATCH: ImportError =
+/// The error for a tree that differs from the digest that its source recorded. A user may choose to ignore it.
+pub const DIGEST_MISMATCH: ImportError =
     "digest mismatch: the imported tree differs from the source server's";
 const BAD_PATH: ImportError = "invalid znode path";

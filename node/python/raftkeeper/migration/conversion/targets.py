@@ -15,6 +15,7 @@ from raftkeeper.migration.conversion.zookeeper_source import (
 from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import Member, Membership
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 from raftkeeper.server.lifecycle.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.state.forced_recovery import begin_in, fork_state
 from raftkeeper.storage import Identity, StorageError
@@ -52,7 +53,12 @@ def write_first_member(
     me = Member(identity.member_id, identity.incarnation, address)
     try:
         begin_in(
-            directory, state, identity, Membership.initial([me]), FIRST_TERM, progress=progress
+            directory,
+            state,
+            identity,
+            Membership.initial([me], FEATURE_LEVEL),
+            FIRST_TERM,
+            progress=progress,
         )
     except (StorageError, EngineError) as error:
         raise ConversionError(str(error)) from error

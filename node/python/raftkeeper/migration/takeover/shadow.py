@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from raftkeeper._engine import EngineError
+from raftkeeper._engine import DigestMismatch, EngineError
 from raftkeeper.client.errors import ClientError
 from raftkeeper.headroom.memory_guard import MemoryGuard
 from raftkeeper.migration.conversion.content import ConversionError
@@ -100,7 +100,7 @@ class Shadow:
             raise ShadowError(f"{error}; {error.hint}") from error
         except (EngineError, ConversionError) as error:
             advice = ""
-            if "digest mismatch" in str(error):
+            if isinstance(error, DigestMismatch):
                 advice = ". To copy it anyway, pass --ignore-digest"
             raise ShadowError(
                 f"cannot follow the source, because of {what} at zxid {format_hex(self.zxid)}: {error}{advice}"

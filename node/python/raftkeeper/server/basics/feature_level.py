@@ -7,7 +7,12 @@ the level by finalizing the upgrade. Until then, members of consecutive releases
 from collections.abc import Mapping
 from typing import Final
 
-LEVELS: Final = {1: "all formats of the first release"}
+DATED_SESSIONS: Final = 2
+
+LEVELS: Final = {
+    1: "the first formats",
+    DATED_SESSIONS: "session IDs that contain the time, so that a restored disk does not repeat them",
+}
 """The formats that each feature level introduced.
 
 Add new levels here, and gate new formats on `core.membership.level`.

@@ -19,6 +19,7 @@ from raftkeeper.raft import (
 )
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import Clock
+from raftkeeper.server.basics.feature_level import DATED_SESSIONS
 from raftkeeper.server.ensemble.leader_placement import UNLINKED
 from raftkeeper.server.ensemble.member_addresses import MemberAddresses
 from raftkeeper.server.ensemble.restart_check import RestartCheck
@@ -333,6 +334,7 @@ class Peering:
         others = membership.member_ids - {me}
         self.has_others = self._leading.has_followers = bool(others)
         self._engine.require_leases(self.has_others, self._clock.now_us())
+        self._engine.set_dated_sessions(enabled=membership.level >= DATED_SESSIONS)
         if membership.level != self._logged_level:
             self._logged_level, supported = membership.level, self._core.config.level_max
             log.info("ensemble.feature_level", in_use=membership.level, supported=supported)

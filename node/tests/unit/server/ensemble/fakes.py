@@ -94,6 +94,9 @@ class BatchEngine:
     def set_leader(self, leading: bool, now_us: int) -> None:
         self.led.append(leading)
 
+    def set_dated_sessions(self, *, enabled: bool) -> None:
+        self.dates_sessions = enabled
+
     def set_quota_enforcement(self, *, enabled: bool) -> None:
         self.enforces.append(enabled)
 

@@ -115,6 +115,11 @@ impl Proposals {
         self.rules.enforces_quotas = enabled;
     }
 
+    /// Sets whether the entries that this node builds as leader derive session IDs from their time.
+    pub const fn set_dated_sessions(&mut self, enabled: bool) {
+        self.rules.dates_sessions = enabled;
+    }
+
     /// Returns the reason why writes are being rejected, or `None` while they are accepted.
     pub fn rejection(&self) -> Option<&str> {
         self.rejection.as_deref()

@@ -1,6 +1,7 @@
 //! Tests of creating, moving, closing and expiring sessions.
 
 use super::*;
+use crate::machine::sessions::id_at;
 use EventKind::{ChildrenChanged, Deleted};
 
 fn expire(sessions: &[(i64, u64)]) -> Vec<u8> {
@@ -33,6 +34,50 @@ fn sessions_get_sequential_ids_and_distinct_passwords() {
         ErrorCode::BAD_ARGUMENTS,
         "a second bootstrap is rejected"
     );
+}
+
+const NOW_MS: i64 = 1_800_000_000_000;
+
+/// Returns the IDs of three sessions that open at `time_ms`, on a disk whose next ID is `next_id`.
+fn dated_sessions(next_id: i64, time_ms: i64) -> [i64; 3] {
+    let mut world = World::new();
+    world.machine.sessions.next_id = next_id;
+    (world.rules.dates_sessions, world.time_ms) = (true, time_ms);
+    [2, 3, 4].map(|conn| world.open(conn))
+}
+
+#[test]
+fn restored_disk_does_not_repeat_dated_sessions() {
+    let a_year_ms = 365 * 24 * 3_600_000;
+    // The IDs on the disk are behind the clock, or ahead of it after an import or a wrong clock.
+    for next_id in [FIRST_SESSION + 1, id_at(FIRST_SESSION, NOW_MS + a_year_ms)] {
+        let lost = dated_sessions(next_id, NOW_MS);
+        let restored = dated_sessions(next_id, NOW_MS + 1);
+        let all = [&[next_id - 1], &lost[..], &restored[..]].concat();
+        assert!(all.is_sorted_by(|earlier, later| earlier < later), "{all:x?}");
+    }
+}
+
+#[test]
+fn sessions_of_one_millisecond_count_and_keep_the_top_byte() {
+    let [first, second, third] = dated_sessions(id_at(7 << 56, NOW_MS + 50), NOW_MS);
+    assert_eq!((first >> 56, second, third), (7, first + 1, first + 2));
+}
+
+#[test]
+fn dated_sessions_stay_positive_in_the_last_top_byte() {
+    let next_id = id_at(127 << 56, NOW_MS + 60_000);
+    assert_eq!(dated_sessions(next_id, NOW_MS), [next_id, next_id + 1, next_id + 2]);
+}
+
+#[test]
+fn processes_that_read_the_same_time_start_at_different_sessions() {
+    let next_ids = [1, 2].map(|origin| {
+        let mut world = World::new();
+        world.machine.sessions.advance_to(NOW_MS, origin);
+        world.machine.next_session_id()
+    });
+    assert_ne!(next_ids[0], next_ids[1]);
 }
 
 #[test]
