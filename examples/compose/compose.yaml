@@ -15,11 +15,10 @@ x-member: &member
   restart: unless-stopped
   stop_grace_period: 1m
   depends_on:
-    secrets:
+    init:
       condition: service_completed_successfully
-  environment:
+  environment: &environment
     RAFTKEEPER__ENSEMBLE__MEMBERS: 1=keeper-1:2888,2=keeper-2:2888,3=keeper-3:2888
-    RAFTKEEPER__ENSEMBLE__BOOTSTRAP: "true"
     RAFTKEEPER__PEER__SECRET_FILE: /etc/raftkeeper/secret
     RAFTKEEPER__ADMIN__TOKEN_FILE: /etc/raftkeeper/token
     # For commands such as: docker compose exec keeper-1 raftkeeper member list
@@ -39,6 +38,20 @@ services:
     entrypoint: [sh, -ec]
     command: ["for name in secret token; do test -e $$name || raftkeeper secret create $$name; done"]
     volumes: ["secrets:/var/lib/raftkeeper"]
+
+  # Lets keeper-1 create the ensemble at the first start. If the data volumes are lost later, the members wait instead
+  # of serving an empty tree.
+  init:
+    <<: *container
+    depends_on:
+      secrets:
+        condition: service_completed_successfully
+    environment:
+      <<: *environment
+      RAFTKEEPER__ENSEMBLE__MEMBER: "1"
+    entrypoint: [sh, -ec]
+    command: ["test -e /etc/raftkeeper/initialized || test -e identity || raftkeeper data init; touch /etc/raftkeeper/initialized"]
+    volumes: ["data-1:/var/lib/raftkeeper", "secrets:/etc/raftkeeper"]
 
   keeper-1:
     <<: *member

@@ -74,8 +74,8 @@ SECTIONS = {
         "history": Entry("Show who changed or deleted a znode, and when.", "history"),
         "restore": Entry("Restore znodes from the history or a backup.", "restore"),
         "data": Entry(
-            "Inspect, recover, convert and export data directories offline.",
-            "inspect_data recover convert",
+            "Initialize, inspect, recover, convert and export data directories offline.",
+            "init_data inspect_data recover convert",
         ),
         "migrate": Entry("Move a running ensemble into RaftKeeper.", "migrate"),
     },

@@ -27,7 +27,8 @@ class Identity:
     bootstraps: bool = False
     """Whether this member may bootstrap an ensemble while its log is empty.
 
-    The flag is set when the identity is created, and configuration changes do not affect it.
+    The flag is set when the identity is created, and configuration changes do not affect it. In a waiting identity, it
+    is the permission of `raftkeeper data init`.
     """
     recovery_epoch: int = 0
     """The epoch of the latest forced recovery that this data has been through.

@@ -4,6 +4,10 @@ The listed member with the lowest ID (the founder) creates the ensemble, but onl
 reported that it is waiting to join one. A founder whose disk was wiped therefore finds the existing ensemble and
 does not create a second one.
 
+If all disks are empty, as when none is mounted, nobody can report that. Founding therefore needs a permission that is
+used up: `permit_founding` stores it in the data directory, and the first ensemble that the node creates, joins or finds
+ends it. `ensemble.bootstrap` grants the same permission at every start.
+
 A node that has nobody to ask (`Config.founds_alone`) cannot tell a lost disk from its first start. Invariant: such a
 node is the only member of its ensemble (ADR 47). It adds no member, and `check_sole_member` stops it at startup if its
 data belongs to a larger ensemble.
@@ -15,6 +19,7 @@ incarnation, so it cannot be mistaken for the original.
 import asyncio
 import os
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Protocol
 
 from raftkeeper.raft import Member, Membership
@@ -55,6 +60,22 @@ class Discovery(Protocol):
         """Return why the nodes that did not respond to `discover` could not be reached."""
 
 
+def permit_founding(directory: DataDirectory) -> None:
+    """Durably permit the node of an empty, locked data directory to create one ensemble.
+
+    Raises:
+        NodeError: The directory belongs to a member.
+        StorageError: The identity file cannot be written.
+    """
+    known = directory.identity
+    if known is not None and not known.is_waiting:
+        raise NodeError(
+            f"{directory.path} holds member {known.member_id} of cluster {known.cluster_id.hex()}; expected an "
+            "empty directory. Start the node, which needs no further initialization"
+        )
+    directory.create(replace(known or Identity.waiting(os.urandom(16)), bootstraps=True))
+
+
 async def find_identity(
     config: Config, directory: DataDirectory, transport: Discovery | None
 ) -> tuple[Identity, Membership | None]:
@@ -75,7 +96,8 @@ async def find_identity(
     me = config.listed_member_id
     # After a forced recovery an ensemble already exists, so a node with an empty disk must not
     # bootstrap a second one.
-    bootstraps = settings.bootstrap and config.is_founder and recovery is None
+    is_permitted = settings.bootstrap or identity.bootstraps
+    bootstraps = is_permitted and config.is_founder and recovery is None
     adopted: asyncio.Future[Identity] = asyncio.get_running_loop().create_future()
     incarnation, epoch = identity.incarnation, identity.recovery_epoch
 
@@ -93,6 +115,14 @@ async def find_identity(
         if bootstraps
         else "to be added to an ensemble",
     )
+    if config.is_founder and not is_permitted and recovery is None:
+        log.warning(
+            "ensemble.not_initialized",
+            reason=f"{config.storage.data_dir} holds no data, and has no permission to create an ensemble",
+            effect="this node serves no clients until it is added to an ensemble",
+            hint="if this node had data, check that its disk is mounted. To create a new, empty ensemble, "
+            "stop this node and run `raftkeeper data init`",
+        )
     if bootstraps:
         membership = await _wait_for_members(config, listed, incarnation, transport, adopted)
         if membership is not None:
@@ -104,6 +134,9 @@ async def find_identity(
                 "ensemble.bootstrapped", cluster=founder.cluster_id.hex(), members=sorted(listed)
             )
             return founder, membership
+        if identity.bootstraps:
+            # An ensemble exists. A later start must not found another one while its members are empty too.
+            directory.create(replace(identity, bootstraps=False))
     bound = await adopted
     directory.create(bound)
     log.info("ensemble.joined", cluster=bound.cluster_id.hex(), member=bound.member_id)
@@ -150,8 +183,9 @@ def _as_waiting(directory: DataDirectory, known: Identity | None, epoch: int) ->
     The identity records the current forced recovery epoch. Otherwise the next start would treat the data received
     from the recovered ensemble as outdated and move it aside.
     """
-    incarnation = known.incarnation if known else os.urandom(16)
-    waiting = Identity.waiting(incarnation, max(epoch, known.recovery_epoch if known else 0))
+    waiting = known or Identity.waiting(os.urandom(16))
+    if epoch > waiting.recovery_epoch:
+        waiting = Identity.waiting(waiting.incarnation, epoch)
     if waiting != known:
         directory.create(waiting)
     return waiting

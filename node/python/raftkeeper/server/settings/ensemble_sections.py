@@ -42,8 +42,9 @@ def parse_recovery(text: str) -> RecoverySetting | None:
 class Ensemble(Section):
     """Ensemble formation, leader preference and failure detection.
 
-    By default a node runs standalone, and cannot have other members. `bootstrap` and `join` decide what a node does
-    with an empty data directory. Once that contains a membership, `members` only locates members that have moved.
+    By default a node runs standalone, and cannot have other members. With `members` or `join`, a node with an empty
+    data directory waits until it is added, or until `raftkeeper data init` lets the first members create an ensemble.
+    Once the directory contains a membership, `members` only locates members that have moved.
     """
 
     members: tuple[str, ...] = Field(
@@ -61,10 +62,9 @@ class Ensemble(Section):
     )
     bootstrap: bool = Field(
         False,
-        description="Create a new ensemble once all nodes listed in ensemble.members are "
-        "reachable and none belongs to an existing one. Only the member with the lowest ID "
-        "does this, and only if its data directory is empty. If the list has no other node, no "
-        "member can be added while this is set.",
+        description="Act as if `raftkeeper data init` ran before every start, for ensembles whose data is disposable. "
+        "Whenever all nodes in ensemble.members run with empty data directories, as when their disks are not mounted, "
+        "they create a new, empty ensemble. If the list has no other node, no member can be added while this is set.",
     )
     bootstrap_managed: bool = Field(
         False,

@@ -19,6 +19,7 @@ from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.server.lifecycle.bootstrap import (
     check_sole_member,
     find_identity,
+    permit_founding,
     resume_bootstrap,
     warn_on_member_config_mismatch,
 )
@@ -79,6 +80,7 @@ def config_of(member: int, *, bootstrap: bool = True, **more: Any) -> Any:
         peer_address=f"own{member}:1",
         client=SimpleNamespace(address=f"own{member}:2181"),
         has_peer_port=True,
+        storage=SimpleNamespace(data_dir=Path("/d")),
     )
 
 
@@ -115,6 +117,27 @@ async def test_bootstrap_waits_for_all_members(
         b"b" * 16,
         b"c" * 16,
     ]
+
+
+async def test_permitted_directory_founds_without_the_setting(directory: DataDirectory) -> None:
+    network = Network()
+    network.identities = {"b:1": waiting(b"b"), "c:1": waiting(b"c")}
+    permit_founding(directory)
+    identity, membership = await find_identity(config_of(1, bootstrap=False), directory, network)
+    assert membership is not None
+    assert (identity.member_id, membership.voters) == (1, {1, 2, 3})
+    with pytest.raises(NodeError, match="holds member 1"):
+        permit_founding(directory)
+
+
+async def test_permission_ends_when_an_ensemble_is_found(directory: DataDirectory) -> None:
+    network = Network()
+    network.identities = {"b:1": Identity(b"x" * 16, 2, b"b" * 16)}
+    permit_founding(directory)
+    start = asyncio.ensure_future(find_identity(config_of(1, bootstrap=False), directory, network))
+    await async_wait_until(lambda: directory.identity and not directory.identity.bootstraps)
+    assert not start.done()
+    start.cancel()
 
 
 async def test_missing_members_are_logged_periodically(
