@@ -2897,6 +2897,38 @@ spec:
                     since:
                       type: string
                       description: Time from which spec.upgrade.progressDeadline counts for this pod.
+              lostFiles:
+                type: array
+                maxItems: 64
+                x-kubernetes-list-map-keys:
+                - pod
+                x-kubernetes-list-type: map
+                items:
+                  type: object
+                  description: A running pod that has reported lost files. The operator does not stop
+                    it, even while it does not respond.
+                  required:
+                  - clusterId
+                  - memberId
+                  - pod
+                  - podUid
+                  - problem
+                  - restarts
+                  properties:
+                    pod:
+                      type: string
+                    podUid:
+                      type: string
+                    restarts:
+                      type: integer
+                      description: Restart count of the container that made the report. The report ends
+                        with that container.
+                    clusterId:
+                      type: string
+                    memberId:
+                      type: integer
+                    problem:
+                      type: string
               retiredVolumes:
                 type: array
                 maxItems: 256

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.clients.responses import status_body
 from tests.decide.states import with_request
 from tests.fake_api.objects import ApiError
 from tests.fake_api.server import FakeApi
@@ -621,7 +622,7 @@ async def test_empty_volume_is_deleted_only_while_its_node_waits_and_is_no_membe
         {"state": "waiting", "member_id": 0, "recovery_epoch": 1},
     ):
         with monkeypatch.context() as patch:
-            patch.setattr(env.keepers, "status", lambda _, one=identity: {"identity": one})
+            patch.setattr(env.keepers, "status", lambda _, one=identity: status_body(identity=one))
             await assert_stale(env, action, reason, observed)
     await assert_stale(env, action, reason, replace(observed, endpoints={}))
     env.keepers.leader_id = 1

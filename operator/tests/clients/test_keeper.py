@@ -96,10 +96,10 @@ async def test_client_parses_responses_from_a_real_node(client: KeeperClient, no
 
 async def test_admin_requests_against_a_real_node(client: KeeperClient, node: str) -> None:
     async def has_leader() -> bool:
-        return bool((await client.status(ACCESS, node)).get("leader_id"))
+        return bool((await client.status(ACCESS, node)).leader_id)
 
     await async_wait_until(has_leader, timeout_s=START_S, interval_s=0.05)
-    index = (await client.members(ACCESS, node))["config_index"]
+    index = (await client.members(ACCESS, node)).config_index
     send = partial(change, client, node)
     add = plans.AddLearner("zoo-1", "127.0.0.1:9", "0" * 32, "z", index)
     added = await send(add)
@@ -140,7 +140,7 @@ async def test_finalization_raises_the_level_of_a_real_node(
         too_high = change(client, node, plans.FinalizeUpgrade(level + 1, index))
         assert await error_code(too_high) == "FEATURE_LEVEL_TOO_LOW"
         await change(client, node, plans.FinalizeUpgrade(level, index))
-        assert (await client.status(ACCESS, node))["ensemble_feature_level"] == level
+        assert (await client.status(ACCESS, node)).ensemble_feature_level == level
 
 
 async def test_wrong_token_is_rejected_and_hidden_from_repr(
@@ -164,7 +164,7 @@ async def test_member_certificate_must_match_the_ca_and_service_name(
     endpoint = servers.endpoint("zoo-0")
     try:
         good = KeeperAccess(TOKEN, trust(ca["tls.crt"]), name)
-        assert (await client.status(good, endpoint))["role"] == "waiting"
+        assert (await client.status(good, endpoint)).role == "waiting"
         other_ca = renew_authority({}, {}, "zoo", now_ms)
         for bad in (
             KeeperAccess(TOKEN, trust(other_ca["tls.crt"]), name),
@@ -188,14 +188,20 @@ async def test_timeout_or_invalid_response_is_reported_as_unreachable(
     async def page(request: web.Request) -> web.Response:
         return web.Response(text="<html>" * (keeper_module.RESPONSE_BYTES_MAX // 3))
 
+    async def incomplete(request: web.Request) -> web.Response:
+        return web.json_response({"leader_id": 1})
+
     app = web.Application()
     app.router.add_get("/v1/status", page)
+    app.router.add_get("/v1/members", incomplete)
     runner = web.AppRunner(app)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", 0).start()
     host, port = runner.addresses[0]
     monkeypatch.setattr(keeper_module, "STATUS_DEADLINE_S", 10)
     assert await error_code(client.status(ACCESS, f"{host}:{port}")) == "UNREACHABLE"
+    with pytest.raises(keeper_module.KeeperError, match="term: Field required"):
+        await client.members(ACCESS, f"{host}:{port}")
     await runner.cleanup()
 
 

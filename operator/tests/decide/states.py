@@ -79,6 +79,7 @@ def make_node(member_id: int, **changes: Any) -> NodeStatus:
         "member_id": member_id,
         "cluster_id": CLUSTER_ID,
         "incarnation": f"life-{member_id}",
+        "memory_level": "ok",
     }
     return NodeStatus(**(values | changes))
 

@@ -43,6 +43,7 @@ from tests.decide.test_recovery import accepted, fenced, lost, ordered, recovere
 from tests.decide.test_restored_volumes import isolated
 from tests.decide.test_rollout import rolling
 from tests.decide.test_sites import first_site
+from tests.manifests.clusters import make_cluster
 from tests.report.test_cluster_status import status_of
 
 from raftkeeper.protocol.problems import HAS_LOST_FILES
@@ -61,6 +62,7 @@ from raftkeeper_operator.decide.plan import (
 )
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
+from raftkeeper_operator.observe.spec import read_previous_status
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 from raftkeeper_operator.report.verdict import with_stalled
 
@@ -343,6 +345,64 @@ def test_leader_is_called_unreachable_if_no_member_rejects_writes() -> None:
     for pod in state.pods:
         state = change_node(state, pod.name, leader_id=1, config=state.previous.members)
     assert "x-0, but the operator cannot reach it" in decide(state).message
+
+
+# Silence
+
+
+def silenced(state: ObservedState, pod: str) -> ObservedState:
+    """Return the next observation, in which the pod does not answer. Only the status knows of its report."""
+    written = read_previous_status({"status": status_of(state)}, make_cluster().names)
+    previous = replace(state.previous, lost_files=written.lost_files)
+    return change_pod(replace(state, previous=previous), pod, node=None)
+
+
+@pytest.mark.parametrize("path", PATHS)
+def test_pod_stays_protected_however_often_it_does_not_answer(path: str) -> None:
+    state, pod, action = PATHS[path]
+    state = silenced(silenced(losing(state, pod), pod), pod)
+    plan = next_plan(state)
+    assert plan.action != action
+    assert not isinstance(plan.action, DeletePod | EvictPod | ScaleStatefulSet)
+    assert f"{pod} {HAS_LOST_FILES}" in conditions(state)["StorageHealthy"][2]
+
+
+def test_silence_does_not_bring_back_the_advice_to_recover() -> None:
+    state = silenced(losing(lost(), "x-3"), "x-3")
+    assert "raftkeeper recover" not in repr((status_of(state), conditions(state)))
+    assert PAGE in refusal(with_request(state, "x-4", accepts_older_copy=True))
+
+
+def test_silent_member_keeps_its_state_and_the_budget_closed() -> None:
+    reporting = losing(healthy_cluster(), "x-1")
+    silent = silenced(reporting, "x-1")
+    for state in (silent, leaderless(silent)):
+        assert status_of(state, status_of(reporting))["members"][1]["state"] == "FilesMissing"
+        assert decide(state).action == keep(3)
+
+
+@pytest.mark.parametrize(
+    ("change", "is_protected"),
+    [
+        ({"node": make_node(2, lost_files=None)}, True),
+        ({"node": make_node(2)}, False),
+        ({"uid": "another"}, False),
+        ({"restarts": 1}, False),
+        ({"running": False}, False),
+        ({"terminating": True}, False),
+    ],
+    ids=["does not say", "withdrawn", "new pod", "new container", "exited", "deleted"],
+)
+def test_report_ends_only_with_the_word_or_the_process_of_its_node(
+    change: dict[str, object], is_protected: bool
+) -> None:
+    state = change_pod(silenced(losing(healthy_cluster(), "x-1"), "x-1"), "x-1", **change)
+    assert bool(Facts(state).pods_with_lost_files) == is_protected
+
+
+def test_report_of_a_silent_pod_ends_with_the_removal_of_its_member() -> None:
+    state = silenced(losing(healthy_cluster(), "x-2"), "x-2")
+    assert not Facts(drop_member(state, 3)).pods_with_lost_files
 
 
 # Node drains

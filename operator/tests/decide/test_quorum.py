@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import pytest
+from tests.clients.responses import node_with
 from tests.decide.states import (
     NOW,
     change_ensemble,
@@ -28,7 +29,6 @@ from raftkeeper_operator.decide.availability.quorum import (
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import MembershipAction
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, ObservedState
 
 LEADERLESS = leaderless(healthy_cluster(), NOW - 1)
@@ -129,7 +129,7 @@ def test_quorum_loss_message_omits_available_voters() -> None:
 def test_peer_error_mentions_the_cluster_domain_only_for_dns_errors(
     kind: str,
 ) -> None:
-    status = read_status({"peer_errors": [{"message": "x-1 failed", "kind": kind}]})
+    status = node_with(peer_errors=[{"message": "x-1 failed", "kind": kind}])
     state = change_node(leaderless(healthy_cluster()), "x-0", peer_errors=status.peer_errors)
     message = decide(state).message
     assert "x-0 reports: x-1 failed" in message

@@ -33,7 +33,7 @@ def with_clients(*counts: int) -> ObservedState:
     """Return a cluster whose members have the given connection counts. x-1 restarted five minutes ago."""
     state = healthy_cluster(replicas=len(counts))
     for ordinal, count in enumerate(counts):
-        state = change_node(state, f"x-{ordinal}", clients=count, shed_rounds=())
+        state = change_node(state, f"x-{ordinal}", clients=count)
     return change_pod(state, "x-1", ready_since_ms=NOW - READY_MS)
 
 
@@ -130,7 +130,6 @@ def test_rebalancing_rounds_before_the_last_restart_are_ignored() -> None:
         pytest.param(change_member(UNEVEN, 2, caught_up=False), id="lagging"),
         pytest.param(change_pod(UNEVEN, "x-1", ready=False), id="not ready"),
         pytest.param(change_node(UNEVEN, "x-1", draining=True), id="draining"),
-        pytest.param(change_node(UNEVEN, "x-2", shed_rounds=None), id="older release"),
         pytest.param(change_pod(UNEVEN, "x-1", ready_since_ms=NOW - SETTLE_MS + 1), id="too early"),
         pytest.param(change_pod(UNEVEN, "x-1", ready_since_ms=NOW - WINDOW_MS), id="too late"),
     ],
@@ -147,7 +146,7 @@ def test_paused_rollout_does_not_prevent_rebalancing() -> None:
 
 @pytest.mark.parametrize(("ready", "target"), [(True, "x-observer-0"), (False, "x-2")])
 def test_observer_is_rebalanced_only_while_it_is_serving(*, ready: bool, target: str) -> None:
-    node = make_node(4, clients=90, shed_rounds=())
+    node = make_node(4, clients=90)
     state = add_pod(UNEVEN, make_pod("x-observer-0", node, ready=ready))
     plan = rebalance_clients(Facts(add_member(state, make_member(4, "x-observer-0", "learner"))))
     assert plan is not None

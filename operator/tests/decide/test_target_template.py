@@ -31,6 +31,7 @@ from raftkeeper_operator.decide.plan import (
     SetPodTemplate,
 )
 from raftkeeper_operator.decide.rollouts.rollback import stalled_pod
+from raftkeeper_operator.decide.rollouts.target_template import record_good_revision
 from raftkeeper_operator.observe.observed_state import ObservedState, Revisions
 
 
@@ -249,3 +250,10 @@ def test_short_delay_in_starting_a_pod_is_not_reported() -> None:
     young = {"created_ms": NOW - 5_000, "unready_since_ms": NOW - 5_000}
     state = change_pod(stalled(), "x-2", start_blocker="its node has not …", problem="", **young)
     assert decide(state).reason == "WaitingForPod"
+
+
+def test_pod_that_does_not_answer_leaves_the_recorded_level_alone() -> None:
+    state = replace(healthy_cluster(), revisions=Revisions("v1", "", ("v1",), good_level=2))
+    for pod in state.pods:
+        state = change_node(state, pod.name, feature_level=2)
+    assert record_good_revision(Facts(change_pod(state, "x-1", node=None))) is None

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import pytest
+from tests.clients.responses import node_with
 from tests.decide.states import (
     break_pod,
     change_node,
@@ -16,7 +17,6 @@ from tests.decide.states import (
 
 from raftkeeper_operator.decide.plan import StartRecovery
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
 
@@ -36,7 +36,7 @@ def with_logs(*logs: tuple[int, int] | None) -> ObservedState:
             config=state.previous.members,
             last_term=2,
             last_index=last,
-            lost_tail=read_status({"lost_tail": lost}).lost_tail,
+            lost_tail=node_with(lost_tail=lost).lost_tail,
         )
     return state
 

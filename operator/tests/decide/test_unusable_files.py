@@ -7,6 +7,7 @@ from tests.decide.states import (
     NOW,
     break_pod,
     change_member,
+    change_node,
     change_stateful_set,
     decide_after_budget,
     decide_when_granted,
@@ -18,7 +19,6 @@ from tests.decide.states import (
 )
 from tests.decide.test_disruptions import keep
 
-from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper_operator.decide.availability.disruptions import disrupt, reconcile_budget
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.membership.observers import restart_observers
@@ -104,12 +104,16 @@ def test_rollout_to_another_secret_proceeds() -> None:
     assert decide_after_budget(single).action == DeletePod("x-0", "uid-x-0")
 
 
+@pytest.mark.parametrize("report", ["has lost a segment", None], ids=["reported", "unknown"])
 @pytest.mark.parametrize("replicas", [1, 3])
-def test_another_secret_restarts_no_member_that_has_lost_its_log(replicas: int) -> None:
+def test_another_secret_restarts_no_member_that_may_have_lost_its_log(
+    replicas: int, report: str | None
+) -> None:
     state = mounting(healthy_cluster(replicas=replicas), "repaired")
-    plan = decide_after_budget(change_member(state, 1, restart_blocker=HAS_LOST_FILES))
-    assert (plan.action, plan.reason) == (None, "DisruptionBlocked")
-    assert HAS_LOST_FILES in plan.message
+    state = change_member(state, 1, restart_blocker="cannot be restarted, in any words")
+    plan = decide_after_budget(change_node(state, "x-0", lost_files=report))
+    assert plan.action is None
+    assert (report or "in any words") in plan.message
 
 
 def test_another_secret_excuses_nothing_but_the_files() -> None:

@@ -12,11 +12,15 @@ from pathlib import Path
 from typing import Any
 
 from aiohttp import web
+from tests.clients.responses import PROGRESS, STARTING
 from tests.model.leader import LEADER_NEW_MS, judged
 
-from raftkeeper_operator.observe.members import read_ensemble
+from raftkeeper_operator.clients.keeper_models import Members, Status
+from raftkeeper_operator.observe.admin_responses import read_ensemble
 
 ADMIN_PORT = 8081
+IDLE_MS = 24 * 3_600_000
+"""The fake nodes have no work to do, so they report no recent progress."""
 
 
 @dataclass
@@ -40,6 +44,10 @@ class Node:
     draining: bool = False
     clients: int = 0
     restart_blocker: str = ""
+    lost_files: str = ""
+    memory_level: str = "ok"
+    is_silent: bool = False
+    """Whether its admin API fails every request."""
     shed_rounds: list[dict[str, int]] = field(default_factory=list)
 
 
@@ -159,8 +167,8 @@ class Keepers:
         row = next((r for r in self.rows if r.incarnation == node.disk.incarnation), None)
         leads = row is not None and row.id == self.leader_id
         role = "waiting" if row is None else "leader" if leads else "follower"
-        return {
-            "version": "1.0.0",
+        return STARTING | {
+            "progress": {"work": "", "idle_ms": IDLE_MS},
             "role": role,
             "term": self.term,
             "leader_id": self.leader_id,
@@ -181,7 +189,8 @@ class Keepers:
             "state": "held" if self.held else "serving",
             "held": self.held,
             "import": self.import_record,
-            "disk": {"writes_rejected": "", "warning": ""},
+            "disk": {"writes_rejected": "", "warning": "", "lost_files": node.lost_files},
+            "memory": {"level": node.memory_level, "reason": ""},
         }
 
     def _config(self) -> list[dict[str, Any]]:
@@ -193,6 +202,7 @@ class Keepers:
                 "incarnation": row.incarnation,
                 "zone": row.zone,
                 "priority": 1,
+                "client_address": row.client_address,
             }
             for row in self.rows
         ]
@@ -201,7 +211,8 @@ class Keepers:
         if self.status(node)["role"] != "leader":
             raise Rejected(421, "NOT_LEADER")
         rows = [
-            {
+            PROGRESS
+            | {
                 "id": row.id,
                 "role": "leader" if row.id == self.leader_id else row.role,
                 "address": row.address,
@@ -209,10 +220,8 @@ class Keepers:
                 "zone": row.zone,
                 "priority": 1,
                 "client_address": row.client_address,
-                "match_index": 100,
                 "caught_up": self.running(row) is not None,
                 "active": self.running(row) is not None,
-                "last_contact_ms": 5,
                 "restart_blocker": self._restart_blocker(row),
             }
             for row in self.rows
@@ -227,7 +236,10 @@ class Keepers:
             "grant": self.grant,
             "members": rows,
         }
-        members = judged(read_ensemble(response, {}), LEADER_NEW_MS).members
+        status = Status.model_validate(self.status(node))
+        members = judged(
+            read_ensemble(Members.model_validate(response), status), LEADER_NEW_MS
+        ).members
         for row, member in zip(rows, members, strict=True):
             row |= {
                 "stop": asdict(member.stop),
@@ -358,6 +370,8 @@ class KeeperServers:
             body = json.loads(text) if text else {}
             body.pop("timeout_ms", None)
             try:
+                if node.is_silent:
+                    raise Rejected(503, "UNAVAILABLE")
                 if request.headers.get("Authorization") != f"Bearer {self.keepers.token}":
                     raise Rejected(401, "UNAUTHENTICATED")
                 return web.json_response(self._respond(request, node, body))

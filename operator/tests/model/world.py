@@ -416,6 +416,7 @@ class World:
             outage_revision=state.desired.revision if self.was_outage_reported else "",
             repair_revision=repair_revision(facts),
             members=ensemble.members if ensemble else old.members,
+            lost_files=facts.lost_files,
             order=facts.order,
             is_isolated=self.offer.phase == "Isolated",
             answered_request=state.recovery_request if answer else old.answered_request,

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import pytest
+from tests.clients.responses import node_with
 from tests.decide.states import (
     LONG_AGO,
     NOW,
@@ -20,7 +21,6 @@ from tests.decide.states import (
 from tests.decide.states import decide_after_budget as decide
 from tests.flow.test_flow import KEY, STEPS_MAX, World, world
 
-from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.workloads import read_pod, with_progress_time
 from raftkeeper_operator.report.cluster_conditions import LEARNER_STALLED_MS, evaluate_cluster
 
@@ -35,7 +35,7 @@ WORK = "loading the snapshot (42%)"
 def test_progress_survives_a_missed_status_and_ends_with_a_restart(
     responds: bool, restarts: int, expected_ms: int
 ) -> None:
-    node = read_status({"progress": {"work": WORK, "idle_ms": 5}})
+    node = node_with(progress={"work": WORK, "idle_ms": 5})
     container = {"name": "raftkeeper", "restartCount": restarts}
     body = {"metadata": {"name": "x-0"}, "status": {"containerStatuses": [container]}}
     pod = read_pod(body, {}, node if responds else None)
@@ -43,7 +43,7 @@ def test_progress_survives_a_missed_status_and_ends_with_a_restart(
 
 
 def test_idle_node_does_not_undo_the_progress_of_being_added() -> None:
-    pod = make_pod("x-3", read_status({"progress": {"work": "", "idle_ms": 90}}))
+    pod = make_pod("x-3", node_with(progress={"work": "", "idle_ms": 90}))
     assert with_progress_time(pod, known_ms=100, now_ms=100).progressed_ms == 100
 
 

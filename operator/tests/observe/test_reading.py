@@ -9,7 +9,6 @@ from raftkeeper_operator.observe import infrastructure
 from raftkeeper_operator.observe.drift import contains, was_applied, with_digest
 from raftkeeper_operator.observe.fields import milliseconds, ordinal_of, size
 from raftkeeper_operator.observe.infrastructure import KubernetesNode, KubernetesNodes, read_node
-from raftkeeper_operator.observe.members import read_status
 from raftkeeper_operator.observe.volume_claims import (
     Storage,
     has_member_claim_name,
@@ -197,14 +196,6 @@ def test_zone_is_live_only_with_a_ready_schedulable_node() -> None:
     assert kube_nodes.open_nodes("zone") == {"n1": "a"}
     assert KubernetesNodes().open_nodes("zone") is None
     assert KubernetesNodes().hosts() is None
-
-
-def test_node_status_with_missing_fields_uses_defaults() -> None:
-    status = read_status({})
-    assert (status.state, status.member_id, status.disk_warning) == ("starting", 0, "")
-    assert read_status({"disk": {"warning": "why"}}).disk_warning == "why"
-    assert status.lost_files == ""
-    assert read_status({"disk": {"lost_files": "why"}}).lost_files == "why"
 
 
 @pytest.mark.parametrize(("text", "value"), [("", 0), (None, 0), ("nonsense", 0), ("1Gi", 1 << 30)])

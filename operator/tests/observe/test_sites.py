@@ -4,15 +4,17 @@ import asyncio
 from typing import Any, cast
 
 import pytest
+from tests.clients.responses import MEMBERS, PROGRESS, status_body
 
 from raftkeeper_operator.api.names import Names
 from raftkeeper_operator.clients.keeper import UNREACHABLE, KeeperAccess, KeeperClient, KeeperError
+from raftkeeper_operator.clients.keeper_models import Members, Status
 from raftkeeper_operator.observe.members import LEADERS_MAX, MemberResponses, query_members
 
 NAMES = Names("zoo", "ns", site_domain="a.example", other_sites=(("b", "b.a.example"),))
 ROWS = [
-    {"id": 1, "role": "voter", "address": "zoo-0.a.example:2888"},
-    {"id": 2, "role": "leader", "address": "zoo-0.b.a.example:2888"},
+    PROGRESS | {"id": 1, "role": "voter", "address": "zoo-0.a.example:2888"},
+    PROGRESS | {"id": 2, "role": "leader", "address": "zoo-0.b.a.example:2888"},
 ]
 EMPTY = {"identity": {"state": "waiting"}}
 
@@ -33,13 +35,13 @@ class Network:
         assert host == "b.a.example"
         return ["10.0.0.1", "10.0.0.2"]
 
-    async def status(self, _access: KeeperAccess, endpoint: str) -> dict[str, Any]:
+    async def status(self, _access: KeeperAccess, endpoint: str) -> Status:
         if (host := endpoint.removesuffix(":8081")) not in self.statuses:
             raise KeeperError(UNREACHABLE, f"{endpoint}: no response")
-        return self.statuses[host]
+        return Status.model_validate(status_body(**self.statuses[host]))
 
-    async def members(self, _access: KeeperAccess, _endpoint: str) -> dict[str, Any]:
-        return {"leader_id": 2, "members": ROWS}
+    async def members(self, _access: KeeperAccess, _endpoint: str) -> Members:
+        return Members.model_validate(MEMBERS | {"leader_id": 2, "members": ROWS})
 
 
 async def query(statuses: dict[str, dict[str, Any]]) -> MemberResponses:
@@ -86,7 +88,7 @@ async def test_pods_that_claim_to_lead_are_asked_at_once_and_only_a_few() -> Non
     together, asked = asyncio.Barrier(LEADERS_MAX), []
 
     class Silent(Network):
-        async def members(self, _access: KeeperAccess, _endpoint: str) -> dict[str, Any]:
+        async def members(self, _access: KeeperAccess, _endpoint: str) -> Members:
             asked.append(await asyncio.wait_for(together.wait(), 60))
             raise KeeperError(UNREACHABLE, "no response")
 

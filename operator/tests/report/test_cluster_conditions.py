@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import pytest
+from tests.clients.responses import node_with
 from tests.decide.states import (
     GIB,
     LONG_AGO,
@@ -34,7 +35,6 @@ from tests.decide.states import (
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.rules import decide
-from raftkeeper_operator.observe.members import read_ensemble, read_status
 from raftkeeper_operator.observe.observed_state import (
     Certificate,
     Crash,
@@ -85,8 +85,7 @@ def with_certificate(**changes: int | bool) -> ObservedState:
 
 
 def unlinked(state: ObservedState, member_id: int, *others: int) -> ObservedState:
-    (reported,) = read_ensemble({"members": [{"unlinked": list(others)}]}, {}).members
-    return change_member(state, member_id, unlinked=reported.unlinked)
+    return change_member(state, member_id, unlinked=frozenset(others))
 
 
 CASES: list[tuple[str, ObservedState, str, str]] = [
@@ -522,9 +521,7 @@ def test_resuming_from_hibernation_updates_the_transition_time() -> None:
 
 
 def test_memory_alarm_message_names_the_spec_field_to_change() -> None:
-    node = read_status(
-        {"identity": {"member_id": 1}, "memory": {"level": "alarm", "reason": "it is full"}}
-    )
+    node = node_with(identity={"member_id": 1}, memory={"level": "alarm", "reason": "it is full"})
     state = change_pod(healthy_cluster(), "x-0", node=node)
     messages = {
         kind: message

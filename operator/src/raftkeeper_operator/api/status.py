@@ -33,6 +33,8 @@ HEARTBEAT_MS = 60_000
 """The interval at which `observedAt` advances."""
 MEMBERS_MAX = 32
 """Maximum length of member lists. Allows for all voters and observers, plus learners and outgoing members."""
+PODS_MAX = 64
+"""Maximum number of pods that are queried in one site, which is more than a spec can ask for."""
 VOLUMES_MAX = 256
 """Maximum number of retired volumes listed in the status."""
 
@@ -103,6 +105,18 @@ class RejectedPod(ApiModel):
     """Pod template revision that is refused."""
     since: str
     """Time from which spec.upgrade.progressDeadline counts for this pod."""
+
+
+class LostFilesStatus(ApiModel):
+    """A running pod that has reported lost files. The operator does not stop it, even while it does not respond."""
+
+    pod: str
+    pod_uid: str
+    restarts: int
+    """Restart count of the container that made the report. The report ends with that container."""
+    cluster_id: str
+    member_id: int
+    problem: str
 
 
 class RetiredVolume(ApiModel):
@@ -243,6 +257,7 @@ class ClusterStatus(ApiModel):
     zones: Annotated[tuple[ZoneStatus, ...], map_list("name", max_length=MEMBERS_MAX)] = ()
     plan: PlanStatus | None = None
     rejected_pods: Annotated[tuple[RejectedPod, ...], map_list("pod", max_length=MEMBERS_MAX)] = ()
+    lost_files: Annotated[tuple[LostFilesStatus, ...], map_list("pod", max_length=PODS_MAX)] = ()
     retired_volumes: Annotated[
         tuple[RetiredVolume, ...], map_list("claim", max_length=VOLUMES_MAX)
     ] = ()

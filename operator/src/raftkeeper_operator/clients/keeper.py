@@ -12,11 +12,13 @@ import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any
+from typing import Any, TypeVar
 
 import aiohttp
+import pydantic
 
 from raftkeeper_operator.api.names import Names
+from raftkeeper_operator.clients.keeper_models import Members, Response, Status
 
 STATUS_DEADLINE_S = 2.0
 """Timeout for status requests, which members serve from memory."""
@@ -32,6 +34,7 @@ CONTEXTS_MAX = 256
 UNREACHABLE = "UNREACHABLE"
 
 JsonObject = dict[str, Any]
+Model = TypeVar("Model", bound=Response)
 
 
 class KeeperError(Exception):
@@ -87,18 +90,16 @@ class KeeperClient:
     """Admin API client, shared by all clusters.
 
     Each method takes the cluster's credentials and the `host:port` of a member's admin API, returns
-    the decoded JSON response, and raises `KeeperError` if the member rejects the request or cannot
-    be reached.
+    the decoded response, and raises `KeeperError` if the member rejects the request, cannot be reached,
+    or omits a field that it must send.
     """
 
     def __init__(self, session: aiohttp.ClientSession) -> None:
         self._session = session
 
-    async def status(self, access: KeeperAccess, endpoint: str) -> JsonObject:
+    async def status(self, access: KeeperAccess, endpoint: str) -> Status:
         """Return the member's local status, which is available without quorum."""
-        return await self._request(
-            access, endpoint, "GET", "/v1/status", deadline_s=STATUS_DEADLINE_S
-        )
+        return await self._get(access, endpoint, "/v1/status", Status)
 
     async def resolve(self, host: str) -> list[str]:
         """Return the IP addresses of a host name."""
@@ -109,10 +110,9 @@ class KeeperClient:
             why = str(error) or f"no response within {GRACE_S:g}s"
             raise KeeperError(UNREACHABLE, f"cannot resolve {host}: {why}") from error
 
-    async def members(self, access: KeeperAccess, endpoint: str) -> JsonObject:
+    async def members(self, access: KeeperAccess, endpoint: str) -> Members:
         """Return the membership from the leader, after it has confirmed its leadership."""
-        path = "/v1/members?linearizable=1"
-        return await self._request(access, endpoint, "GET", path, deadline_s=STATUS_DEADLINE_S)
+        return await self._get(access, endpoint, "/v1/members?linearizable=1", Members)
 
     async def operate(
         self,
@@ -140,6 +140,18 @@ class KeeperClient:
             body=body,
             headers=headers,
         )
+
+    async def _get(
+        self, access: KeeperAccess, endpoint: str, path: str, model: type[Model]
+    ) -> Model:
+        body = await self._request(access, endpoint, "GET", path, deadline_s=STATUS_DEADLINE_S)
+        try:
+            return model.model_validate(body)
+        except pydantic.ValidationError as error:
+            first = error.errors()[0]
+            where = ".".join(map(str, first["loc"]))
+            why = f"cannot use the response of {path}: {where}: {first['msg']}"
+            raise KeeperError(UNREACHABLE, f"{endpoint}: {why}") from error
 
     async def _request(
         self,

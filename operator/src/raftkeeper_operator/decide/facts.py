@@ -20,6 +20,7 @@ from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus
 from raftkeeper_operator.observe.observed_state import (
     Backoff,
+    LostFiles,
     ObservedState,
     Pod,
     RecoveryOrder,
@@ -307,20 +308,36 @@ class Facts:
         return ensemble if ensemble is not None and ensemble.settled else None
 
     @cached_property
-    def pods_with_lost_files(self) -> tuple[Pod, ...]:
-        """The pods that report lost files, except those whose member a leader has removed. They must not be stopped."""
-        return tuple(
-            pod
-            for pod in self.state.pods
-            if pod.node is not None and pod.node.lost_files and not self._is_removed(pod.node)
-        )
+    def lost_files(self) -> dict[str, LostFiles]:
+        """The reports of lost files by pod name, except those whose member a leader has removed."""
+        reports = {pod.name: self._report_of_lost_files(pod) for pod in self.state.pods}
+        return {pod: one for pod, one in reports.items() if one and not self._is_removed(one)}
 
-    def _is_removed(self, node: NodeStatus) -> bool:
-        """Return whether the leader of the node's own ensemble has committed the removal of its member."""
+    @cached_property
+    def pods_with_lost_files(self) -> tuple[Pod, ...]:
+        """The pods in `lost_files`. They must not be stopped."""
+        return tuple(pod for pod in self.state.pods if pod.name in self.lost_files)
+
+    def _report_of_lost_files(self, pod: Pod) -> LostFiles | None:
+        """Return the node's report or, if it says nothing now, the last one of the same running process."""
+        node = pod.node
+        if node is not None and node.lost_files is not None:
+            if not node.lost_files:
+                return None
+            return LostFiles(
+                pod.uid, pod.restarts, node.cluster_id, node.member_id, node.lost_files
+            )
+        last = self.state.previous.lost_files.get(pod.name)
+        if last is None or (last.pod_uid, last.restarts) != (pod.uid, pod.restarts):
+            return None
+        return last if pod.running and not pod.terminating else None
+
+    def _is_removed(self, report: LostFiles) -> bool:
+        """Return whether the leader of the reporting node's own ensemble has committed the removal of its member."""
         ensemble = self.settled
-        if ensemble is None or ensemble.cluster_id != node.cluster_id:
+        if ensemble is None or ensemble.cluster_id != report.cluster_id:
             return False
-        return ensemble.member(node.member_id) is None
+        return ensemble.member(report.member_id) is None
 
     @property
     def plan_age_ms(self) -> int:

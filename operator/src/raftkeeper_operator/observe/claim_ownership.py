@@ -29,11 +29,11 @@ from typing import Any
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.names import claim_names, claim_seal
+from raftkeeper_operator.api.status import PODS_MAX
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import VOLUME_CLAIMS
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.observe.fields import Object, label, name_of, ordinal_of
-from raftkeeper_operator.observe.members import PODS_MAX
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.volume_claims import has_member_claim_name
 

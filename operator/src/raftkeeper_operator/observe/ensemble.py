@@ -196,8 +196,11 @@ class NodeStatus:
     """Description of on-disk corruption that prevents the node from serving. Empty if there is none."""
     writes_rejected: str = ""
     """Why the node is rejecting writes, such as a full disk. Empty if it accepts writes."""
-    lost_files: str = ""
-    """Why a restart would lose data that is only in memory, as a phrase that follows the node's name, or ''."""
+    lost_files: str | None = ""
+    """Why a restart would lose data that is only in memory, as a phrase that follows the node's name.
+
+    It is '' if the files are intact, and None if the node does not say. The rules use `Facts.lost_files`.
+    """
     diverged: str = ""
     memory_level: str = ""
     """The ensemble's memory usage level (ok, warning or alarm), as recorded in this member's replicated state."""
@@ -205,14 +208,14 @@ class NodeStatus:
     disk_warning: str = ""
     """Why the node is low on disk space, as a phrase that follows its name. Empty if it is not."""
     clients: int = 0
-    shed_rounds: tuple[ShedRound, ...] | None = None
-    """The most recent rebalancing rounds, oldest first. None if the node's release cannot shed connections."""
+    shed_rounds: tuple[ShedRound, ...] = ()
+    """The most recent rebalancing rounds, oldest first."""
     reason: str = ""
     """Why the node is not serving, or '' if it is."""
     work: str = ""
     """What the node is doing in order to serve, such as `loading the snapshot (42%)`, or ''."""
     work_idle_ms: int | None = None
-    """The time since that work last advanced, or None if the node does not report it."""
+    """The time since that work last advanced, or None if it is unknown."""
     peer_errors: tuple[PeerError, ...] = ()
     """Why the node cannot connect to other members, such as a name that does not resolve."""
     recovery_epoch: int = 0

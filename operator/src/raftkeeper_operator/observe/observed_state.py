@@ -383,6 +383,19 @@ class Rejection:
 
 
 @dataclass(frozen=True, slots=True)
+class LostFiles:
+    """A node's report that it has lost files. It binds the one process that made it."""
+
+    pod_uid: str
+    restarts: int
+    """The restart count of the pod's main container, which tells that process from its successors."""
+    cluster_id: str
+    member_id: int
+    problem: str
+    """The report, as a phrase that follows the pod's name."""
+
+
+@dataclass(frozen=True, slots=True)
 class PreviousStatus:
     """Fields read back from the RaftKeeperCluster status that the previous reconcile wrote."""
 
@@ -398,6 +411,8 @@ class PreviousStatus:
     """Whether the cluster was hibernated, or was waking and had no leader yet."""
     members: tuple[Member, ...] = ()
     """The last membership that a leader confirmed."""
+    lost_files: Mapping[str, LostFiles] = field(default_factory=dict)
+    """The reports of lost files that were in force, by pod name."""
     order: RecoveryOrder | None = None
     """The most recently started forced recovery. This is a copy in case the bootstrap ConfigMap is lost."""
     is_isolated: bool = False

@@ -24,6 +24,7 @@ from raftkeeper_operator.observe.fields import (
 )
 from raftkeeper_operator.observe.observed_import import ImportRecord, ImportRequest
 from raftkeeper_operator.observe.observed_state import (
+    LostFiles,
     PreviousStatus,
     RecoveryOrder,
     Rejection,
@@ -120,6 +121,12 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         repair_revision=str(status.get("repairRevision") or ""),
         was_asleep=ready.get("reason") in {"Hibernated", "Waking"},
         members=tuple(_read_member(row, names) for row in status.get("members") or []),
+        lost_files={
+            row["pod"]: LostFiles(
+                row["podUid"], row["restarts"], row["clusterId"], row["memberId"], row["problem"]
+            )
+            for row in status.get("lostFiles") or []
+        },
         order=_read_order(status.get("recovery") or {}, names),
         is_isolated=get_field(status, "recovery", "phase") == "Isolated",
         answered_request=str(answer.get("token") or ""),

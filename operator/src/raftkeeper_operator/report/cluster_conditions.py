@@ -200,7 +200,7 @@ def _memory_healthy(facts: Facts) -> Verdict:
         )
     if (leader is None or leader.memory_level != "alarm") and (kills := _recent_oom_kills(facts)):
         return no(C.MEMORY_HEALTHY, R.OUT_OF_MEMORY, f"{kills}; raise spec.resources.limits.memory")
-    if leader is None:
+    if leader is None or not leader.memory_level:
         return unknown(C.MEMORY_HEALTHY, facts)
     message = f"{leader.memory_reason}: raise spec.resources.limits.memory, or delete znodes"
     if leader.memory_level == "alarm":

@@ -6,13 +6,19 @@ A timestamp in the status is updated only when the state it refers to changes, n
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 from raftkeeper_operator.api.names import CLIENT_PORT, CLIENT_TLS_PORT, selector
 from raftkeeper_operator.api.recovery_request import REQUEST_NAME
-from raftkeeper_operator.api.status import HEARTBEAT_MS, MEMBERS_MAX, RecoveryPhase, RecoveryStatus
+from raftkeeper_operator.api.status import (
+    HEARTBEAT_MS,
+    MEMBERS_MAX,
+    LostFilesStatus,
+    RecoveryPhase,
+    RecoveryStatus,
+)
 from raftkeeper_operator.decide.availability.fault_tolerance import can_lose_zone
 from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.availability.version_skew import level_in_use
@@ -32,7 +38,7 @@ from raftkeeper_operator.decide.rollouts.upgrade_queue import is_rolled_out
 from raftkeeper_operator.manifests.discovery import connection_string
 from raftkeeper_operator.observe.ensemble import Ensemble, Member
 from raftkeeper_operator.observe.fields import Object, get_field
-from raftkeeper_operator.observe.observed_state import ObservedState, Pod
+from raftkeeper_operator.observe.observed_state import Pod
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.observe.spec import TRANSFER_REQUEST
 from raftkeeper_operator.report.import_status import import_status
@@ -97,6 +103,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "updatedReplicas": sum(pod.revision == state.desired.revision for pod in state.pods),
         "plan": describe_plan(result.plan, _failures(observation, result), before, state.now_ms),
         "rejectedPods": _rejected(facts),
+        "lostFiles": _lost_files(facts),
         "retiredVolumes": _retired(observation),
         "endpoints": _endpoints(observation),
         "requests": _requests(facts, result, before),
@@ -127,9 +134,7 @@ def _ensemble(facts: Facts, ensemble: Ensemble | None, before: Mapping[str, Any]
     if ensemble is None:
         kept = ("configIndex", "term", "voters", "learners", "observers", "zonesSummary", "zones")
         found: Object = {key: before.get(key) for key in kept}
-        found["members"] = [
-            _last_known_member(row, facts.state) for row in before.get("members") or []
-        ]
+        found["members"] = [_last_known_member(row, facts) for row in before.get("members") or []]
         return found
     leader = ensemble.member(ensemble.leader_id)
     zones = _zones(facts, ensemble)
@@ -194,10 +199,10 @@ def _state(facts: Facts, ensemble: Ensemble, member: Member) -> str:
         other_incarnation = pod.node.incarnation not in {"", member.incarnation}
         if pod.node.corruption or other_incarnation:
             return "VolumeLost"
-        if pod.node.lost_files:
-            return "FilesMissing"
-        if pod.node.draining:
-            return "Retiring"
+    if member.pod in facts.lost_files:
+        return "FilesMissing"
+    if pod is not None and pod.is_draining:
+        return "Retiring"
     if not member.active or not (member.is_foreign or (pod and pod.node)):
         return "Unreachable"
     if member in facts.learners(ensemble):
@@ -206,20 +211,16 @@ def _state(facts: Facts, ensemble: Ensemble, member: Member) -> str:
     return "Lagging" if behind or not member.caught_up else "Healthy"
 
 
-def _last_known_member(row: Mapping[str, Any], state: ObservedState) -> Object:
+def _last_known_member(row: Mapping[str, Any], facts: Facts) -> Object:
     """Return a member's last known status, updated with its pod's current reachability."""
-    pod = state.pod(str(row.get("pod") or ""))
-    node = pod.node if pod is not None else None
+    pod = str(row.get("pod") or "")
     kept = {key: value for key, value in row.items() if key not in {"lag", "clients"}}
     role = "follower" if row.get("role") == "leader" else row.get("role")
-    if node is None:
-        member_state = "Unreachable"
-    elif node.lost_files:
+    if pod in facts.lost_files:
         member_state = "FilesMissing"
-    elif row.get("state") == "FilesMissing":
-        member_state = (
-            "Unreachable"  # the report has ended, and no leader has seen the member since
-        )
+    elif facts.node_in(pod) is None or row.get("state") == "FilesMissing":
+        # If a report has ended, no leader has seen the member since.
+        member_state = "Unreachable"
     else:
         member_state = str(row.get("state"))
     return {**kept, "role": role, "state": member_state}
@@ -268,6 +269,13 @@ def _rejected(facts: Facts) -> list[Object]:
         for pod, rejection in facts.rejections.items()
     ]
     return rows[:MEMBERS_MAX]
+
+
+def _lost_files(facts: Facts) -> list[Object]:
+    return [
+        LostFilesStatus(pod=pod, **asdict(report)).model_dump(by_alias=True)
+        for pod, report in facts.lost_files.items()
+    ]
 
 
 def _retired(observation: Observation) -> list[Object]:

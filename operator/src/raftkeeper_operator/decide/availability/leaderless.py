@@ -53,6 +53,22 @@ def why_leader_unreachable(facts: Facts) -> str:
     )
 
 
+def why_not_serving(facts: Facts, pod: Pod) -> str:
+    """Return the node's reason for not serving, or ''. A node without a link to the leader believes there is none."""
+    node, ensemble = pod.node, facts.state.ensemble
+    if node is None:
+        return ""
+    leader = ensemble.member(ensemble.leader_id) if ensemble is not None else None
+    is_searching = node.reason and node.config and not (node.leader_id or node.removed)
+    if leader is None or not is_searching or node.corruption:
+        return node.reason
+    cause = f" ({node.peer_errors[0].message})" if node.peer_errors else ""
+    return (
+        f"it has no link to the leader, {leader.pod}{cause}; check that the two can reach each "
+        "other's peer port, and that their releases and certificates are compatible"
+    )
+
+
 def followed_leader(facts: Facts) -> Member | None:
     """Return the leader with which one of this ensemble's nodes is in contact, or None."""
     if facts.is_isolated:

@@ -12,11 +12,12 @@ Invariants:
     A request for a recovery or an isolation is refused, one in progress stops no pod, and `Facts.desired` postpones a
     hibernation.
 3.  No status advises a forced recovery.
+4.  Silence withdraws no report. `status.lostFiles` keeps it for the next reconcile, and for the next operator.
 
 Such a pod keeps its claims too, because `storage/volumes.py` deletes only those of a member that has been removed.
 
-The protection ends when a leader has committed the member's removal, or when the user deletes the pod or the cluster.
-A node that does not answer reports nothing, and is not protected.
+The protection ends when the node withdraws its report, when its process has ended, when a leader has committed the
+member's removal, or when the user deletes the pod or the cluster.
 
 The tests are in test_lost_files.py.
 """
@@ -40,6 +41,8 @@ from raftkeeper_operator.observe.observed_state import Pod
 
 RECHECK_MS: Final = 2_000
 """Polling interval while files are missing. The end of the problem produces no Kubernetes event."""
+_EXPLAINED: Final = frozenset({Reason.FILES_MISSING, "RecoveryRejected"})
+"""The reasons of the plans that name the lost files themselves."""
 
 
 def risks_last_copy(facts: Facts, plan: Plan) -> bool:
@@ -70,9 +73,7 @@ def _pods_stopped_by(facts: Facts, action: Action | None) -> list[Pod]:
 
 def why_pods_must_stay(facts: Facts) -> str:
     """Return which pods report lost files and where to read on, or '' if none does."""
-    reports = [
-        f"{pod.name} {pod.node.lost_files}" for pod in facts.pods_with_lost_files if pod.node
-    ]
+    reports = [f"{pod} {report.problem}" for pod, report in facts.lost_files.items()]
     if not reports:
         return ""
     return (
@@ -104,7 +105,7 @@ def explain_lost_files_without_leader(facts: Facts) -> Plan | None:
 def mention_lost_files(facts: Facts, plan: Plan) -> Plan:
     """Return `plan`, changed so that it names the pods that have lost files, unless it has an action."""
     loss = explain_lost_files(facts)
-    if loss is None or plan.action is not None or why_pods_must_stay(facts) in plan.message:
+    if loss is None or plan.action is not None or plan.reason in _EXPLAINED:
         return plan
     if plan.idle:
         return loss

@@ -22,17 +22,21 @@ def why_not_running(facts: Facts, pod: Pod) -> str:
             return f"its volume {volume.name} cannot be created: {volume.class_error}"
     if not pod.unschedulable:
         return pod.start_blocker
-    blocked_by_anti_affinity = (
-        facts.desired.requires_own_node
-        and ANTI_AFFINITY in pod.unschedulable
-        and pod.stateful_set != facts.observer_set
-    )
     since = ""
     if pod.unschedulable_ms:
         moment = datetime.fromtimestamp(pod.unschedulable_ms / 1000, UTC)
         since = f" as of {moment:%H:%M:%S} UTC"
-    advice = ANTI_AFFINITY_HINT if blocked_by_anti_affinity else ""
+    advice = ANTI_AFFINITY_HINT if needs_own_node(facts, pod) else ""
     if advice and not facts.known_cluster_id:
         # Once there are members, this takes a rollout. `pods_not_running.py` knows when one is possible.
         advice += ": add a node, or set it to Preferred"
     return f"unschedulable{since}: {pod.unschedulable}{advice}"
+
+
+def needs_own_node(facts: Facts, pod: Pod) -> bool:
+    """Return whether the scheduler has kept a voter's pod off a node because the spec keeps the voters apart."""
+    return (
+        facts.desired.requires_own_node
+        and ANTI_AFFINITY in pod.unschedulable
+        and pod.stateful_set != facts.observer_set
+    )

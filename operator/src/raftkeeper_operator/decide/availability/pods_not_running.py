@@ -24,7 +24,7 @@ from raftkeeper_operator.decide.availability.local_volumes import (
     why_restart_strands,
 )
 from raftkeeper_operator.decide.availability.pod_obstacles import (
-    ANTI_AFFINITY_HINT,
+    needs_own_node,
     why_not_running,
 )
 from raftkeeper_operator.decide.facts import Facts, Slot
@@ -149,7 +149,7 @@ def _remedies(facts: Facts, slot: Slot) -> Iterator[str]:
     # The rollout that applies this setting restarts the voters, so it needs all of them, and never has just two.
     can_restart = ensemble is not None and len(ensemble.voters) != 2 and is_new
     can_restart = can_restart and facts.desired.strategy == "Auto"
-    is_crowded = pod is not None and ANTI_AFFINITY_HINT in why_not_running(facts, pod)
+    is_crowded = pod is not None and needs_own_node(facts, pod)
     if is_crowded and can_restart:
         yield "set placement.nodeAntiAffinity to Preferred"
     is_repair = ensemble is not None and len(ensemble.voters) % 2 == 0 and not facts.desired.site

@@ -34,14 +34,16 @@ def why_cannot_rejoin(facts: Facts, member: Member) -> str:
         return ""
     if why := why_secrets_unusable(facts):
         return why
-    if (pod := facts.pod_of(member)) and pod.node and pod.node.lost_files:
+    report = facts.lost_files.get(member.pod)
+    if report is not None and report.member_id == member.id:
         # The leader hears of this only while the member is in contact with it.
-        return f"member {member.id} {pod.node.lost_files}"
+        return f"member {member.id} {report.problem}"
     if not member.restart_blocker:
         return ""
-    # Another Secret does not bring back a deleted log. The leader then names the blocker in this verdict too.
-    outlasts_new_files = member.restart_blocker in member.stop_with_new_files.reason
-    if outlasts_new_files or not gets_new_files(facts, member):
+    # Another Secret does not bring back a deleted log, and only the node itself can rule that cause out.
+    pod = facts.pod_of(member)
+    has_intact_files = pod is not None and pod.node is not None and pod.node.lost_files == ""
+    if not (has_intact_files and gets_new_files(facts, member)):
         return f"member {member.id} {member.restart_blocker}"
     return ""
 

@@ -7,6 +7,7 @@ The operator adds one learner at a time. Observers, which are never promoted, ar
 from raftkeeper_operator.decide.availability.capacity import waits_for_room
 from raftkeeper_operator.decide.availability.disruptions import change_blockers
 from raftkeeper_operator.decide.availability.giving_way import why_new_member_waits
+from raftkeeper_operator.decide.availability.leaderless import why_not_serving
 from raftkeeper_operator.decide.availability.pods_not_running import wait_for_pending_voter
 from raftkeeper_operator.decide.availability.quorum import explain_unhealthy
 from raftkeeper_operator.decide.availability.sites import why_not_join
@@ -109,9 +110,7 @@ def _finish(facts: Facts, ensemble: Ensemble, slot: Slot, learner: Member) -> Pl
     if not pod.ready and not (pod.node is not None and pod.node.draining):
         # Promote the learner only once its pod is ready. The rollout's progress deadline applies to voters, so a
         # voter whose pod is still starting could be mistaken for a stalled rollout.
-        problem = (
-            pod.node.reason if pod.node is not None else ""
-        ) or "its readiness probe has not succeeded yet"
+        problem = (why_not_serving(facts, pod)) or "its readiness probe has not succeeded yet"
         return wait(
             "LearnerNotReady",
             f"member {learner.id} of {slot.pod} has caught up but is not ready: {problem}",

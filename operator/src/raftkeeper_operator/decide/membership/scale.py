@@ -12,6 +12,7 @@ from typing import NamedTuple
 from raftkeeper_operator.decide.availability.capacity import is_in_the_way, waits_for_room
 from raftkeeper_operator.decide.availability.disruptions import disrupt
 from raftkeeper_operator.decide.availability.giving_way import why_new_member_waits
+from raftkeeper_operator.decide.availability.leaderless import why_not_serving
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
 from raftkeeper_operator.decide.availability.local_volumes import is_template_held
 from raftkeeper_operator.decide.availability.pods_not_running import (
@@ -219,7 +220,7 @@ def _join(facts: Facts, ensemble: Ensemble, slot: Slot, pod: Pod) -> Plan | None
         return add_learner(facts, ensemble, slot, pod, _progress(facts, ensemble, slot))
     if pod.unschedulable:
         return explain_lack_of_room(facts, slot)
-    problem = pod.problem or (pod.node.reason if pod.node else "") or "it is not responding yet"
+    problem = pod.problem or why_not_serving(facts, pod) or "it is not responding yet"
     return wait("PodNotReady", f"waiting to add {pod.name}: {problem}", target=pod.name)
 
 

@@ -43,8 +43,6 @@ recovery, isolation, bootstrap, hibernation, `giving_way.py` and `retry_unschedu
 `rollback.py` decides when the target has failed.
 """
 
-from typing import Final
-
 from raftkeeper_operator.decide.availability.address_change import has_reported
 from raftkeeper_operator.decide.availability.capacity import (
     describe_cordon,
@@ -59,9 +57,6 @@ from raftkeeper_operator.decide.plan import Plan, wait
 from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
 from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
 from raftkeeper_operator.observe.observed_state import Pod
-
-CHANGE_CAME_FIRST: Final = "the change came before the outage"
-"""The one hold that the user may overrule. `outage_advice.py` says how."""
 
 
 def why_kept(facts: Facts, pod: Pod) -> str:
@@ -91,6 +86,22 @@ def is_down_without_hold(facts: Facts, pod: Pod) -> bool:
 
 def why_held(facts: Facts, pod: Pod) -> str:
     """Return why an outdated pod keeps its revision however long the outage lasts, or ''."""
+    if is_held_only_by_order(facts, pod):
+        return "the change came before the outage"
+    return _why_restart_harms(facts, pod)
+
+
+def is_held_only_by_order(facts: Facts, pod: Pod) -> bool:
+    """Return whether the pod has the one hold that the user may overrule. `outage_advice.py` says how.
+
+    This is the last hold, so that `kubectl raftkeeper restart` is advised only if it would apply the change.
+    """
+    if not pod.node_name or pod.cannot_start or _why_restart_harms(facts, pod):
+        return False
+    return precedes_outage(facts, target_revision(facts))  # change_first
+
+
+def _why_restart_harms(facts: Facts, pod: Pod) -> str:
     if pod.running and facts.has_other_sites:  # other_sites
         return "other sites may have a leader. If they have none, delete one pod at a time"
     if not pod.node_name:  # no_node
@@ -110,9 +121,6 @@ def why_held(facts: Facts, pod: Pod) -> str:
         return f"{starting} must first start on the old revision"
     if voter := _voter_that_needs_room_first(facts):  # no_room
         return f"{voter} must first get a node with the new scheduling requirements"
-    # This is the last hold, so that `kubectl raftkeeper restart` is advised only if it would apply the change.
-    if precedes_outage(facts, target_revision(facts)):  # change_first
-        return CHANGE_CAME_FIRST
     return ""  # repair
 
 

@@ -19,7 +19,7 @@ from raftkeeper_operator.decide.availability.local_volumes import explain_held_r
 from raftkeeper_operator.decide.availability.quorum import explain_leaderless, needs_recovery
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.decide.rollouts.outage import CHANGE_CAME_FIRST
+from raftkeeper_operator.decide.rollouts.outage import is_held_only_by_order
 from raftkeeper_operator.decide.rollouts.rollback import (
     advice_on_lack_of_room,
     rejection_reason,
@@ -48,10 +48,15 @@ def advice_on_change(facts: Facts) -> str:
     if needs_recovery(facts):
         return ""  # no template can end this outage
     holds = _holds(facts)
-    order_hold = next((hold for hold in holds if CHANGE_CAME_FIRST in hold.blocked_by), None)
+    order_hold = next((hold for hold in holds if _is_order_hold(facts, hold)), None)
     other_holds = [hold.message for hold in holds if hold is not order_hold]
     parts = (_ways_out(facts, order_hold), *other_holds)
     return "".join(f"; {part}" for part in parts if part)
+
+
+def _is_order_hold(facts: Facts, hold: Plan) -> bool:
+    pod = facts.state.pod(hold.target)
+    return hold.reason == "RolloutHeld" and pod is not None and is_held_only_by_order(facts, pod)
 
 
 def _ways_out(facts: Facts, order_hold: Plan | None) -> str:

@@ -137,7 +137,7 @@ def _loads(facts: Facts) -> list[_Load]:
         return []
     loads = []
     for pod in pods:
-        if pod.node is None or pod.node.draining or pod.node.shed_rounds is None:
+        if pod.node is None or pod.node.draining:
             return []
         rounds = pod.node.shed_rounds
         recent = tuple(done for done in rounds if done.age_ms < ready_ms)

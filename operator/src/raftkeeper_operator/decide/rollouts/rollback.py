@@ -32,7 +32,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     is_restarting,
     lacks_room_on,
 )
-from raftkeeper_operator.decide.availability.leaderless import is_outage
+from raftkeeper_operator.decide.availability.leaderless import is_outage, why_not_serving
 from raftkeeper_operator.decide.availability.local_volumes import (
     is_template_held,
     node_of_local_volume,
@@ -145,8 +145,7 @@ def _describe_problem(facts: Facts, pod: Pod) -> str:
     if problem := pod.problem or why_not_running(facts, pod):
         return problem
     crash = pod.last_crash.cause if pod.last_crash else ""
-    reason = pod.node.reason if pod.node else ""
-    return crash or reason or "it did not become ready"
+    return crash or why_not_serving(facts, pod) or "it did not become ready"
 
 
 def _trial_revision(facts: Facts, name: str) -> str:

@@ -61,7 +61,9 @@ def record_good_revision(facts: Facts) -> Plan | None:
         return None
     rejected = revisions.rejected if revisions.rejected == facts.desired.revision else ""
     superfluous = set(revisions.known) - {revision, rejected, facts.desired.revision}
-    level = min(pod.node.feature_level if pod.node else 0 for pod in pods)
+    # A pod that does not answer must not erase the level that later releases are compared with.
+    recorded_level = revisions.good_level if revision == revisions.good else 0
+    level = min(pod.node.feature_level if pod.node else recorded_level for pod in pods)
     as_recorded = (revisions.good, revisions.rejected, revisions.good_level)
     unrecorded = revision == facts.desired.revision and revision not in revisions.known
     if as_recorded == (revision, rejected, level) and not superfluous and not unrecorded:
