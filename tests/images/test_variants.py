@@ -15,6 +15,7 @@ from e2e.framework.shell import CommandFailed
 from harness.cluster import Ensemble, Server, ZooKeeper
 from harness.cluster.zookeeper import jars
 from harness.polling import TIMEOUT_S, wait_until
+from raftkeeper.migration.container.stop_mark import STOP_MARK
 
 SECRET = {"RAFTKEEPER_PEER_SECRET": "0123456789abcdef" * 2}
 
@@ -114,6 +115,8 @@ class Deployment:
         self, volumes: str, variables: Mapping[str, str], *args: str, command: Sequence[str] = ()
     ) -> str:
         variables = {"ZOO_4LW_COMMANDS_WHITELIST": "stat, ruok", **variables}
+        if self.variant is BITNAMI:
+            variables = {"ALLOW_ANONYMOUS_LOGIN": "yes", **variables}
         options = [f"--env={name}={value}" for name, value in variables.items()]
         return self.run_container(
             f"--volumes-from={volumes}", *options, *args, self.image, *command
@@ -157,9 +160,8 @@ class Deployment:
 
     def describe_old_files(self, volumes: str) -> str:
         directories = f"{self.variant.data_dir}/version-2 {self.variant.log_dir}/version-2"
-        return self.shell(
-            volumes, f"find {directories} -type f -printf '%U %T@ ' -exec cksum {{}} ';'"
-        )
+        files = f"find {directories} -type f ! -name {STOP_MARK}"
+        return self.shell(volumes, f"{files} -printf '%U %T@ ' -exec cksum {{}} ';'")
 
 
 @pytest.fixture(scope="session", params=[OFFICIAL, BITNAMI], ids=lambda variant: variant.target)
@@ -217,6 +219,7 @@ def test_standalone_node_converts_existing_zookeeper_data(
     assert deployment.shell(node, "zkCli.sh ls /") == "[new, old, zookeeper]\n"
     deployment.stop(node)
     assert deployment.describe_old_files(volumes) == original
+    deployment.shell(volumes, f"test -f {deployment.variant.data_dir}/version-2/{STOP_MARK}")
 
     export = f"raftkeeper data export {deployment.variant.data_dir}/raftkeeper --to /tmp/export"
     deployment.shell(volumes, export)
@@ -245,7 +248,8 @@ def test_image_works_with_any_uid_and_a_read_only_root(deployment: Deployment, u
 def test_sasl_users_work_with_a_custom_entrypoint_script(deployment: Deployment) -> None:
     """The test replaces the image's entrypoint with its own script, as Helm charts do."""
     if deployment.variant is BITNAMI:
-        script = "export ZOO_ENABLE_AUTH=yes ZOO_SERVER_USERS=ann ZOO_SERVER_PASSWORDS=secret"
+        script = "unset ALLOW_ANONYMOUS_LOGIN"
+        script += "; export ZOO_ENABLE_AUTH=yes ZOO_SERVER_USERS=ann ZOO_SERVER_PASSWORDS=secret"
         script += "; exec /entrypoint.sh /run.sh"
     else:
         script = """

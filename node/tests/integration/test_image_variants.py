@@ -27,6 +27,7 @@ from harness.cluster.certificates import CertificateAuthority
 from harness.cluster.ports import free_port, free_ports
 from harness.kazoo_client import kazoo_client
 from harness.polling import TIMEOUT_S, wait_until
+from raftkeeper.migration.container.stop_mark import STOP_MARK
 
 SCRIPTS = Path(__file__).parents[3] / "images/common/bin"
 SECRET = "0123456789abcdef" * 2
@@ -54,6 +55,7 @@ class Container(Server):
             "ZOO_DATA_LOG_DIR": str(self.log_directory),
             "ZOO_PORT_NUMBER": str(self.port),
             "ZOO_SERVERS": f"server.1=localhost:2888:3888;{self.port}" * (variant == "official"),
+            "ALLOW_ANONYMOUS_LOGIN": "no" if "ZOO_ENABLE_AUTH" in variables else "yes",
             **variables,
         }
 
@@ -134,7 +136,12 @@ class Container(Server):
             (self.log_directory / "version-2/log.1").write_bytes(log)
 
     def zookeeper_files(self) -> dict[Path, bytes]:
-        return {path: path.read_bytes() for path in self.directory.glob("*/version-2/*")}
+        paths = self.directory.glob("*/version-2/*")
+        return {path: path.read_bytes() for path in paths if path.name != STOP_MARK}
+
+    def marked(self) -> set[str]:
+        """Return the names of the volumes on which ZooKeeper cannot start."""
+        return {path.parents[1].name for path in self.directory.glob(f"*/version-2/{STOP_MARK}")}
 
 
 Make = Callable[..., Container]
@@ -192,6 +199,7 @@ def test_standalone_node_converts_zookeeper_data_once(
     assert node.restart().cli("ls", "/") == (0, "[a, new, zookeeper]\n")
     node.stop()
     assert node.zookeeper_files() == original
+    assert node.marked() == {"data", "datalog"}
     assert "experimental" not in node.log_path.read_text()
 
     node.write_zookeeper_data("/a", "/b")
@@ -210,6 +218,7 @@ def test_zookeeper_data_conversion_is_retried_after_a_crash(
     node.launch().wait_for_log("converting")
     assert_alive_but_not_serving(node)
     node.kill()
+    assert not node.marked()
     blocker.unlink()
     partial = node.data_directory / "raftkeeper/staging/snapshots"
     partial.mkdir(parents=True)
@@ -223,6 +232,16 @@ def test_zookeeper_data_conversion_fails_if_the_log_volume_is_missing(make: Make
     shutil.rmtree(node.log_directory)
     assert "Mount the volume with the log" in node.refusal()
     assert not (node.data_directory / "raftkeeper").exists()
+    assert not node.marked()
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_volume_that_never_held_zookeeper_data_is_marked(make: Make, is_shared: bool) -> None:
+    node = make("official")
+    if is_shared:
+        node.environment["RAFTKEEPER__STORAGE__DATA_DIR"] = str(node.data_directory)
+    assert node.start().marked() == (set() if is_shared else {"data"})
+    assert node.restart().marked() == {"data"}
 
 
 def test_bitnami_startup_fails_if_zookeeper_wrote_after_the_conversion(make: Make) -> None:
@@ -337,9 +356,11 @@ def test_ensemble_converts_data_of_the_selected_zookeeper_server(
     second.launch().wait_for_log("ensemble.waiting_for_members")
     for member in (first, second):
         assert_alive_but_not_serving(member)
+    assert not any(member.marked() for member in members)
     third.launch()
     wait_until_serving(members)
     for member in members:
+        assert member.marked() == {"data", "datalog"}
         assert member.cli("ls", "/") == (0, "[a, b, zookeeper]\n")
 
     second.kill()

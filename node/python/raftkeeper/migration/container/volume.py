@@ -1,6 +1,7 @@
 """Prepares a data volume that may contain ZooKeeper's data.
 
-The node stores its own data in a subdirectory. ZooKeeper's `version-2` directory is never modified.
+The node stores its own data in a subdirectory. ZooKeeper's files are never modified, but once this member belongs to
+an ensemble that supersedes them, it adds a `stop_mark`. Until then, the previous image still works.
 
 A standalone node converts ZooKeeper's data on its first start. In an ensemble, each member has its own copy of the
 data, so the members refuse to start until the user selects the most recent copy with RAFTKEEPER_CONVERT_FROM.
@@ -22,6 +23,7 @@ from pathlib import Path
 from raftkeeper._engine import EngineError, StateImport
 from raftkeeper.migration.container.joining import JoinAttempt
 from raftkeeper.migration.container.probes import respond_to_probes
+from raftkeeper.migration.container.stop_mark import mark_superseded
 from raftkeeper.migration.container.variants import Notify
 from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.migration.conversion.detection import check_stopped
@@ -138,6 +140,10 @@ class Volume:
                 self._found(_new_tree(root_users), b"", notify)
             # Another ensemble may have appeared.
             return self.prepare(convert_from, root_users, notify)
+        # The ensemble has the data now, or there was none. Each member marks its volume before it acknowledges an
+        # entry, so after the first write, the unmarked volumes are too few for a quorum of ZooKeeper.
+        if self._has_data() or not self._shares_directory():
+            mark_superseded(self.data_dir, self.log_dir)
         # Bootstrapping is safe on a node that already has data: it can only resume an interrupted bootstrap.
         return may_found or self._has_data()
 
@@ -148,6 +154,10 @@ class Volume:
     def _has_data(self) -> bool:
         identity = read_identity(RealFiles(), self._target / IDENTITY)
         return is_swapping(self._target) or (identity is not None and not identity.is_waiting)
+
+    def _shares_directory(self) -> bool:
+        """Return whether a new node would take the mark for ZooKeeper's data in its own directory, and not start."""
+        return self.data_dir.is_relative_to(self._target) or self._target == self.data_dir / "data"
 
     def _find_source(self) -> ZookeeperSource | None:
         """Return ZooKeeper's data files, or None if there are none or ZooKeeper never executed a transaction."""

@@ -149,7 +149,9 @@ class ZookeeperSource:
             for base in snapshots.parents[:2]
             for path in base.glob(f"*/{VERSION_DIRECTORY}/{LOG}*")
         }
-        return any(not _numbered(other, SNAPSHOT) for other in nearby - {logs})
+        return any(
+            _numbered(other, LOG) and not _numbered(other, SNAPSHOT) for other in nearby - {logs}
+        )
 
     def _read_epoch(self) -> int:
         """Return the epoch of the last leader that this member synchronized with; 0 for a standalone server."""
@@ -276,6 +278,7 @@ def _version_directory(directory: Path) -> Path:
 
 def _numbered(directory: Path, prefix: str) -> list[tuple[int, Path]]:
     """Return (zxid, path) for each file whose name is `prefix` followed by a zxid, sorted by zxid."""
+    # Accept only lowercase digits, as ZooKeeper writes them. The mark of the image variants has uppercase ones.
     name = re.compile(rf"{re.escape(prefix)}([0-7]?[0-9a-f]{{1,15}})(\.gz|\.snappy)?")
     return sorted(
         (int(match[1], 16), path)
