@@ -9,6 +9,8 @@ NOT_ABOUT_SOFTWARE = {
     "test_audit_log.py",
     "test_bench.py",
     "test_translation.py",
+    "test_java_files.py",
+    "test_image_reverted.py",
     "takeover/test_logins.py",
     "test_compatibility_page.py",
 }

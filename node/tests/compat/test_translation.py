@@ -107,7 +107,9 @@ class TranslatedRaftKeeper(RaftKeeper):
 
     def command(self) -> Sequence[str]:
         file = self.directory / "node.toml"
-        file.write_text(translate_config(write_configuration(self, self.case)[0], {}) or "")
+        file.write_text(
+            translate_config(write_configuration(self, self.case)[0], {}, files_only=True)
+        )
         options = ["--config", str(file), "--storage-data-dir", str(self.data_directory)]
         return [sys.executable, "-m", "raftkeeper", "server", *options]
 

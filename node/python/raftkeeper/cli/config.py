@@ -35,16 +35,26 @@ def translate(
         typer.Argument(help="The file to translate: zoo.cfg, keeper_config.xml or config.xml."),
     ],
     *,
+    files_only: Annotated[
+        bool,
+        typer.Option(
+            "--files-only",
+            help="Read ZooKeeper's Java properties from java.env and zookeeper-env.sh instead of the running "
+            "server. Those that are set elsewhere are lost, even a required login.",
+        ),
+    ] = False,
     as_json: JsonOption = False,
 ) -> None:
     """Translate another server's configuration to RaftKeeper's TOML.
 
     Supports ZooKeeper, ClickHouse Keeper (experimental) and RaftKeeper 2.x (C++). Comments in the
     output list the remaining manual steps and the settings that were not translated.
+
+    For ZooKeeper, run it as root on the running server's host, so that it can read the Java properties.
     """
     from raftkeeper.migration.config import translate_config
 
-    toml = translate_config(file, os.environ)
+    toml = translate_config(file, os.environ, files_only=files_only)
     print_result({"file": str(file), "toml": toml}, toml.removesuffix("\n"), as_json=as_json)
 
 

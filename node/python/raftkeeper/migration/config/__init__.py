@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from raftkeeper.migration.config.clickhouse import translate_clickhouse
-from raftkeeper.migration.config.keeper_xml import read_keeper_xml
+from raftkeeper.migration.config.keeper_xml import NO_YAML, read_keeper_xml
 from raftkeeper.migration.config.raftkeeper_cpp import translate_raftkeeper
 from raftkeeper.migration.config.translation import Task, Translation
 from raftkeeper.migration.config.zookeeper import translate_zookeeper
@@ -15,28 +15,36 @@ _ZOOKEEPER = re.compile(r"^\s*(tickTime|clientPort|dataDir|server\.\d+)\s*[=: ]"
 _YAML = re.compile(r"^(keeper_server|keeper)\s*:", re.MULTILINE)
 
 
-def translate_config(file: Path, environment: Mapping[str, str]) -> str:
+def translate_config(
+    file: Path, environment: Mapping[str, str], *, files_only: bool = False
+) -> str:
     """Detect a configuration file's format and return the equivalent RaftKeeper TOML.
+
+    Unless `files_only` is set, ZooKeeper's Java properties are those of the server that runs on this machine.
 
     Raises:
         ConfigError: The file is unreadable, is in an unsupported format, or cannot be translated.
     """
-    return read_translation(file, environment).finish()
+    return read_translation(file, environment, files_only=files_only).finish()
 
 
-def read_translation(file: Path, environment: Mapping[str, str]) -> Translation:
+def read_translation(
+    file: Path, environment: Mapping[str, str], *, files_only: bool
+) -> Translation:
     """Translate a file like `translate_config`, but without validating or rendering the result."""
     try:
         text = file.read_text(encoding="utf-8-sig", errors="replace")
     except OSError as error:
         raise ConfigError([f"cannot read {file}: {error.strerror}"]) from error
+    # This text only selects the reader. Each one decodes the file as its server does.
     if text.lstrip().startswith("<"):
         return _translate_xml(file, environment)
     if _YAML.search(text):
-        problem = "ClickHouse Keeper's YAML format is not supported; convert the file to XML"
-        raise ConfigError([f"{file}: {problem}"])
+        raise ConfigError([f"{file}: {NO_YAML}"])
     if _ZOOKEEPER.search(text) and not re.search(r"^\s*\[\w+\]", text, re.MULTILINE):
-        return translate_zookeeper(file, text)
+        return translate_zookeeper(file, files_only=files_only)
+    if "\0" in text:
+        raise ConfigError([f"{file} contains NUL bytes, as UTF-16 does; save it as ASCII or UTF-8"])
     expected = "expected a ZooKeeper zoo.cfg, or the XML of ClickHouse Keeper or RaftKeeper 2.x"
     raise ConfigError([f"{file}: unrecognized format; {expected}"])
 

@@ -35,6 +35,11 @@ If such a setting cannot be read or translated, the translation fails instead of
 """
 INCLUDE_DEFAULT = Path("/etc/metrika.xml")
 
+NO_YAML = (
+    "YAML is not supported. Translate the XML that Keeper writes at each start instead, which has all its files "
+    "merged: find /var/lib/clickhouse* -path '*/preprocessed_configs/*config.xml'"
+)
+
 
 def parse_xml(text: str | bytes, name: str) -> Element:
     """Parse XML and return its root element, or raise ConfigError with the position of the error."""
@@ -77,7 +82,7 @@ def read_keeper_xml(
 
 def _check_yaml(file: Path) -> str:
     """Return a note that a YAML file is ignored, or raise ConfigError if it contains a Keeper security setting."""
-    problem = f"{file}: YAML is not supported; convert the file to XML and run the command again"
+    problem = f"{file}: {NO_YAML}"
     keys = re.findall(r"(\w+)[\"']?\s*:", re.sub("#.*", "", _read(file).decode(errors="replace")))
     found = next(filter(SECURITY_NAME.fullmatch, keys), None)
     if found and {"keeper_server", "openSSL"}.intersection(keys):

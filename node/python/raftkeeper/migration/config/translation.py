@@ -13,6 +13,7 @@ from fnmatch import fnmatchcase
 import tomli_w
 
 from raftkeeper.client.health import STATUS_COMMANDS
+from raftkeeper.migration.config.java_properties import trim
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.config import section_models
 from raftkeeper.server.settings.sources import ConfigError, validate_settings
@@ -57,11 +58,11 @@ class SettingReader:
 
     def peek(self, name: str) -> str:
         """Return a value without consuming it."""
-        return self._remaining.get(name, "").strip()
+        return trim(self._remaining.get(name, ""))
 
     def text(self, name: str, default: str = "") -> str:
         """Consume and return a value, or `default` if it is missing or empty."""
-        return self._remaining.pop(name, "").strip() or default
+        return trim(self._remaining.pop(name, "")) or default
 
     def number(self, name: str, default: int) -> int:
         """Consume and return a decimal or hexadecimal integer."""
@@ -111,6 +112,8 @@ class Translation:
     """Security settings that cannot be translated."""
     sasl_users: dict[str, str] = field(default_factory=dict, repr=False)
     """The source's DIGEST-MD5 passwords by user name. They are not part of the output."""
+    java_properties: dict[str, str] = field(default_factory=dict, repr=False)
+    """The known properties of ZooKeeper's JVM by their full names, to which its JAAS file may refer."""
     sync_limit_ms: int = 0
     """How long ZooKeeper's leader waits for a follower, or 0 if unknown. It limits the pause of a cutover."""
 
@@ -122,7 +125,8 @@ class Translation:
         """Record a security setting that cannot be translated, which makes `finish` fail."""
         self.errors.append(
             f"{self.source}: cannot translate the security setting {setting}: {reason}."
-            " To accept this difference, remove the setting from a copy of the file and translate the copy"
+            " To accept this difference, remove the setting from a copy of the file and translate the copy."
+            " For a Java property of a running server, list the others in java.env and pass --files-only"
         )
 
     def put(self, setting: str, value: object, origin: str) -> None:

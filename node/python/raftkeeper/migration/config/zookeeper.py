@@ -8,6 +8,7 @@ equivalent.
 import re
 from pathlib import Path
 
+from raftkeeper.migration.config.java_properties import read_properties, trim
 from raftkeeper.migration.config.members import put_members, wildcard_address
 from raftkeeper.migration.config.translation import DATA_DIR, SettingReader, Translation
 from raftkeeper.migration.config.zookeeper_effective import (
@@ -20,6 +21,7 @@ from raftkeeper.migration.config.zookeeper_members import (
     read_members,
     read_own_number,
 )
+from raftkeeper.migration.config.zookeeper_process import find_server
 from raftkeeper.migration.config.zookeeper_sasl import put_sasl
 from raftkeeper.migration.config.zookeeper_security import (
     NO_HTTPS,
@@ -38,10 +40,8 @@ WILDCARD_ORIGIN = "ZooKeeper listens on all addresses by default"
 DIGEST = "DigestAuthenticationProvider"
 
 PROPERTIES_ELSEWHERE = (
-    "if you set Java properties elsewhere, such as in a service file, add them to "
-    "SERVER_JVMFLAGS in java.env next to zoo.cfg and rerun this command (these are often set that way: "
-    "java.security.auth.login.config, sessionRequireClientSASLAuth, enforce.auth.*, "
-    "ssl.clientAuth, kerberos.*, superDigest and jute.maxbuffer)"
+    "only files were read. If Java properties are set elsewhere, such as in a service file, run this command on the "
+    "running server's host, or add them to SERVER_JVMFLAGS in java.env next to zoo.cfg"
 )
 
 AUDIT_FILE = "/var/log/raftkeeper/zookeeper_audit.log"
@@ -55,12 +55,17 @@ commands, some of which transfer leadership.
 """
 
 
-def translate_zookeeper(file: Path, text: str) -> Translation:
-    """Translate a zoo.cfg, including the Java properties set by the environment scripts in the same directory."""
+def translate_zookeeper(file: Path, *, files_only: bool) -> Translation:
+    """Translate a zoo.cfg with the Java properties of its running server, or else of the scripts next to it."""
     translation = Translation(f"{file}, a ZooKeeper configuration")
-    properties = read_java_properties(file, translation)
-    settings = select_effective_settings(file, text, properties, translation)
-    translation.add_task(PROPERTIES_ELSEWHERE)
+    entries = read_properties(file)
+    if not files_only and (server := find_server(file, entries.get("dataDir", ""))):
+        translation.source += f" with the Java properties of process {server.pid}"
+        properties = server.properties
+    else:
+        properties = read_java_properties(file, translation)
+        translation.add_task(PROPERTIES_ELSEWHERE)
+    settings = select_effective_settings(file, entries, properties, translation)
     put_settings(translation, file, settings)
     return translation
 
@@ -199,7 +204,7 @@ def _put_client_limits(translation: Translation, reader: SettingReader) -> None:
 
 def _put_commands(translation: Translation, reader: SettingReader) -> None:
     name = "4lw.commands.whitelist"
-    listed = [word.strip() for word in reader.text(name).split(",") if word.strip()]
+    listed = _split_list(reader.text(name))
     words = WORDS if "*" in listed else [word for word in listed if word in WORDS]
     implied = ["srvr", "isro"] if reader.peek("readonlymode.enabled") == "true" else ["srvr"]
     translation.put_words(
@@ -213,6 +218,10 @@ def _put_commands(translation: Translation, reader: SettingReader) -> None:
             "uses to four_letter.whitelist",
             host_only=True,
         )
+
+
+def _split_list(text: str) -> list[str]:
+    return list(filter(None, map(trim, text.split(","))))
 
 
 def _put_storage(translation: Translation, reader: SettingReader, data_dir: Path) -> None:
@@ -304,7 +313,7 @@ def _put_auth(translation: Translation, reader: SettingReader) -> None:
         value = reader.text(name)
         if value:
             translation.put(setting, value, name)
-    names = [name.strip() for name in reader.text("ensembleAuthName").split(",") if name.strip()]
+    names = _split_list(reader.text("ensembleAuthName"))
     if names and "Ensemble" in providers:
         translation.put("auth.ensemble_names", names, "ensembleAuthName")
     elif names:

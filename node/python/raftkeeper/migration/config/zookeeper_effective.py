@@ -9,7 +9,6 @@ import re
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from raftkeeper.migration.config.java_properties import parse_properties
 from raftkeeper.migration.config.translation import FALSE, TRUE, Translation
 from raftkeeper.migration.config.zookeeper_environment import Environment
 
@@ -64,12 +63,14 @@ _SECURITY = re.compile(
 
 
 def select_effective_settings(
-    file: Path, text: str, properties: dict[str, str], translation: Translation
+    file: Path, entries: dict[str, str], properties: dict[str, str], translation: Translation
 ) -> dict[str, str]:
     """Return the settings that took effect in ZooKeeper, with the `zookeeper.` prefix removed from their names.
 
-    Settings that ZooKeeper ignored are noted in `translation`.
+    `entries` are those of the zoo.cfg `file`, and `properties` those of the JVM. Settings that ZooKeeper ignored are
+    noted in `translation`.
     """
+    translation.java_properties = dict(properties)
     settings: dict[str, str] = {}
     for written, value in properties.items():
         name = written.removeprefix(PREFIX)
@@ -77,11 +78,12 @@ def select_effective_settings(
             _note_ignored(translation, f"-D{written}", name)
         else:
             settings[name] = value
-    for written, value in parse_properties(text).items():
+    for written, value in entries.items():
         if written.startswith(PREFIX) or _matches(written, PROPERTY_ONLY):
             _note_ignored(translation, f"{written} in {file.name}", written.removeprefix(PREFIX))
         else:
             settings[written] = value
+            translation.java_properties[PREFIX + written] = value
     normalized = {name: _normalize(translation, name, value) for name, value in settings.items()}
     return {name: value for name, value in normalized.items() if value is not None}
 

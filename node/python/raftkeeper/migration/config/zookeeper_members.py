@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from raftkeeper.migration.config.java_properties import parse_properties
+from raftkeeper.migration.config.java_properties import parse_properties, read_properties
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
 from raftkeeper.protocol.addresses import format_address, is_wildcard
@@ -83,7 +83,7 @@ def read_own_number(data_dir: Path) -> int | None:
 
 def _read_dynamic(file: Path, translation: Translation) -> dict[str, str]:
     try:
-        found = parse_properties(file.read_text(encoding="latin-1"))
+        found = read_properties(file)
     except OSError as error:
         translation.add_task(
             f"cannot read the member list in {file} ({error.strerror}): run the command on the "

@@ -1,8 +1,10 @@
 """Translate the SASL settings in zoo.cfg and ZooKeeper's JAAS file."""
 
+import fnmatch
 import re
 from pathlib import Path
 
+from raftkeeper.migration.config.jaas import LoginModule, expand_properties, read_jaas
 from raftkeeper.migration.config.translation import SettingReader, Translation
 from raftkeeper.migration.config.zookeeper_security import reject_if_set
 
@@ -11,6 +13,7 @@ KEYTAB = "/etc/raftkeeper/zookeeper.keytab"
 """The keytab path to use if the JAAS file does not specify one."""
 
 KERBEROS_MODULE = "Krb5LoginModule"
+JAAS_PROPERTY = "java.security.auth.login.config"
 SUPER_PROPERTY = "SASLAuthenticationProvider.superPassword"
 
 SUPER_USER = (
@@ -23,14 +26,12 @@ UNSUPPORTED = {
     "letAnySaslUserDoX": "no ACL entry matches all SASL users",
 }
 
-_STRING_OR_COMMENT = re.compile(r'("(?:\\.|[^"\\])*")|//[^\n]*|/\*.*?\*/', re.DOTALL)
-_OPTION = re.compile(r'([^\s="]+)"?\s*=\s*(?:"((?:\\.|[^"\\])*)"|([^\s;]+))')
-_SECTION = re.compile(r'([\w$.-]+)"?\s*\{((?:"(?:\\.|[^"\\])*"|[^"}])*)\}')
+_Section = list[LoginModule]
 
 
 def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: bool) -> None:
     """Translate the SASL settings, if `is_enabled` or if there is a JAAS file."""
-    jaas = _jaas_path(reader)
+    jaas = locate_jaas(reader.text(JAAS_PROPERTY))
     if not (jaas or is_enabled):
         return
     reject_if_set(translation, reader, UNSUPPORTED)
@@ -43,7 +44,10 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
         return
     _put_mechanism(translation, jaas, server)
     if _uses_passwords(server):
-        translation.sasl_users = _parse_users(server, reader.peek(SUPER_PROPERTY))
+        options = _read_options(translation, jaas, server, "user_*")
+        translation.sasl_users = {name.removeprefix("user_"): one for name, one in options.items()}
+        if super_password := reader.peek(SUPER_PROPERTY):
+            translation.sasl_users["super"] = super_password
     for name, setting in (
         ("kerberos.removeHostFromPrincipal", "auth.kerberos_remove_host"),
         ("kerberos.removeRealmFromPrincipal", "auth.kerberos_remove_realm"),
@@ -56,24 +60,27 @@ def put_sasl(translation: Translation, reader: SettingReader, *, is_enabled: boo
     _put_super_user(translation, reader, server)
 
 
-def _parse_users(server: str, super_password: str) -> dict[str, str]:
-    users = {
-        name.removeprefix("user_"): bare or re.sub(r"\\(.)", r"\1", quoted)
-        for name, quoted, bare in _OPTION.findall(server)
-        if name.startswith("user_")
-    }
-    if super_password:
-        users["super"] = super_password
-    return users
+def locate_jaas(location: str) -> str:
+    """Return the path in a value of `JAAS_PROPERTY`, which may also be `=path` or a `file:` URL."""
+    return re.sub("^=?(file:(//)?)?", "", location)
 
 
-def _jaas_path(reader: SettingReader) -> str:
-    # The JVM accepts this property as a path, as `=path` or as a `file:` URL. Strip the prefix to get the plain
-    # path.
-    return re.sub("^=?(file:(//)?)?", "", reader.text("java.security.auth.login.config"))
+def _read_options(
+    translation: Translation, jaas: str, server: _Section, pattern: str
+) -> dict[str, str]:
+    """Return the options whose names match `pattern`, with the values that ZooKeeper saw. The last module wins."""
+    options = {}
+    for module in server:
+        for name in fnmatch.filter(module.options, pattern):
+            try:
+                options[name] = expand_properties(module.options[name], translation.java_properties)
+            except KeyError:
+                reason = "its value has a `${…}` whose Java property is unknown. Write the value itself there"
+                translation.reject(f"{name} in the JAAS file {jaas}", reason)
+    return options
 
 
-def _put_super_user(translation: Translation, reader: SettingReader, server: str) -> None:
+def _put_super_user(translation: Translation, reader: SettingReader, server: _Section) -> None:
     names = [name for name in reader.names() if name.partition(".")[0] == "superUser"]
     users = sorted({reader.text(name) for name in names} - {""})
     if len(users) > 1:
@@ -88,53 +95,53 @@ def _put_super_user(translation: Translation, reader: SettingReader, server: str
         )
     # In ZooKeeper, the SASL user `super` bypasses only `sasl` ACLs, whereas auth.super_user bypasses all ACLs. If
     # that user may exist, ask the administrator to decide instead of granting the extra privileges automatically.
-    may_exist = (
-        has_password or not _uses_passwords(server) or re.search(r"\buser_super\s*=", server)
-    )
+    may_exist = "super" in translation.sasl_users or not _uses_passwords(server)
     if may_exist and users != ["super"]:
         translation.add_task(SUPER_USER)
 
 
-def _read_section(jaas: str, name: str) -> str | None:
-    """Return the named section of the JAAS file, with comments removed.
-
-    Return None if the section is missing, or an empty string if the file is unreadable.
-    """
+def _read_section(jaas: str, name: str) -> _Section | None:
+    """Return the named section of the JAAS file, None if it is missing, or no modules if the file is unreadable."""
     try:
-        text = Path(jaas).read_text(encoding="utf-8", errors="replace")
+        return read_jaas(Path(jaas)).get(name)
     except OSError:
-        return ""
-    text = _STRING_OR_COMMENT.sub(lambda match: match[1] or " ", text)
-    return next((body.strip() for found, body in _SECTION.findall(text) if found == name), None)
+        return []
 
 
-def _uses_passwords(server: str) -> bool:
+def _uses_kerberos(server: _Section) -> bool:
+    return any(module.name.endswith(KERBEROS_MODULE) for module in server)
+
+
+def _uses_passwords(server: _Section) -> bool:
     """Return whether the JAAS server section configures DIGEST-MD5 passwords.
 
     The login module need not be DigestLoginModule. ZooKeeper also accepts `user_` options from other modules, such
     as Kafka's.
     """
-    has_users = "DigestLoginModule" in server or re.search(r"\buser_\S+?\s*=", server) is not None
-    return has_users and KERBEROS_MODULE not in server
+    has_users = any(
+        module.name.endswith("DigestLoginModule") or fnmatch.filter(module.options, "user_*")
+        for module in server
+    )
+    return has_users and not _uses_kerberos(server)
 
 
-def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
+def _put_mechanism(translation: Translation, jaas: str, server: _Section) -> None:
     origin = jaas or "authProvider"
     if _uses_passwords(server):
         translation.put("auth.sasl_users_file", USERS_FILE, origin)
         translation.add_task(
             f"create {USERS_FILE} with a `user:password` line for each `user_…` option in the "
-            f"Server section of {jaas}",
+            f"Server section of {jaas}, with its escapes and `${{…}}` resolved",
             host_only=True,
         )
         return
-    if server and KERBEROS_MODULE not in server:
+    if server and not _uses_kerberos(server):
         translation.reject(
-            f"{server.split(maxsplit=1)[0]} in {jaas}",
+            f"{server[0].name} in {jaas}",
             f"expected {KERBEROS_MODULE} or user_NAME options",
         )
-    keytab = re.search(r'\bkeyTab\s*=\s*"([^"]+)"', server)
-    translation.put("auth.kerberos_keytab", keytab[1] if keytab else KEYTAB, origin)
+    keytab = _read_options(translation, jaas, server, "keyTab").get("keyTab")
+    translation.put("auth.kerberos_keytab", keytab or KEYTAB, origin)
     if not server:
         translation.add_task(
             f"copy the keytab of zookeeper/HOST@REALM to {KEYTAB}, or set auth.sasl_users_file "
@@ -142,7 +149,7 @@ def _put_mechanism(translation: Translation, jaas: str, server: str) -> None:
         )
     elif keytab:
         translation.add_task(
-            f"copy the keytab {keytab[1]} to a file that only the node's user can read, and set "
+            f"copy the keytab {keytab} to a file that only the node's user can read, and set "
             "auth.kerberos_keytab to the copy",
             host_only=True,
         )

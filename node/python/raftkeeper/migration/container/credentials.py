@@ -1,9 +1,11 @@
 """Converts ZooKeeper's credentials to RaftKeeper's file formats, and writes them to a private temporary directory."""
 
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
 from raftkeeper.migration.container.variants import Variables, write_file
+from raftkeeper.server.clients.sasl.digest_md5 import read_users
 from raftkeeper.server.peers.authentication import LENGTH_MIN, parse_secrets
 from raftkeeper.server.settings.sources import ConfigError
 
@@ -39,12 +41,17 @@ def find_peer_secret(variables: Variables, quorum_password: str, directory: Path
 
 def write_sasl_users(users: dict[str, str], directory: Path) -> Path:
     """Write the users of the JAAS file in the format of `auth.sasl_users_file`."""
+    file = directory / "sasl-users"
     for user, password in users.items():
-        if ":" in user or len(password.splitlines()) != 1:
-            problem = "a user name cannot contain a colon, and a password must be one nonempty line"
-            raise ConfigError([f"cannot use the SASL user {user!r} of the JAAS file: {problem}"])
-    lines = "".join(f"{user}:{password}\n" for user, password in users.items())
-    return write_file(directory / "sasl-users", lines)
+        with suppress(ValueError):
+            if read_users(write_file(file, f"{user}:{password}\n")) == {user: password}:
+                continue
+        problem = (
+            "a user name cannot contain a colon or start with #, and a password must be one nonempty line without "
+            "whitespace at its end"
+        )
+        raise ConfigError([f"cannot use the SASL user {user!r} of the JAAS file: {problem}"])
+    return write_file(file, "".join(f"{user}:{password}\n" for user, password in users.items()))
 
 
 def convert_store(settings: dict[str, str], store: str, directory: Path) -> Path:

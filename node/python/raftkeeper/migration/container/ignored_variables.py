@@ -2,7 +2,7 @@
 
 import re
 
-from raftkeeper.migration.container.variants import BitnamiVariant, Notify, Variant, is_yes
+from raftkeeper.migration.container.variants import Notify, OfficialVariant, Variant, is_yes
 from raftkeeper.server.settings.sources import ConfigError
 
 _REASONS = {
@@ -19,8 +19,6 @@ _REASONS = {
 
 _SERVICE_LINK = re.compile(r"\w+_(SERVICE_(HOST|PORT\w*)|PORT_\d+_(TCP|UDP)\w*)")
 """The variables that Kubernetes defines for each Service. Their names start with ZOO_ for a Service such as `zoo`."""
-
-_ANONYMOUS = ("ALLOW_ANONYMOUS_LOGIN", "ALLOW_EMPTY_PASSWORD")
 
 
 def check_variables(variant: Variant, notify: Notify, *, is_generated: bool) -> None:
@@ -58,16 +56,8 @@ def _find_problems(variant: Variant, *, is_generated: bool) -> list[str]:
             "ZOO_DATADIR_AUTOCREATE_DISABLE is set, but a missing data directory is always created. Remove the "
             "variable. To keep an empty member from creating an ensemble, set RAFTKEEPER__ENSEMBLE__BOOTSTRAP=false"
         )
-    if isinstance(variant, BitnamiVariant):
-        refusing = [name for name in _ANONYMOUS if variables.get(name)]
-        if refusing and not any(
-            is_yes(variables.get(name, "")) for name in (*_ANONYMOUS, "ZOO_ENABLE_AUTH")
-        ):
-            problems.append(
-                f"{refusing[0]} forbids running without authentication, but ZOO_ENABLE_AUTH is not enabled. Set "
-                f"ZOO_ENABLE_AUTH=yes with ZOO_SERVER_USERS and ZOO_SERVER_PASSWORDS, or set {refusing[0]}=yes"
-            )
-    elif is_generated and variables.get("ZOO_USER", "") not in {"", "zookeeper"}:
+    has_other_user = variables.get("ZOO_USER", "") not in {"", "zookeeper"}
+    if has_other_user and is_generated and isinstance(variant, OfficialVariant):
         problems.append(
             f"ZOO_USER is {variables['ZOO_USER']}, but this image switches only to the user zookeeper. Remove the "
             "variable, and start the container as that user with --user or runAsUser"

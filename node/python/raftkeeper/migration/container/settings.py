@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from raftkeeper.migration.config.java_properties import read_properties
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.translation import Translation
 from raftkeeper.migration.config.zookeeper import put_settings
@@ -19,10 +20,10 @@ from raftkeeper.migration.container.credentials import (
 from raftkeeper.migration.container.ignored_variables import check_variables
 from raftkeeper.migration.container.own_address import find_own_host
 from raftkeeper.migration.container.variants import (
-    GENERATED,
     Notify,
     Variables,
     Variant,
+    is_generated,
     write_file,
 )
 from raftkeeper.migration.container.volume import ADMIN_TOKEN, SUBDIRECTORY
@@ -62,11 +63,15 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
     # to be parsed.
     found = Environment(dict(variables)).properties()
     properties = {name: value or "" for name, value in found.items()}
-    text = file.read_text(encoding="utf-8", errors="replace")
-    check_variables(variant, notify, is_generated=GENERATED in text)
-    settings = select_effective_settings(file, text, properties, translation)
+    check_variables(variant, notify, is_generated=is_generated(file))
+    settings = select_effective_settings(file, read_properties(file), properties, translation)
     if not settings.get("dataDir"):
         raise ConfigError([f"{file}: dataDir is not set"])
+    for name in ("dataDir", "dataLogDir"):
+        if not settings.get(name, "").isascii():
+            # The node would start empty in the wrong directory.
+            problem = "the directory that Java derives from it depends on the locale. Mount the volume at an ASCII path"
+            raise ConfigError([f"{file}: {name} is not ASCII, so {problem}"])
     data_dir = Path(settings["dataDir"]).absolute()
     if dynamic := settings.get("dynamicConfigFile"):
         # Fail early if the dynamic configuration file is unreadable. Otherwise this member would find no peers and

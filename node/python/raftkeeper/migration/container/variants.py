@@ -65,6 +65,9 @@ BITNAMI_SECURITY = (
     "ZOO_TLS_QUORUM_ENABLE",
 )
 
+_BITNAMI_ACCESS = ("ZOO_ENABLE_AUTH", "ALLOW_ANONYMOUS_LOGIN", "ALLOW_EMPTY_PASSWORD")
+"""Bitnami's image starts only if one of these is enabled. In its newest releases, the third replaces the second."""
+
 _OFFICIAL_OTHERS = (
     "ZOO_CFG_EXTRA ZOO_CONF_DIR ZOO_LOG_DIR ZOO_MY_ID ZOO_PORT ZOO_SERVERS ZOO_USER".split()
 )
@@ -148,16 +151,22 @@ class BitnamiVariant:
         """Write zoo.cfg and myid unless they exist.
 
         If authentication is enabled, a JAAS file is written together with zoo.cfg.
+
+        Raises:
+            NodeError: A variable is invalid, or neither authentication nor anonymous access is enabled.
         """
+        if not _enabled(self.variables, _BITNAMI_ACCESS):
+            raise NodeError(
+                "neither ZOO_ENABLE_AUTH nor ALLOW_ANONYMOUS_LOGIN is enabled. Set ZOO_ENABLE_AUTH=yes with "
+                "ZOO_SERVER_USERS and ZOO_SERVER_PASSWORDS or, to admit anyone, ALLOW_ANONYMOUS_LOGIN=yes"
+            )
         file = Path(self.variables["ZOO_CONF_DIR"], "zoo.cfg")
         if not file.exists():
             settings = self._settings()
             if is_yes(self.variables.get("ZOO_ENABLE_AUTH", "")):
                 self._write_jaas(file.parent)
             _write_config(file, _lines(settings))
-        elif GENERATED not in file.read_text(errors="replace") and (
-            enabled := _enabled(self.variables, BITNAMI_SECURITY)
-        ):
+        elif not is_generated(file) and (enabled := _enabled(self.variables, BITNAMI_SECURITY)):
             notify(f"WARNING: {file} takes precedence over {enabled}, as in Bitnami's image")
         _write_myid(self.variables, "ZOO_SERVER_ID")
 
@@ -236,6 +245,11 @@ Variant = OfficialVariant | BitnamiVariant
 VARIANTS: dict[str, type[Variant]] = {"official": OfficialVariant, "bitnami": BitnamiVariant}
 
 
+def is_generated(file: Path) -> bool:
+    """Return whether the entrypoint wrote this zoo.cfg."""
+    return GENERATED.encode() in file.read_bytes()
+
+
 def write_file(file: Path, text: str, mode: int = 0o600) -> Path:
     """Write a file atomically and return its path. By default, only the owner can read the file."""
     replace_file(RealFiles(), file, text.encode(errors="surrogateescape"))
@@ -250,7 +264,12 @@ def _read_file_variables(environment: Variables) -> dict[str, str]:
         # Usually, NAME_FILE points to a file that contains the value of NAME. Some variables, such as
         # ZOO_CONF_FILE, are ordinary path settings instead, so skip them.
         is_path = plain.endswith(("STORE", "ZOO_CONF", "ZOO_LOG")) or plain.startswith("ZOO_CFG_")
-        if plain != name and path and plain.startswith(("ZOO_", "JVMFLAGS")) and not is_path:
+        if (
+            plain != name
+            and path
+            and plain.startswith(("ZOO_", "JVMFLAGS", "ALLOW_"))
+            and not is_path
+        ):
             try:
                 values[plain] = Path(path).read_text().rstrip("\n")
             except OSError as error:

@@ -95,7 +95,8 @@ class SourceSettings:
     @classmethod
     def of_file(cls, file: Path) -> Self:
         """Translate a configuration file, or raise ConfigError."""
-        translation = read_translation(file, os.environ)
+        # The file is usually a copy on a workstation. The login probe asks the servers themselves.
+        translation = read_translation(file, os.environ, files_only=True)
         values = public_settings(translation.get)
         # No client of the source depends on the commands that only the translation allows.
         values["four_letter.whitelist"] = [

@@ -14,7 +14,7 @@ from typing import Final
 from raftkeeper.client.dial import open_socket
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CONNECT_S, RETRY_S, CannotReach, Server, describe_failure
-from raftkeeper.migration.config.java_properties import parse_properties
+from raftkeeper.migration.config.java_properties import parse_properties, read_properties
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
 from raftkeeper.migration.config.zookeeper_members import parse_server_lines, read_members
@@ -43,9 +43,9 @@ WATCH_S: Final = 15.0
 def read_source_config(file: Path) -> list[Member]:
     """Return the members in a zoo.cfg. Raise ClientError if the fence cannot work with them."""
     try:
-        settings = parse_properties(file.read_text("latin-1"))
+        settings = read_properties(file)
         if dynamic := settings.pop("dynamicConfigFile", ""):
-            settings |= parse_properties((file.parent / dynamic).read_text("latin-1"))
+            settings |= read_properties(file.parent / dynamic)
         members = _parse_majority(str(file), settings)
     except OSError as error:
         raise ClientError(f"cannot read {error.filename}: {error.strerror}") from error

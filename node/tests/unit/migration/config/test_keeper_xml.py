@@ -242,7 +242,7 @@ def test_misspelled_super_digest_setting_is_reported_as_having_no_effect(
         ),
         ("<clickhouse><keeper_server>", "invalid XML"),
         ("<clickhouse><tcp_port>9000</tcp_port></clickhouse>", "expected <keeper_server>"),
-        ("keeper_server:\n  tcp_port: 9181\n", "YAML format is not supported"),
+        ("keeper_server:\n  tcp_port: 9181\n", "preprocessed_configs"),
         (
             (
                 '<clickhouse><keeper_server><tcp_port incl="a"/></keeper_server>'

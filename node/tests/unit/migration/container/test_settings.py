@@ -29,6 +29,8 @@ class Container:
         """Run the image entrypoint's setup step with these variables, and return the translated configuration."""
         conf = self.root / "conf"
         paths = {"ZOO_CONF_DIR": str(conf), "ZOO_DATA_DIR": str(self.root / "data")}
+        if "ZOO_ENABLE_AUTH" not in variables:
+            paths["ALLOW_ANONYMOUS_LOGIN"] = "yes"
         VARIANTS[name](paths | variables).write_files(self.notes.append)
         if (conf / "java.env").exists():
             script = f'. {conf}/java.env; printf %s "$SERVER_JVMFLAGS"'
@@ -134,6 +136,29 @@ def test_bitnami_users_become_sasl_users(container: Container) -> None:
     assert not any("p//w" in note for note in container.notes)
 
 
+def test_bitnami_allows_anonymous_access_under_its_newer_name(container: Container) -> None:
+    allowed = container.write("allowed", "yes\n")
+    config = container.load("bitnami", ZOO_ENABLE_AUTH="no", ALLOW_EMPTY_PASSWORD_FILE=allowed)
+    assert not config.auth.sasl_users_file
+
+
+def load_jaas(container: Container, options: str) -> dict[str, str]:
+    jaas = container.write("jaas", f"Server {{ x.DigestLoginModule required {options}; }};")
+    flags = f"-Djava.security.auth.login.config={jaas} -Dhbase.password=real"
+    return read_users(Path(container.load("official", JVMFLAGS=flags).auth.sasl_users_file))
+
+
+def test_jaas_passwords_are_those_that_java_reads(container: Container) -> None:
+    users = load_jaas(container, r'user_a="${hbase.password}" user_b="\101\tb"')
+    assert users == {"a": "real", "b": "A\tb"}
+
+
+@pytest.mark.parametrize("option", ['user_a="${unknown}"', r'user_a="b\nc:d"', '"user_a:b"="c"'])
+def test_jaas_user_that_cannot_be_kept_is_an_error(container: Container, option: str) -> None:
+    with pytest.raises(ConfigError, match="JAAS file"):
+        load_jaas(container, f'user_z="z" {option}')
+
+
 def test_pkcs12_and_pem_keystores_are_converted(container: Container) -> None:
     authority = CertificateAuthority(container.root / "ca")
     pem, store = authority.issue("node", container.root / "in.pem"), container.root / "node.jks"
@@ -181,8 +206,9 @@ ENSEMBLE = {"ZOO_SERVERS": OFFICIAL_SERVERS, "RAFTKEEPER_PEER_SECRET": SECRET}
         ("official", {"ZOO_USER": "app"}, "ZOO_USER is app"),
         ("official", ENSEMBLE | {"ZOO_PORT": "2182"}, "ZOO_PORT is 2182"),
         ("official", {"ZOO_DATADIR_AUTOCREATE_DISABLE": "1"}, "is always created"),
-        ("bitnami", {"ALLOW_ANONYMOUS_LOGIN": "no"}, "ALLOW_ANONYMOUS_LOGIN forbids"),
-        ("bitnami", {"ALLOW_EMPTY_PASSWORD": "no"}, "ALLOW_EMPTY_PASSWORD forbids"),
+        ("official", {"ZOO_CFG_EXTRA": "dataLogDir=/données"}, "dataLogDir is not ASCII"),
+        ("bitnami", {"ALLOW_ANONYMOUS_LOGIN": "no"}, "neither ZOO_ENABLE_AUTH nor"),
+        ("bitnami", {"ZOO_ENABLE_AUTH": "", "ZOO_AUTH_ENABLE": "yes"}, "neither ZOO_ENABLE_AUTH"),
         ("bitnami", {"ZOO_SERVERS": "a:2888"}, "invalid entry 'a:2888'"),
         ("bitnami", {"ZOO_ENABLE_AUTH_FILE": "/missing"}, "ZOO_ENABLE_AUTH_FILE: cannot read"),
         ("bitnami", {"ZOO_ENABLE_AUTH": "1", "ZOO_SERVER_USERS": "a"}, "PASSWORDS has 0"),
