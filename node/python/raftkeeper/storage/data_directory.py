@@ -244,14 +244,10 @@ class DataDirectory:
             OSError: The disk has failed to answer.
         """
         return FileReport(
-            [file.path.name for file in self._known_files if not self._is_intact(file)],
+            [file.path.name for file in self._known_files if not file.is_intact(self._files)],
             [segment for segment in segments if not segment.is_in_place(self._files)],
             self.snapshots.find_intact_index(snapshot_index_max),
         )
-
-    def _is_intact(self, file: KnownFile) -> bool:
-        # The mark is at the end of the hard state file, so every write would give an emptied one its size back.
-        return file.is_in_place(self._files) and not file.has_regrown(self._files)
 
     def prepare_swap(self) -> DirectorySwap:
         """Create a staging area for replacement data. It has no effect until `replace` is called."""

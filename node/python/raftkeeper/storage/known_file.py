@@ -50,17 +50,19 @@ class KnownFile:
             return self._matches(files.status(self.path))
         return False
 
-    def has_regrown(self, files: Files) -> bool:
-        """Return whether the file is seen to begin with zeros. One that cannot be opened is not.
+    def is_intact(self, files: Files) -> bool:
+        """Return whether the file is in place, and is not seen to begin with zeros. Any thread may call this.
 
-        A write at the end of an emptied file gives it its size back, but not its first sector.
+        A file keeps its identity and size if it is zeroed, and regains its size if it is emptied and then written to.
 
         Raises:
             OSError: The disk has failed to answer.
         """
+        if not self.is_in_place(files):
+            return False
         with skip_if_unusable(), opened(files, files.open(self.path)) as fd:
-            return not any(files.read(fd, SECTOR_BYTES, 0))
-        return False
+            return any(files.read(fd, SECTOR_BYTES, 0))
+        return True  # A file that cannot be opened shows nothing.
 
     def _matches(self, found: FileStatus) -> bool:
         is_original = found.identity == self.identity

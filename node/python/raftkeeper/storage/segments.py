@@ -57,8 +57,6 @@ class Segment:
     """Whether the segment is open for writes that bypass the page cache."""
     file: KnownFile | None = None
     """The file that holds the blocks, or None for a segment that was never opened."""
-    may_have_regrown: bool = False
-    """Whether this process writes to the file, and has not seen its header since it became full."""
 
     def open_for_writing(self, files: Files, depth: int) -> None:
         """Open the file once for each of `depth` blocks in flight, or as often as the descriptor limit allows.
@@ -78,7 +76,6 @@ class Segment:
                 self.close(files)
                 self.fd, self.is_direct = files.open_direct(self.path), True
             self.file = KnownFile(self.path, files.status(self.fd).identity, self.size)
-            self.may_have_regrown = True
             self.write_fds = [self.fd]
         try:
             while self.is_direct and len(self.write_fds) < depth:
@@ -88,14 +85,8 @@ class Segment:
                 raise
 
     def is_in_place(self, files: Files) -> bool:
-        """Return whether the segment's path leads to its blocks. See `KnownFile.is_in_place`."""
-        if self.file is None or not self.file.is_in_place(files):
-            return False
-        if self.may_have_regrown and self.end == self.size:
-            # The header is read only once, because a read can wait for the disk.
-            self.may_have_regrown = self.file.has_regrown(files)
-            return not self.may_have_regrown
-        return True
+        """Return whether the segment's path leads to its blocks. See `KnownFile.is_intact`."""
+        return self.file is not None and self.file.is_intact(files)
 
     def read(self, files: Files, start: int, end: int) -> bytes:
         """Return a range of the file. Any thread may call this.

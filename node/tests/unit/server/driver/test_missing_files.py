@@ -420,6 +420,14 @@ async def test_emptied_segment_that_is_filled_before_the_check_is_a_loss(
     assert member.after_power_failure().core.last_index == 160
 
 
+async def test_live_segment_that_is_zeroed_in_place_is_a_loss(member: Member) -> None:
+    retention = await member.start_retention()
+    assert not await check(member, retention)
+    content = member.files.content(member.writer.wal.list_segments()[ACTIVE].path)
+    content[:] = bytes(len(content))
+    assert await check(member, retention)
+
+
 async def test_copy_of_an_unfinished_segment_is_not_adopted(member: Member) -> None:
     def copy_before_the_header(step: str) -> None:
         unfinished = [path for path in paths(member, LOG) if is_unfinished(path.name)]
@@ -652,7 +660,7 @@ async def test_files_of_an_earlier_process_are_no_loss(member: Member) -> None:
     assert (retention.missing_files.problem, retention.missing_files.gap_index) == ("", 0)
 
 
-async def test_unchanged_snapshot_or_segment_is_not_read_again(
+async def test_unchanged_snapshot_is_not_read_again(
     member: Member, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     retention = await member.start_retention()
@@ -669,7 +677,7 @@ async def test_unchanged_snapshot_or_segment_is_not_read_again(
     replace_with_copy(member, paths(member, SNAPSHOTS)[-1])
     for _ in range(2):
         await retention.missing_files.check()
-    assert (opened.count(SNAPSHOTS), opened.count(LOG)) == (1, 0)
+    assert opened.count(SNAPSHOTS) == 1
 
 
 @pytest.mark.parametrize("is_stalled", [False, True])
