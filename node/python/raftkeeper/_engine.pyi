@@ -1024,6 +1024,9 @@ class StateImport:
     def verify(self) -> None:
         """Raise EngineError if the state is incomplete or inconsistent."""
 
+    def data(self, path: str) -> bytes:
+        """Return a znode's data, or b"" if it has none or does not exist."""
+
     def end_dead_sessions(self) -> None:
         """Delete the ephemeral znodes whose session does not exist."""
 

@@ -99,6 +99,11 @@ impl StateImport {
         self.state.get().verify().map_err(|error| import_error(&error))
     }
 
+    fn data<'py>(&mut self, py: Python<'py>, path: &str) -> Bound<'py, PyBytes> {
+        let state = self.state.get();
+        PyBytes::new(py, state.find(path).and_then(|id| state.read(id).data).unwrap_or_default())
+    }
+
     fn end_dead_sessions(&mut self) {
         self.state.get().end_dead_sessions();
     }
