@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 from typing import Any
+from urllib.error import HTTPError
 
 import pytest
 
@@ -121,3 +122,22 @@ def test_sighup_is_deferred_during_startup_but_tty_hangup_stops_the_node(
     finally:
         node.kill()
         node.wait()
+
+
+def test_required_login_narrows_the_default_commands_and_no_reload_widens_them(
+    tmp_path: Path,
+) -> None:
+    file = tmp_path / "node.toml"
+    file.write_text("")
+    node = Node(tmp_path / "node", config=file)
+    del node.settings["four_letter_whitelist"]
+    with node:
+        assert "not in the whitelist" not in node.four_letter("cons")
+        reload(node, file, '[auth]\nrequired_schemes = ["digest"]\n', "config.reloaded")
+        node.restart()
+        assert "four_letter.whitelist" in reload(node, file, "", "config.reload_failed")["problems"]
+        for word in ("cons", "stat", "crst", "srst"):
+            assert "not in the whitelist" in node.four_letter(word)
+        assert "Mode: standalone" in node.four_letter("srvr")
+        with pytest.raises(HTTPError, match="403"):
+            node.http_get("/commands/connections")

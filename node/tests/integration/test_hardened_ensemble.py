@@ -120,7 +120,7 @@ WITH_OWN_TEST = {"watch", "console"}
 OFFLINE = {
     *("server", "config check", "config translate", "config reference", "secret create"),
     *("backup list", "backup delete", "import position", "completion"),
-    *("data inspect", "data recover", "data convert", "data export"),
+    *("data init", "data inspect", "data recover", "data convert", "data export"),
 }
 
 

@@ -262,3 +262,27 @@ async def test_peer_link_ends_when_its_secret_is_removed(tmp_path: Path, revoker
     credentials.secret_file.newest()
     await async_wait_until(lambda: not node.is_up(other) and not other.is_up(node))
     await stop(*nodes)
+
+
+def test_no_start_or_reload_makes_every_client_an_administrator(tmp_path: Path) -> None:
+    secured = Secured(tmp_path)
+    node, admins = secured.node, tmp_path / "admins.pem"
+    admins.write_bytes(secured.kept.file.read_bytes())
+    node.settings["admin_tls_client_ca"] = admins
+    with node:
+        secured.config.write_text("[admin]\ntls_admin_names = []\n")
+        node.process.send_signal(signal.SIGHUP)
+        (failed,) = wait_until(lambda: node.events("config.reload_failed"))
+        assert "any client would have the admin role" in failed["problems"]
+        node.stop()
+        node.launch()
+        assert node.process.wait(60) == 1
+        assert "any client would have the admin role" in node.log_tail()
+
+        admins.write_bytes(CertificateAuthority(tmp_path / "own").file.read_bytes())
+        node.start()
+        admins.write_bytes(secured.kept.file.read_bytes())
+        wait_until(
+            lambda: any("any client" in one["reason"] for one in node.events("files.reload_failed"))
+        )
+        assert not node.events("files.reloaded")

@@ -24,7 +24,9 @@ def check(
 
     Settings in RAFTKEEPER__* environment variables are applied on top of the file.
     """
-    load_config(file, os.environ, {})
+    from raftkeeper.server.ports.shared_authority import check_authorities
+
+    check_authorities(load_config(file, os.environ, {}))
     print_result({"file": str(file), "valid": True}, f"{file}: valid", as_json=as_json)
 
 

@@ -56,9 +56,11 @@ from raftkeeper.server.peers import PeerTransport
 from raftkeeper.server.peers.peer_snapshots import Snapshots
 from raftkeeper.server.ports.listening import bind
 from raftkeeper.server.ports.reloading_files import watch_files, watched
+from raftkeeper.server.ports.shared_authority import check_authorities, guard_authorities
 from raftkeeper.server.ports.tls import why_unusable
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.public import public_settings
+from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.server.state.sequence_counters import CounterWarning
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.storage import DataDirectory, SnapshotStore, StorageError, Writer
@@ -191,6 +193,10 @@ class Node:
         config, view = self._config, self._view
         view.started_us, view.started_ms = self._clock.now_us(), self._clock.wall_ms()
         view.connection_limit = establish_connection_limit(config.client, view.memory.budget)
+        try:
+            check_authorities(config)
+        except ConfigError as error:
+            raise NodeError("; ".join(error.problems)) from error
         clients = Clients(config, self._clock, view.scheduler)
         surfaces = self._bind_surfaces()
         peer_sockets = []
@@ -203,6 +209,7 @@ class Node:
         transport = view.transport = (
             build_transport(config, self._clock, view.scheduler) if peer_sockets else None
         )
+        guard_authorities(config)
         # The steps above look up names and read credentials, which can hang. A handler on the blocked event loop
         # would never run, so until here SIGTERM keeps its default action and ends the process.
         stop = StopRequest()

@@ -8,10 +8,13 @@ import asyncio
 import os
 import signal
 from collections.abc import Callable
+from functools import partial
+from typing import Any
 
 from raftkeeper.daemon_threads import run_in_daemon_thread
 from raftkeeper.server.basics import limits
 from raftkeeper.server.logs.logger import get_logger
+from raftkeeper.server.ports.shared_authority import check_authorities
 from raftkeeper.server.settings import PERMISSIVE_BY_DEFAULT, RELOADABLE
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError
@@ -77,7 +80,7 @@ class ConfigReloader:
             raise ConfigError([f"{problem}; restart the node to apply changes"])
         try:
             async with asyncio.timeout(limits.CONFIG_RELOAD_TIMEOUT_S):
-                loaded = await run_in_daemon_thread("config", self._load)
+                loaded = await run_in_daemon_thread("config", partial(_load_safe, self._load))
         except TimeoutError:
             problem = f"the file was not read within {limits.CONFIG_RELOAD_TIMEOUT_S:g} s"
             raise ConfigError([f"{problem}; check its file system"]) from None
@@ -87,7 +90,7 @@ class ConfigReloader:
         missing = [
             name
             for name in PERMISSIVE_BY_DEFAULT
-            if name not in explicit and new[name] != old[name]
+            if name not in explicit and _may_widen(old[name], new[name])
         ]
         if missing:
             problem = (
@@ -116,6 +119,17 @@ class ConfigReloader:
         log.info("config.reloaded", changed=", ".join(changed) or "none")
 
 
-def _flatten(config: Config, *, only_explicit: bool = False) -> dict[str, object]:
+def _load_safe(load: Callable[[], Config]) -> Config:
+    config = load()
+    check_authorities(config)
+    return config
+
+
+def _may_widen(old: tuple[str, ...], new: tuple[str, ...]) -> bool:
+    """Return whether a changed list could allow more. An empty one may allow everything."""
+    return new != old and not (new and set(new) < set(old))
+
+
+def _flatten(config: Config, *, only_explicit: bool = False) -> dict[str, Any]:
     sections = config.model_dump(exclude_unset=only_explicit)
     return {f"{name}.{key}": value for name in sections for key, value in sections[name].items()}

@@ -73,6 +73,8 @@ class ReloadingFiles(Generic[T]):
         self.reloads = 0
         self.on_change: Callable[[], None] = lambda: None
         """Called after `value` or `error` has changed, to end whatever only the previous files authorized."""
+        self.veto: Callable[[], None] = lambda: None
+        """Called in a thread before each reload. It raises ValueError if the files are unsafe beside other settings."""
         watched[name] = self
 
     def newest(self) -> T:
@@ -128,6 +130,7 @@ class ReloadingFiles(Generic[T]):
             # Opening a pipe could block forever, even after a file has taken its place.
             if pipe := next(filter(Path.is_fifo, self._paths), None):
                 return _Change(fingerprint, error=f"{pipe} is a pipe, so it cannot be reloaded")
+            self.veto()
             return _Change(fingerprint, self._load())
         except UNUSABLE as error:
             return _Change(fingerprint, error=describe_unusable(error, self._paths))

@@ -97,8 +97,8 @@ class TlsFiles(ABC, Generic[T]):
 
     def _load(self) -> LoadedTls[T]:
         # Read the certificates first. If the files change meanwhile, the next check loads them again.
-        chain = _certificates_in(self._certificate)
-        trusted = _certificates_in(self._ca) if self._ca is not None else ()
+        chain = certificates_in(self._certificate)
+        trusted = certificates_in(self._ca) if self._ca is not None else ()
         self._key.open("rb").close()  # OpenSSL's error would not name the file
         loaded = self._verify(LoadedTls(self._build(), chain, trusted))
         check_certificate_dates(self._certificate, self._setting)
@@ -385,12 +385,13 @@ def dates_of(certificate: bytes) -> tuple[datetime, datetime]:
 
 
 def _dates_in(file: Path) -> tuple[datetime, datetime]:
-    found = _certificates_in(file)
+    found = certificates_in(file)
     if not found:
         raise ValueError("the file contains no BEGIN CERTIFICATE block")
     return dates_of(found[0])
 
 
-def _certificates_in(file: Path) -> tuple[bytes, ...]:
+def certificates_in(file: Path) -> tuple[bytes, ...]:
+    """Return the DER certificates in a PEM file."""
     text = file.read_text(encoding="ascii", errors="replace")
     return tuple(map(ssl.PEM_cert_to_DER_cert, _CERTIFICATE.findall(text)))

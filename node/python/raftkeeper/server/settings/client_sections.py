@@ -218,7 +218,9 @@ class FourLetter(Section):
         "RaftKeeper's default list covers common monitoring tools. It excludes commands "
         "that list every session or watch (dump, wchc, wchp) and commands with side "
         "effects: csnp takes a snapshot, clrs releases memory, and rqld and ydld transfer "
-        "leadership. Four-letter commands are unauthenticated, so anyone who can reach the "
+        "leadership. If auth.required_schemes is set, the default also excludes the commands that list "
+        "clients or reset counters: cons, stat, crst and srst. "
+        "Four-letter commands are unauthenticated, so anyone who can reach the "
         "client port can run them; the admin API offers the same operations with "
         "authentication. ClickHouse Keeper enables csnp, rqld and ydld by default, so add "
         "them if your scripts use them. The list also applies to the equivalent commands "
@@ -232,6 +234,18 @@ class FourLetter(Section):
         "setting does not affect client.tls_port, which opens only once the node is "
         "serving.",
     )
+
+    def behind_login(self) -> "FourLetter":
+        """Return this section without the default commands that would tell a stranger of clients, or reset counters."""
+        if "whitelist" in self.model_fields_set:
+            return self
+        words = tuple(
+            word for word in self.whitelist if word not in {"cons", "crst", "srst", "stat"}
+        )
+        narrowed = self.model_copy(update={"whitelist": words})
+        # The list still counts as unset, so that a reload can tell it from an explicit one.
+        narrowed.model_fields_set.discard("whitelist")
+        return narrowed
 
     @field_validator("whitelist", mode="before")
     @classmethod

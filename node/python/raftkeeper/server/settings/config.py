@@ -259,7 +259,7 @@ class Admin(Section):
         (),
         description="Common names of the client certificates that have the admin role. All other certificates "
         "from admin.tls_client_ca are read-only. If the list is empty, every certificate from that CA has the "
-        "admin role.",
+        "admin role, so the list is required if that CA also signs the certificates of clients.",
     )
 
     @property
@@ -449,6 +449,13 @@ class Config(Section):
                 "requires auth.digest_algorithm; sasl requires auth.sasl_users_file or "
                 "auth.kerberos_keytab"
             )
+        return self
+
+    @model_validator(mode="after")
+    def restrict_four_letter_commands(self) -> Self:
+        """If clients must authenticate, narrow the default four-letter commands, which need no login."""
+        if self.auth.required_schemes:
+            vars(self)["four_letter"] = self.four_letter.behind_login()  # the model is frozen
         return self
 
     @model_validator(mode="after")

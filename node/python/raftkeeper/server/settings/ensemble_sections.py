@@ -265,7 +265,8 @@ class Peer(Section):
     tls_names: tuple[str, ...] = Field(
         (),
         description="Patterns such as `*.raftkeeper.svc`, one of which must match a DNS name in a peer's "
-        "certificate. Empty accepts any certificate signed by peer.tls_ca.",
+        "certificate. Empty accepts any certificate signed by peer.tls_ca. If that CA also signs the certificates of "
+        "clients, this setting, peer.secret_file or Kerberos is required.",
     )
     kerberos_keytab: str = Field(
         "",

@@ -326,6 +326,18 @@ def test_default_whitelist_excludes_admin_commands() -> None:
     assert [word for word in FOUR_LETTER_WORDS if word not in description] == []
 
 
+def test_default_whitelist_reveals_no_clients_where_a_login_is_required() -> None:
+    hidden = {"cons", "crst", "srst", "stat"}
+    login = {"--auth-required-schemes": "digest"}
+    assert (
+        set(FourLetter().whitelist) - set(load_config(None, {}, login).four_letter.whitelist)
+        == hidden
+    )
+    assert hidden <= set(load_config(None, {}, {}).four_letter.whitelist)
+    explicit = login | {"--four-letter-whitelist": ",".join(FourLetter().whitelist)}
+    assert hidden <= set(load_config(None, {}, explicit).four_letter.whitelist)
+
+
 def test_enabled_listeners_cannot_share_a_port() -> None:
     with pytest.raises(
         ConfigError, match=r"client.port and http.port are both 9000: use different ports"

@@ -1,0 +1,93 @@
+"""Tests that the clients' CA alone never admits a member or an administrator."""
+
+from pathlib import Path
+
+import pytest
+import trustme
+
+from raftkeeper.server.ports.shared_authority import check_authorities
+from raftkeeper.server.settings.sources import ConfigError, load_config
+
+ROOT, OTHER = trustme.CA(), trustme.CA()
+INTERMEDIATE = ROOT.create_child_ca()
+NAMESAKES = [trustme.CA(organization_name="Example", organization_unit_name="CA") for _ in range(2)]
+
+PEER = {"--ensemble-join": "true", "--peer-tls-certificate": "own.pem"}
+ADMIN = {"--admin-tls-certificate": "own.pem"}
+PORTS = [("--peer-tls-ca", PEER), ("--admin-tls-client-ca", ADMIN)]
+
+
+def check(
+    directory: Path,
+    clients: list[trustme.CA],
+    flag: str,
+    trusted: list[trustme.CA],
+    flags: dict[str, str],
+) -> None:
+    for name, authorities in {"clients.pem": clients, "trusted.pem": trusted}.items():
+        (directory / name).write_bytes(b"".join(one.cert_pem.bytes() for one in authorities))
+    defaults = {
+        "--client-tls-port": "2281",
+        "--client-tls-certificate": "own.pem",
+        "--client-tls-client-auth": "want",
+        "--client-tls-ca": str(directory / "clients.pem"),
+        flag: str(directory / "trusted.pem"),
+    }
+    check_authorities(load_config(None, {}, defaults | flags))
+
+
+@pytest.mark.parametrize(("flag", "flags"), PORTS)
+@pytest.mark.parametrize(
+    ("clients", "trusted"),
+    [([ROOT], [ROOT]), ([ROOT], [OTHER, ROOT]), ([OTHER, ROOT], [ROOT]), ([INTERMEDIATE], [ROOT])],
+)
+def test_shared_authority_is_refused(
+    tmp_path: Path,
+    clients: list[trustme.CA],
+    trusted: list[trustme.CA],
+    flag: str,
+    flags: dict[str, str],
+) -> None:
+    with pytest.raises(ConfigError, match="any client"):
+        check(tmp_path, clients, flag, trusted, flags)
+
+
+@pytest.mark.parametrize(("flag", "flags"), PORTS)
+@pytest.mark.parametrize(
+    ("clients", "trusted"),
+    [([ROOT], [OTHER]), ([ROOT], [INTERMEDIATE]), (NAMESAKES[:1], NAMESAKES[1:])],
+)
+def test_separate_authority_is_accepted(
+    tmp_path: Path,
+    clients: list[trustme.CA],
+    trusted: list[trustme.CA],
+    flag: str,
+    flags: dict[str, str],
+) -> None:
+    check(tmp_path, clients, flag, trusted, flags)
+
+
+@pytest.mark.parametrize(
+    ("flag", "flags"),
+    [
+        ("--peer-tls-ca", PEER | {"--peer-tls-names": "*.keeper.example"}),
+        ("--peer-tls-ca", PEER | {"--peer-secret-file": "secret"}),
+        (
+            "--peer-tls-ca",
+            PEER | {"--peer-kerberos-keytab": "k", "--peer-kerberos-principal": "a@B"},
+        ),
+        ("--peer-tls-ca", PEER | {"--ensemble-join": "false"}),
+        ("--peer-tls-ca", PEER | {"--client-tls-client-auth": "none"}),
+        ("--admin-tls-client-ca", ADMIN | {"--admin-tls-admin-names": "ann"}),
+    ],
+)
+def test_shared_authority_is_accepted_if_it_is_not_enough(
+    tmp_path: Path, flag: str, flags: dict[str, str]
+) -> None:
+    check(tmp_path, [ROOT], flag, [ROOT], flags)
+
+
+def test_same_path_is_refused_where_the_file_is_not_readable(tmp_path: Path) -> None:
+    same = {"--client-tls-ca": "/nonexistent/ca.pem", "--peer-tls-ca": "/nonexistent/ca.pem"}
+    with pytest.raises(ConfigError, match="any client"):
+        check(tmp_path, [ROOT], "--peer-tls-ca", [OTHER], PEER | same)
