@@ -107,3 +107,13 @@ groups:
     annotations:
       summary: the leader of the ensemble changed {{ $value }} times within 15 minutes
       runbook: docs/runbook/no-leader.md
+  - alert: RaftKeeperBackupsStopped
+    expr: absent(time() - raftkeeper_backup_success_timestamp_seconds{ensemble="raftkeeper"}
+      < 26 * 3600)
+    for: 1h
+    labels:
+      severity: warning
+      job: raftkeeper
+    annotations:
+      summary: the ensemble has no backup from the last 26 hours
+      runbook: docs/runbook/backups-stopped.md

@@ -14,7 +14,7 @@ from kazoo.security import make_digest_acl
 from harness.cluster.admin import AdminEnsemble
 from harness.kazoo_client import kazoo_client
 from harness.polling import TIMEOUT_S
-from raftkeeper.backup.operations import create_backup
+from raftkeeper.backup.creating import create_backup
 from raftkeeper.backup.repository import open_repository
 
 USER, PASSWORD = "deploy-bot", "password"

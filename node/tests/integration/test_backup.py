@@ -28,7 +28,7 @@ from harness.command import run_command
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.raw_client import RawClient
-from raftkeeper.backup.operations import create_backup, reuse_backup
+from raftkeeper.backup.creating import create_backup, reuse_backup
 from raftkeeper.backup.repository import BackupError, open_repository
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.diagnostics.leader import LeaderClient
@@ -445,7 +445,7 @@ def test_backup_says_once_why_it_retries(tmp_path: Path, monkeypatch: pytest.Mon
         if next(attempts) == 3:
             raise StopRetrying
 
-    monkeypatch.setattr("raftkeeper.backup.operations.RETRY_S", 0)
+    monkeypatch.setattr("raftkeeper.backup.sources.RETRY_S", 0)
     attempts = itertools.count(1)
     warnings: list[str] = []
     endpoint = f"127.0.0.1:{free_port()}"

@@ -11,8 +11,9 @@ from harness.cluster.node import TOKEN
 from harness.polling import TIMEOUT_S, wait_until
 from harness.raw_client import RawClient
 from harness.snapshot_delay import SnapshotDelay
-from raftkeeper.backup.operations import STALLED_MS, create_backup
+from raftkeeper.backup.creating import create_backup
 from raftkeeper.backup.repository import BackupError, open_repository
+from raftkeeper.backup.sources import STALLED_MS
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.protocol import wire
 

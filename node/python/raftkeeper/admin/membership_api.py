@@ -65,7 +65,8 @@ class MembershipApi:
         node = self._node
         if call.params.linearizable:
             status = node.status()
-            if status.leader_id != status.member_id:
+            may_follow = routes.FOLLOWER_READ.name in call.request.headers
+            if status.leader_id != status.member_id and not may_follow:
                 addresses = {m.id: m.address for m in node.members()}
                 raise not_leader(status.leader_id, addresses.get(status.leader_id, ""))
             try:

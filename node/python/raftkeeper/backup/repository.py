@@ -15,15 +15,25 @@ import json
 import re
 import secrets
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO, Protocol
+from typing import Annotated, Any, BinaryIO, Protocol
 from urllib.parse import unquote, urlsplit
 
-from raftkeeper.backup.object_store import SCHEMES, Bucket, ObjectStoreError
+from pydantic import (
+    ConfigDict,
+    Field,
+    StrictBool,
+    TypeAdapter,
+    ValidationError,
+    with_config,
+)
+
+from raftkeeper.backup.object_store import SCHEMES, Bucket, ObjectStoreError, Rejected
 from raftkeeper.headroom.resource_checks import check_disk
 from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
@@ -34,10 +44,16 @@ SNAPSHOT, RECORD = ".snap", ".snap.json"
 
 RECORD_VERSION = 1
 
+RECORD_BYTES_MAX = 2 * 1024 * 1024
+"""The size above which a record is not read. A record has a few hundred bytes, plus the path of its subtree."""
+
 COPY_BUFFER_BYTES = 1024 * 1024
 
 FILE_MODE = 0o640
 """The group may read a backup, because a restore pod can have another UID than the Job that wrote it."""
+
+WITHOUT_QUORUM = "Taken without a quorum, so it can lack acknowledged writes."
+"""What the commands say about a backup whose record has `without_quorum`."""
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,200}")
 
@@ -46,35 +62,44 @@ class BackupError(Exception):
     """A backup operation failed. The message is written for the user."""
 
 
-class CorruptRecord(BackupError):
-    """A backup's metadata record cannot be parsed. Retrying does not help."""
+class UnreadableRecord(BackupError):
+    """One backup's record is malformed, of a later version, archived or forbidden. Retrying does not help."""
 
 
+_Number = Annotated[int, Field(strict=True, ge=0, lt=1 << 64)]
+
+
+@with_config(ConfigDict(extra="forbid"))
 @dataclass(frozen=True, slots=True)
 class BackupRecord:
     """The metadata of a backup."""
 
     name: str
-    index: int
+    index: _Number
     """Index of the last log entry that the backup includes."""
-    term: int
-    zxid: int
-    znodes: int
-    file_bytes: int
+    term: _Number
+    zxid: _Number
+    znodes: _Number
+    file_bytes: Annotated[_Number, Field(validation_alias="bytes")]
     sha256: str
     cluster_id: str
     taken_at: str
     """Creation time in UTC, such as 2026-11-23T19:00:00Z."""
-    member_id: int = 0
+    member_id: _Number = 0
     """The member that took the snapshot."""
     version: str = ""
     """The RaftKeeper version of the member that took the snapshot."""
     path: str = "/"
     """Root of the subtree that the backup contains."""
+    without_quorum: StrictBool = False
+    """Whether this is a rescue, which can lack writes that were acknowledged before it was taken."""
 
     def as_json(self) -> dict[str, Any]:
         fields = asdict(self)
         file_bytes = fields.pop("file_bytes")
+        if not self.without_quorum:
+            # Readers reject unknown fields, and an ordinary backup must open after a rollback.
+            del fields["without_quorum"]
         return {"record": RECORD_VERSION, **fields, "bytes": file_bytes}
 
     def encode(self) -> bytes:
@@ -85,27 +110,53 @@ class BackupRecord:
         """Parse the record file of the backup `name`, which is at `location`.
 
         Raises:
-            CorruptRecord: The file is malformed.
-            BackupError: The record has an unsupported version.
+            UnreadableRecord: The file is malformed or too large, or has an unsupported version.
         """
+        if len(data) > RECORD_BYTES_MAX:
+            raise _invalid_record(location, f"it is larger than {RECORD_BYTES_MAX} bytes")
         try:
             fields = json.loads(data)
-            if (version := fields.pop("record")) != RECORD_VERSION:
-                raise BackupError(
-                    f"{location} has unsupported record version {version}, expected {RECORD_VERSION}; "
-                    "use a newer RaftKeeper release"
-                )
-            record = cls(file_bytes=fields.pop("bytes"), **{**fields, "name": name})
-            for field, kind in cls.__annotations__.items():
-                if not isinstance(getattr(record, field), kind):
-                    raise TypeError(f"{field} must have the type {kind.__name__}")
-        except (ValueError, TypeError, KeyError, AttributeError) as error:
-            problem = f"the field {error} is missing" if isinstance(error, KeyError) else error
-            raise CorruptRecord(
-                f"{location} is not a valid backup record: {problem}. To restore this backup, "
-                "move this metadata file elsewhere and pass the path of the .snap file"
-            ) from error
-        return record
+        except (ValueError, RecursionError) as error:
+            raise _invalid_record(location, str(error)) from error
+        if not isinstance(fields, dict) or not isinstance(fields.get("record"), int):
+            raise _invalid_record(location, "expected a JSON object with the number `record`")
+        if (version := fields.pop("record")) != RECORD_VERSION:
+            raise UnreadableRecord(
+                f"{location} has unsupported record version {version}, expected {RECORD_VERSION}; "
+                "use a newer RaftKeeper release"
+            )
+        try:
+            return _RECORD_TYPE.validate_python({**fields, "name": name})
+        except ValidationError as error:
+            first = error.errors()[0]
+            field = ".".join(map(str, first["loc"]))
+            raise _invalid_record(location, f"{field[:80]!r}: {first['msg']}") from error
+
+
+_RECORD_TYPE = TypeAdapter(BackupRecord)
+
+
+def _invalid_record(location: str, problem: str) -> UnreadableRecord:
+    return UnreadableRecord(
+        f"{location} is not a valid backup record: {problem}. To restore this backup, "
+        "move this metadata file elsewhere and pass the path of the .snap file"
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """The complete backups of a location, by name."""
+
+    records: dict[str, BackupRecord]
+    """The readable records, oldest first."""
+    unreadable: dict[str, str]
+    """Why each of the other records cannot be read."""
+    times: dict[str, datetime]
+    """When each backup was stored, according to the location."""
+
+    def warn_of_unreadable(self) -> None:
+        for name, reason in self.unreadable.items():
+            print(f"raftkeeper: skipping {name}: {reason}", file=sys.stderr)
 
 
 class Repository(Protocol):
@@ -113,11 +164,11 @@ class Repository(Protocol):
 
     url: str
 
-    def names(self) -> list[str]:
-        """Return the names of the complete backups, sorted alphabetically."""
+    def _list_files(self) -> dict[str, datetime]:
+        """Return the modification times of the files, by name. Files that are no part of a backup may be omitted."""
 
     def record(self, name: str) -> BackupRecord | None:
-        """Return a backup's metadata record, or None if it does not exist."""
+        """Return a backup's metadata record, or None if it does not exist. This can raise UnreadableRecord."""
 
     def size(self, name: str) -> int:
         """Return the number of bytes in a backup's snapshot file."""
@@ -136,6 +187,24 @@ class Repository(Protocol):
 
     def _create_snapshot(self, name: str, file: Path, progress: Progress) -> bool:
         """Write a snapshot file atomically. Return False if it exists."""
+
+    def times(self) -> dict[str, datetime]:
+        """Return when each complete backup was stored, in alphabetical order of the names.
+
+        Both files are written after the snapshot was taken. The earlier time is used, because an edit or a change of
+        the storage class can renew the other.
+        """
+        files = self._list_files()
+        names = sorted(file.removesuffix(RECORD) for file in files if file.endswith(RECORD))
+        return {
+            name: min(files[name + RECORD], files[name + SNAPSHOT])
+            for name in names
+            if name + SNAPSHOT in files
+        }
+
+    def names(self) -> list[str]:
+        """Return the names of the complete backups, sorted alphabetically."""
+        return list(self.times())
 
     def check_room(self, size_bytes: int) -> None:
         """Raise InsufficientResources if the location is known to have no room for a backup of this size."""
@@ -195,27 +264,18 @@ def open_repository(url: str) -> tuple[Repository, str]:
     return DirectoryRepository(Path(directory or ".").absolute()), name
 
 
-def read_records(repository: Repository, *, strict: bool = False) -> dict[str, BackupRecord]:
-    """Return the records of all complete backups by name, oldest first.
-
-    Args:
-        repository: The repository to list.
-        strict: Raise CorruptRecord for a corrupt record, instead of skipping it with a warning. Use this when falling
-            back to an older backup would overwrite live data.
-    """
-    records = []
-    for name in repository.names():
+def read_listing(repository: Repository) -> Listing:
+    """Read the records of all complete backups. Raise BackupError only if the location itself fails."""
+    times = repository.times()
+    records, unreadable = [], {}
+    for name in times:
         try:
             if record := repository.record(name):
-                records.append((name, record))
-        except CorruptRecord as error:
-            if strict:
-                raise
-            print(
-                f"raftkeeper: skipping {name}, which may be the newest backup: {error}",
-                file=sys.stderr,
-            )
-    return dict(sorted(records, key=lambda pair: (pair[1].taken_at, pair[1].index)))
+                records.append(record)
+        except UnreadableRecord as error:
+            unreadable[name] = str(error)
+    records.sort(key=lambda record: (record.taken_at, record.index))
+    return Listing({record.name: record for record in records}, unreadable, times)
 
 
 def check_name(name: str) -> str:
@@ -240,22 +300,29 @@ class DirectoryRepository(Repository):
             self._directory, size_bytes, "enlarge the volume, or run `raftkeeper backup prune`"
         )
 
-    def names(self) -> list[str]:
+    def _list_files(self) -> dict[str, datetime]:
+        times = {}
         try:
-            return _complete_backups(path.name for path in self._directory.iterdir())
+            for path in self._directory.iterdir():
+                if not path.name.endswith((SNAPSHOT, RECORD)):
+                    continue
+                with suppress(FileNotFoundError):  # another process has deleted it
+                    times[path.name] = datetime.fromtimestamp(path.stat().st_mtime, UTC)
         except FileNotFoundError:
-            return []
+            return {}
         except OSError as error:
-            raise BackupError(f"cannot read {self._directory}: {error.strerror}") from error
+            raise BackupError(f"cannot read {error.filename}: {error.strerror}") from error
+        return times
 
     def record(self, name: str) -> BackupRecord | None:
         path = self._directory / f"{name}{RECORD}"
         try:
-            return BackupRecord.decode(path.read_bytes(), name, str(path))
+            with path.open("rb") as file:
+                return BackupRecord.decode(file.read(RECORD_BYTES_MAX + 1), name, str(path))
         except FileNotFoundError:
             return None
         except OSError as error:
-            raise BackupError(f"cannot read {path}: {error.strerror}") from error
+            raise UnreadableRecord(f"cannot read {path}: {error.strerror}") from error
 
     def size(self, name: str) -> int:
         try:
@@ -353,12 +420,16 @@ class ObjectStoreRepository(Repository):
         self.url = f"{bucket.url}/{prefix}".rstrip("/")
 
     @_object_store_errors()
-    def names(self) -> list[str]:
-        return _complete_backups(key.rpartition("/")[2] for key in self._bucket.keys(self._prefix))
+    def _list_files(self) -> dict[str, datetime]:
+        objects = self._bucket.list_objects(self._prefix)
+        return {key.rpartition("/")[2]: time for key, time in objects.items()}
 
     @_object_store_errors()
     def record(self, name: str) -> BackupRecord | None:
-        data = self._bucket.get(self._key(name, RECORD))
+        try:
+            data = self._bucket.get(self._key(name, RECORD), RECORD_BYTES_MAX + 1)
+        except Rejected as error:
+            raise UnreadableRecord(str(error)) from error
         return (
             None if data is None else BackupRecord.decode(data, name, f"{self.url}/{name}{RECORD}")
         )
@@ -409,13 +480,3 @@ def _split_name(path: str) -> tuple[str, str]:
         return path, ""
     directory, slash, name = path.rpartition("/")
     return directory or slash, name.removesuffix(SNAPSHOT)
-
-
-def _complete_backups(file_names: Iterable[str]) -> list[str]:
-    """Return the names of the backups that have both a snapshot file and a metadata record."""
-    names = set(file_names)
-    return sorted(
-        name.removesuffix(RECORD)
-        for name in names
-        if name.endswith(RECORD) and name.removesuffix(RECORD) + SNAPSHOT in names
-    )

@@ -12,9 +12,11 @@ from datetime import datetime, timedelta
 from raftkeeper.backup.repository import (
     BackupError,
     BackupRecord,
+    Listing,
     Repository,
+    UnreadableRecord,
     open_repository,
-    read_records,
+    read_listing,
 )
 from raftkeeper.protocol.plans import EnsembleRef, Plan, Step
 from raftkeeper.wording import count
@@ -23,31 +25,43 @@ SHORT_ID = 8
 """Number of digits of a cluster ID that listings show. Options accept any unique prefix."""
 
 
-def find_backup(
-    source: str, *, cluster_id: str = "", strict: bool = False
-) -> tuple[Repository, str]:
+def find_backup(source: str, *, cluster_id: str = "") -> tuple[Repository, str]:
     """Resolve a URL to the backup that it names, or to the newest full backup of one ensemble in that location.
 
     Args:
         source: LOCATION/NAME.snap, or only LOCATION.
         cluster_id: The ensemble's cluster ID, or a prefix. It may be empty if the location has only one ensemble.
-        strict: Raise CorruptRecord for a corrupt metadata record, instead of skipping it.
 
     Raises:
-        BackupError: There is no such backup, or the ensemble is ambiguous.
+        BackupError: There is no such backup, the ensemble is ambiguous, or an unreadable backup may be newer.
     """
     repository, name = open_repository(source)
     if name:
         return repository, name
-    records = read_records(repository, strict=strict).values()
+    listing = read_listing(repository)
     hint = ""
-    own = _of_one_ensemble(records, cluster_id, repository.url)
+    own = _of_one_ensemble(listing.records.values(), cluster_id, repository.url)
     for record in sorted(own, key=lambda one: one.index)[::-1]:
         if record.path == "/":
+            _check_none_newer(listing, record.name, repository.url)
+            listing.warn_of_unreadable()
             return repository, record.name
         url = f"{repository.url}/{record.name}.snap"
         hint = hint or f"; the newest subtree backup (of {record.path}) is {url}"
+    if listing.unreadable:
+        hint += f"; {max(listing.unreadable.items(), key=lambda pair: listing.times[pair[0]])[1]}"
     raise BackupError(f"no full backup found in {repository.url}{hint}")
+
+
+def _check_none_newer(listing: Listing, chosen: str, location: str) -> None:
+    """Raise BackupError unless every backup with an unreadable record was stored before `chosen`."""
+    newest = max(listing.unreadable, key=listing.times.__getitem__, default=None)
+    if newest is not None and listing.times[newest] >= listing.times[chosen]:
+        raise BackupError(
+            f"backup {newest} may be the newest, but its record is unreadable: "
+            f"{listing.unreadable[newest]}. To restore the newest readable backup instead, "
+            f"pass {location}/{chosen}.snap"
+        )
 
 
 def plan_prune(
@@ -60,6 +74,8 @@ def plan_prune(
     now: datetime,
 ) -> tuple[Plan, int]:
     """Plan the deletion of one ensemble's expired backups.
+
+    A backup whose record is unreadable is neither deleted nor counted, so it never displaces a usable one.
 
     Args:
         repository: The location to prune.
@@ -76,13 +92,17 @@ def plan_prune(
     Raises:
         BackupError: The location cannot be read, or the ensemble is ambiguous or has no backups there.
     """
-    records = read_records(repository).values()
+    listing = read_listing(repository)
+    records = listing.records.values()
     if records and not cluster_id:
         cluster_id = ask_ensemble()
     own = _of_one_ensemble(records, cluster_id, repository.url)
     cluster_id = own[0].cluster_id if own else ""
     others = _describe(record for record in records if record.cluster_id != cluster_id)
     warnings = [f"The backups of other ensembles are kept: {others}."] if others else []
+    warnings += [
+        f"{name} is not counted or deleted: {reason}" for name, reason in listing.unreadable.items()
+    ]
     whole = []
     for record in own:
         if (size := repository.size(record.name)) == record.file_bytes:
@@ -123,7 +143,13 @@ def select_expired(
 
 def delete_unchanged(repository: Repository, step: Step) -> bool:
     """Delete the backup that a step names, unless another one has taken its name. Return whether it is gone."""
-    record = repository.record(step.subject)
+    try:
+        record = repository.record(step.subject)
+    except UnreadableRecord as error:
+        raise BackupError(
+            f"backup {step.subject} was not deleted, because its checksum is unknown: {error}. To delete "
+            f"it anyway, run `raftkeeper backup delete {repository.url}/{step.subject}.snap`"
+        ) from error
     if record is None:
         return not repository.has_snapshot(step.subject)
     if record.sha256 != step.precondition:

@@ -9,12 +9,13 @@ from typing import Annotated
 
 import typer
 
-from raftkeeper.backup.operations import create_backup, reuse_backup
+from raftkeeper.backup.creating import create_backup, reuse_backup
 from raftkeeper.backup.repository import (
+    WITHOUT_QUORUM,
     BackupError,
     check_name,
     open_repository,
-    read_records,
+    read_listing,
 )
 from raftkeeper.backup.selection import SHORT_ID, delete_unchanged, plan_prune
 from raftkeeper.cli.commands import Commands, JsonOption, ResultFileOption
@@ -66,6 +67,13 @@ def create(
         ),
     ] = False,
     path: Annotated[str, typer.Option(help="Back up only the subtree at this path.")] = "/",
+    without_quorum: Annotated[
+        bool,
+        typer.Option(
+            "--without-quorum",
+            help="Rescue what a member has, even if it lacks acknowledged writes. The backup is marked as such.",
+        ),
+    ] = False,
     work_dir: Annotated[
         Path | None,
         typer.Option(
@@ -88,13 +96,15 @@ def create(
 ) -> None:
     """Take a snapshot of the ensemble, verify it and store it.
 
+    The backup has every write that was acknowledged before the command began. That takes a quorum.
+
     The command waits as long as the snapshot advances: --timeout limits only the time without progress.
     It needs room for two compressed snapshots in --work-dir. A full backup needs about a fifth of
     the tree's memory. With --path, it needs memory for the whole tree, however small the subtree is.
 
-    Object store credentials come from the provider's environment variables (AWS_*, GOOGLE_*,
-    AZURE_*), web identity or instance metadata. For an S3-compatible server, set AWS_ENDPOINT_URL
-    and, for a private CA, AWS_CA_BUNDLE.
+    Object store credentials come from environment variables, web identity or instance metadata, as
+    listed in docs/operating/backup.md. For an S3-compatible server, set AWS_ENDPOINT_URL and, for a
+    private CA, AWS_CA_BUNDLE.
     """
     with progress_bar() as bar, exit_on_stall(bar, stall_timeout_s, result_file) as progress:
         repository, name_in_url = open_repository(location)
@@ -107,6 +117,7 @@ def create(
                 check_name(name),
                 path=path,
                 work_dir=work_dir,
+                without_quorum=without_quorum,
                 progress=progress,
             )
         record = old or create_backup(
@@ -115,11 +126,14 @@ def create(
             name=check_name(name) if name else "",
             work_dir=work_dir,
             path=path,
+            without_quorum=without_quorum,
             progress=progress,
             warn=lambda reason: print(paragraph(reason, "warning: "), file=sys.stderr),
         )
     url = f"{repository.url}/{record.name}.snap"
     text = f"{'Found' if old else 'Created'} {url} ({record.znodes:,} znodes, {format_size(record.file_bytes)})"
+    if record.without_quorum:
+        text += f"\n{WITHOUT_QUORUM}"
     result = {**record.as_json(), "location": url, "existed": old is not None}
     print_result(result, text, as_json=as_json, result_file=result_file)
 
@@ -128,7 +142,9 @@ def create(
 def list_backups(location: RepositoryArgument, *, as_json: JsonOption = False) -> None:
     """List the complete backups, oldest first."""
     repository, _ = open_repository(location)
-    records = read_records(repository).values()
+    listing = read_listing(repository)
+    listing.warn_of_unreadable()
+    records = listing.records.values()
     rows = [
         (
             item.name,
@@ -144,7 +160,9 @@ def list_backups(location: RepositoryArgument, *, as_json: JsonOption = False) -
     # Without subtree backups, the table fits in 80 columns.
     columns = len(heading) - all(item.path == "/" for item in records)
     table = format_table(row[:columns] for row in (heading, *rows))
-    text = table if rows else f"No backups in {repository.url}"
+    notes = [f"{item.name}: {WITHOUT_QUORUM}" for item in records if item.without_quorum]
+    nothing = f"No {'readable ' if listing.unreadable else ''}backups in {repository.url}"
+    text = "\n".join([table, *notes]) if rows else nothing
     print_result([record.as_json() for record in records], text, as_json=as_json)
 
 

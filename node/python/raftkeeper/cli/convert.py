@@ -9,7 +9,7 @@ import typer
 
 from raftkeeper._engine import Engine
 from raftkeeper.backup.inspection import Inspection, InspectionError, Inspector
-from raftkeeper.backup.operations import read_snapshot
+from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.repository import BackupError
 from raftkeeper.backup.stopped_ensemble import explain_missing_quorum, load_member
 from raftkeeper.cli.commands import Commands, JsonOption

@@ -11,8 +11,8 @@ from typing import Annotated, Final
 import typer
 
 from raftkeeper import history
-from raftkeeper.backup.operations import RestoreTarget, restore_member
 from raftkeeper.backup.repository import BackupError, open_repository
+from raftkeeper.backup.restoring import RestoreTarget, restore_member
 from raftkeeper.backup.selection import find_backup
 from raftkeeper.cli.application_advice import print_with_next_step
 from raftkeeper.cli.commands import Commands, JsonOption, OptionGroup
@@ -312,9 +312,7 @@ def _restore_live(
             if isinstance(state, str):
                 is_named = bool(open_repository(state)[1])
                 wanted = cluster_id or ("" if is_named else history.read_cluster_id(find_target))
-                repository, name = find_backup(
-                    state, cluster_id=wanted, strict=live.mode != "create"
-                )
+                repository, name = find_backup(state, cluster_id=wanted)
                 load = history.load_backup(
                     repository, name, path, sources.work_dir, progress, sha256=sha256
                 )

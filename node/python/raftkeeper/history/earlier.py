@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper._engine import Replay
+from raftkeeper.backup.loading import fetch_backup, read_snapshot
 from raftkeeper.backup.local_engine import EngineClient
-from raftkeeper.backup.operations import fetch_backup, read_snapshot
 from raftkeeper.backup.repository import BackupError, Repository
 from raftkeeper.backup.selection import time_taken
 from raftkeeper.history.changes import replay_changes
@@ -106,6 +106,8 @@ def load_backup(
     time_ms = round(taken.timestamp() * 1000) if taken else meta.time_ms
     origin = EnsembleRef(meta.cluster_id.hex(), f"{repository.url}/{name}.snap")
     description = f"from the backup of {format_time(time_ms)} (zxid {meta.zxid:#x})"
+    if record is not None and record.without_quorum:
+        description += ", which was taken without a quorum"
     client = EngineClient(snapshot.engine)
     _check_existed(client, path, f"when backup {name} was taken")
     yield Earlier(path, EarlierTree(_read(client)), origin, meta.zxid, time_ms, description)

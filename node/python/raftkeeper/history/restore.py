@@ -6,14 +6,10 @@ from dataclasses import replace as with_fields
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from raftkeeper.backup.operations import (
-    RestoreTarget,
-    check_unused,
-    create_member,
-    prepare_backup,
-    read_snapshot,
-)
+from raftkeeper.backup.creating import prepare_backup
+from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.repository import BackupError, check_name, open_repository
+from raftkeeper.backup.restoring import RestoreTarget, check_unused, create_member
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import Server, Session
 from raftkeeper.history.earlier import Earlier

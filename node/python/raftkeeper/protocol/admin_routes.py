@@ -18,6 +18,12 @@ CONFIG_INDEX = Header(
 OPERATION_ID = Header(
     "Op-Id", "An idempotency key. A retry with the same key returns the first result.", ".{0,200}"
 )
+FOLLOWER_READ = Header(
+    "Follower-Read",
+    "With `true`, any member accepts `linearizable`. It responds once it has applied everything that was committed "
+    "before the request.",
+    "true",
+)
 RANGE = Header("Range", "Resume a download at byte N, as `bytes=N-`.", "bytes=[0-9]{1,19}-")
 REPORT_PROGRESS = Header(
     "Report-Progress",
@@ -107,7 +113,9 @@ REMOVE_THROTTLE = Route(
 )
 
 # Membership and leadership
-MEMBERS = Route("GET", "/v1/members", ensemble.MembersQuery, ensemble.Members, _READER, "List the members.")
+MEMBERS = Route(
+    "GET", "/v1/members", ensemble.MembersQuery, ensemble.Members, _READER, "List the members.", (FOLLOWER_READ,),
+)
 ADD_MEMBER = Route(
     "POST", "/v1/members", ensemble.AddMember, ensemble.ChangeResult, _ADMIN,
     "Add a node as a learner and assign it a new member ID.", _CHANGE,

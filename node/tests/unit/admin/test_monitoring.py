@@ -11,7 +11,7 @@ from tests.unit.admin.fake_node import build_view
 from raftkeeper.admin.four_letter import FourLetter
 from raftkeeper.admin.http_commands import COMMANDS
 from raftkeeper.admin.prometheus import render_metrics
-from raftkeeper.backup.operations import is_source
+from raftkeeper.backup.sources import is_source
 from raftkeeper.protocol.serving_state import Serving, ServingState
 from raftkeeper.raft import Membership, Role, TimeoutNow, TransferRejected
 from raftkeeper.server.lifecycle.serving import assess_serving

@@ -9,15 +9,12 @@ import pytest
 from tests.unit.backup.test_subtree import create
 from tests.unit.migration.fake_server import bootstrapped_engine
 
-from raftkeeper.backup import operations
+from raftkeeper.backup import loading
+from raftkeeper.backup.creating import prepare_backup
+from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.local_engine import EngineClient
-from raftkeeper.backup.operations import (
-    RestoreTarget,
-    prepare_backup,
-    read_snapshot,
-    restore_member,
-)
 from raftkeeper.backup.repository import BackupError, open_repository
+from raftkeeper.backup.restoring import RestoreTarget, restore_member
 from raftkeeper.backup.subtree import write_snapshot
 from raftkeeper.backup.verification import open_snapshot
 from raftkeeper.history import HistoryError, load_backup
@@ -57,7 +54,7 @@ def test_full_backup_keeps_the_state_without_loading_it(
     file = snapshot(tmp_path)
     original = read_snapshot(file)
     with monkeypatch.context() as patch:
-        patch.setattr(operations, "empty_engine", lambda: pytest.fail("the tree was loaded"))
+        patch.setattr(loading, "empty_engine", lambda: pytest.fail("the tree was loaded"))
         backup, record = prepare_backup(file, "/", "b")
     assert record.znodes == original.znodes
     assert read_snapshot(backup).engine.digest() == original.engine.digest()

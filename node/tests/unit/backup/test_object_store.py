@@ -3,6 +3,7 @@
 import json
 import os
 import socket
+from codecs import BOM_UTF8
 from datetime import timedelta
 from pathlib import Path
 
@@ -12,7 +13,7 @@ from tests.unit.backup.http_stub import Request, http_stub
 from tests.unit.backup.s3_server import BUCKET, S3Server, run_s3_server, set_environment
 
 from raftkeeper.backup import object_store
-from raftkeeper.backup.object_store import RETRY, Bucket, ObjectStoreError
+from raftkeeper.backup.object_store import Bucket, ObjectStoreError
 
 PART_BYTES = 5 * 1024 * 1024
 KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
@@ -20,9 +21,8 @@ KEYS = {"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}
 
 @pytest.fixture(autouse=True)
 def _small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
-    delay = timedelta(milliseconds=1)
-    backoff = {"init_backoff": delay, "max_backoff": delay * 2, "base": 2}
-    monkeypatch.setitem(object_store.RETRY, "backoff", backoff)
+    monkeypatch.setattr(object_store, "RETRY_DELAY_S", 0.001)
+    monkeypatch.setattr(object_store, "PATIENCE_S", 0)
     monkeypatch.setattr(object_store, "PART_BYTES", PART_BYTES)
 
 
@@ -40,7 +40,7 @@ def test_objects_can_be_uploaded_listed_downloaded_and_deleted(tmp_path: Path) -
     bucket.put("a/nested/object", b"")
     bucket.download("a/b c+ü.bin", copy, ignore_progress)
     assert copy.read_bytes() == file.read_bytes()
-    assert bucket.keys("a/") == ["a/b c+ü.bin", "a/small"]
+    assert list(bucket.list_objects("a/")) == ["a/b c+ü.bin", "a/small"]
     bucket.delete("a/small")
     assert bucket.get("a/small") is None
     with pytest.raises(ObjectStoreError, match="cannot download s3://backups/a/small"):
@@ -83,10 +83,10 @@ def test_object_listing_follows_pagination(s3: S3Server) -> None:
     (s3.bucket_directory / "p").mkdir()
     for number in range(1010):
         (s3.bucket_directory / "p" / f"{number:04d}").touch()
-    assert Bucket("s3", BUCKET).keys("p/") == s3.keys()
+    assert list(Bucket("s3", BUCKET).list_objects("p/")) == s3.keys()
 
 
-@pytest.mark.parametrize(("status", "attempts"), [(503, 4), (403, 1)])
+@pytest.mark.parametrize(("status", "attempts"), [(503, 6), (403, 1)])
 def test_only_transient_errors_are_retried(
     monkeypatch: pytest.MonkeyPatch, status: int, attempts: int
 ) -> None:
@@ -142,9 +142,10 @@ def test_credentials_come_from_instance_metadata(
 def test_custom_ca_is_trusted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     ca, pem, ca_file = trustme.CA(), tmp_path / "server.pem", tmp_path / "ca.pem"
     ca.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(pem)
-    ca.cert_pem.write_to_path(ca_file)
+    ca_file.write_bytes(BOM_UTF8 + ca.cert_pem.bytes())
     with run_s3_server(tmp_path / "s3", "--cert", str(pem), "--key", str(pem)) as server:
         set_environment(monkeypatch, server.environment)
+        monkeypatch.setattr(object_store, "PATIENCE_S", 3600)  # waiting would not help
         with pytest.raises(ObjectStoreError, match="UnknownIssuer"):
             Bucket("s3", BUCKET).put("a", b"1")
         monkeypatch.setenv("AWS_CA_BUNDLE", str(ca_file))
@@ -195,7 +196,6 @@ def test_create_is_conditional_if_the_store_supports_it(
             return 404, b""
         return (status if request.is_conditional else 200), b""
 
-    monkeypatch.setitem(RETRY, "max_retries", 0)
     with http_stub(respond) as (url, _):
         set_environment(monkeypatch, {**KEYS, "AWS_ENDPOINT_URL": url})
         assert Bucket("s3", BUCKET).create("key", b"data") == is_created

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from raftkeeper.backup.operations import read_snapshot
+from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.repository import BackupError
 from raftkeeper.storage import SnapshotMeta
 from raftkeeper.storage.snapshot_file import encode_chunk, encode_header

@@ -2,6 +2,7 @@
 
 import errno
 import os
+from codecs import BOM_UTF8
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -10,15 +11,16 @@ from pathlib import Path
 import pytest
 from tests.unit.backup.s3_server import BUCKET, set_environment
 
-from raftkeeper.backup.operations import WORK_PREFIX, RestoreTarget, restore_member
 from raftkeeper.backup.repository import (
+    RECORD_BYTES_MAX,
     BackupError,
     BackupRecord,
     Repository,
     check_name,
     open_repository,
-    read_records,
+    read_listing,
 )
+from raftkeeper.backup.restoring import WORK_PREFIX, RestoreTarget, restore_member
 from raftkeeper.backup.selection import find_backup, select_expired
 from raftkeeper.cli.main import main
 
@@ -57,34 +59,53 @@ def test_backups_are_ordered_by_time_not_name(tmp_path: Path, file: Path) -> Non
     hours = {"weekly-1": "17", "hourly-2": "19", "hourly-1": "18"}
     for name, hour in hours.items():
         repository.store(replace(RECORD, name=name, taken_at=f"2026-11-23T{hour}:00:00Z"), file)
-    assert list(read_records(repository)) == ["weekly-1", "hourly-1", "hourly-2"]
+    assert list(read_listing(repository).records) == ["weekly-1", "hourly-1", "hourly-2"]
     assert find_backup(str(tmp_path))[1] == "hourly-2"
 
 
-@pytest.mark.parametrize("broken", [b"", b"\xff{", b"[]", RECORD.encode().replace(b'"t"', b"7")])
-def test_backup_with_corrupt_metadata_is_skipped_with_a_warning(
-    tmp_path: Path, file: Path, broken: bytes, capsys: pytest.CaptureFixture[str]
+BROKEN_RECORDS = {
+    "empty": b"",
+    "not text": b"\xff{",
+    "list": b"[]",
+    "wrong type": RECORD.encode().replace(b'"t"', b"7"),
+    "out of range": RECORD.encode().replace(b'"bytes": 4', b'"bytes": 1' + b"0" * 400),
+    "too many digits": RECORD.encode().replace(b'"bytes": 4', b'"bytes": 1' + b"0" * 5000),
+    "nested": b"[" * 100_000,
+    "huge": RECORD.encode() + b" " * RECORD_BYTES_MAX,
+    "later version": b'{"record": 2}',
+}
+
+
+@pytest.mark.parametrize("kind", BROKEN_RECORDS)
+def test_unreadable_record_is_skipped_only_if_it_is_older(
+    tmp_path: Path, file: Path, kind: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     repository, _ = open_repository(str(tmp_path))
-    for name in ("a", "b"):
-        repository.store(replace(RECORD, name=name), file)
-    (tmp_path / "b.snap.json").write_bytes(broken)
-    assert find_backup(str(tmp_path))[1] == "a"
-    assert "b.snap.json is not a valid backup record" in capsys.readouterr().err
-    with pytest.raises(BackupError, match="is not a valid backup record"):
-        find_backup(str(tmp_path), strict=True)
-    assert main(["backup", "prune", str(tmp_path), "--keep", "1"]) == 0
-    assert repository.names() == ["a", "b"]
-
-
-def test_newer_backup_metadata_version_is_an_error(tmp_path: Path, file: Path) -> None:
-    """Such a backup is probably the latest one, so it must not be skipped as if it were corrupt."""
-    repository, _ = open_repository(str(tmp_path))
-    for name in ("a", "b"):
-        repository.store(replace(RECORD, name=name), file)
-    (tmp_path / "b.snap.json").write_bytes(b'{"record": 2}')
-    with pytest.raises(BackupError, match="unsupported record version 2"):
+    for second, name in enumerate("abc"):
+        taken_at = f"2026-01-01T00:00:0{second}Z"
+        repository.store(replace(RECORD, name=name, index=second, taken_at=taken_at), file)
+        os.utime(tmp_path / f"{name}.snap", (second, second))
+    (tmp_path / "a.snap.json").write_bytes(BROKEN_RECORDS[kind])
+    assert find_backup(str(tmp_path))[1] == "c"
+    assert "skipping a: " in capsys.readouterr().err
+    (tmp_path / "c.snap.json").write_bytes(BROKEN_RECORDS[kind])
+    with pytest.raises(BackupError, match=r"c may be the newest.* pass file://.*/b\.snap"):
         find_backup(str(tmp_path))
+    assert find_backup(str(tmp_path / "b.snap"))[1] == "b"
+    os.utime(tmp_path / "c.snap", (1, 1))
+    with pytest.raises(BackupError, match="c may be the newest"):
+        find_backup(str(tmp_path))
+    assert main(["backup", "list", str(tmp_path)]) == 0
+    prune = ["backup", "prune", str(tmp_path), "--keep", "1", "--cluster-id", RECORD.cluster_id]
+    assert main(prune) == 0
+    assert "c is not counted or deleted" in capsys.readouterr().err
+    assert repository.names() == ["a", "b", "c"]
+
+
+def test_only_a_rescue_has_a_field_beyond_the_first_format() -> None:
+    assert b"quorum" not in RECORD.encode()
+    rescue = replace(RECORD, without_quorum=True)
+    assert BackupRecord.decode(BOM_UTF8 + rescue.encode(), RECORD.name, "") == rescue
 
 
 def test_existing_backup_is_never_overwritten(repository: Repository, file: Path) -> None:
@@ -155,7 +176,7 @@ def test_only_the_same_ensemble_repeats_an_interrupted_backup(
     with pytest.raises(BackupError, match="another ensemble"):
         repository.store(replace(RECORD, cluster_id="ef" * 16), file)
     repository.store(later := replace(RECORD, index=43), file)
-    assert read_records(repository) == {RECORD.name: later}
+    assert read_listing(repository).records == {RECORD.name: later}
 
 
 def test_attempt_that_loses_a_race_leaves_the_record_of_the_winner(
@@ -166,7 +187,7 @@ def test_attempt_that_loses_a_race_leaves_the_record_of_the_winner(
     monkeypatch.setattr(type(repository), "check_absent", lambda *_: None)
     with pytest.raises(BackupError, match="another process"):
         repository.store(replace(RECORD, index=43), file)
-    assert read_records(repository) == {RECORD.name: RECORD}
+    assert read_listing(repository).records == {RECORD.name: RECORD}
 
 
 def test_backup_gets_its_record_back_from_an_attempt_that_took_it_for_interrupted(
@@ -177,7 +198,7 @@ def test_backup_gets_its_record_back_from_an_attempt_that_took_it_for_interrupte
             repository.store(replace(RECORD, index=43), file.with_name("absent"))
 
     repository.store(RECORD, file, overlap)
-    assert read_records(repository) == {RECORD.name: RECORD}
+    assert read_listing(repository).records == {RECORD.name: RECORD}
 
 
 def test_backup_that_finishes_after_the_first_check_is_not_taken_for_interrupted(

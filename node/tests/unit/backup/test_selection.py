@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftkeeper.backup.repository import BackupError, BackupRecord, open_repository, read_records
+from raftkeeper.backup.repository import BackupError, BackupRecord, open_repository, read_listing
 from raftkeeper.backup.selection import delete_unchanged, find_backup, plan_prune
 from raftkeeper.cli.main import main
 from raftkeeper.protocol.plans import Plan
@@ -133,8 +133,8 @@ def test_record_with_a_field_of_the_wrong_type_is_corrupt(tmp_path: Path) -> Non
     store(tmp_path, "a", 1)
     file = tmp_path / "a.snap.json"
     file.write_text(json.dumps({**json.loads(file.read_text()), "cluster_id": None}))
-    with pytest.raises(BackupError, match="cluster_id must have the type str"):
-        read_records(open_repository(str(tmp_path))[0], strict=True)
+    listing = read_listing(open_repository(str(tmp_path))[0])
+    assert "'cluster_id': Input should be a valid string" in listing.unreadable["a"]
 
 
 def test_prune_spares_a_location_that_has_only_another_ensembles_backups(tmp_path: Path) -> None:

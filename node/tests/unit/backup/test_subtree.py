@@ -13,8 +13,8 @@ from tests.unit.migration.fake_server import (
 )
 
 from raftkeeper._engine import Engine
+from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.local_engine import EngineClient
-from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.backup.repository import BackupError
 from raftkeeper.backup.subtree import extract_subtree
 from raftkeeper.client.errors import ClientError

@@ -55,7 +55,7 @@ def check_round_trip(bucket: Bucket, directory: Path, size: int) -> None:
     source.write_bytes(os.urandom(size))
     bucket.upload("zoo/a.snap", source, lambda *_: None)
     bucket.put("zoo/a.snap.json", b"{}")
-    assert sorted(bucket.keys("zoo/")) == ["zoo/a.snap", "zoo/a.snap.json"]
+    assert sorted(bucket.list_objects("zoo/")) == ["zoo/a.snap", "zoo/a.snap.json"]
     bucket.download("zoo/a.snap", target, lambda *_: None)
     assert target.read_bytes() == source.read_bytes()
     bucket.delete("zoo/a.snap")

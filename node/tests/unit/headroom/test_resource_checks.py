@@ -10,7 +10,7 @@ import pytest
 from tests.unit.backup.test_content import snapshot
 from typer.testing import CliRunner
 
-from raftkeeper.backup.operations import RestoreTarget, restore_member
+from raftkeeper.backup.restoring import RestoreTarget, restore_member
 from raftkeeper.cli.app import app
 from raftkeeper.headroom.memory_guard import CHECK_EVERY_BYTES, MemoryGuard
 from raftkeeper.headroom.resource_checks import SKIP_VARIABLE, check_disk, check_memory

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from tests.unit.history.recorded_member import START_MS, TOKEN, RecordedMember
 
+from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.local_engine import EngineClient
-from raftkeeper.backup.operations import read_snapshot
 from raftkeeper.client.admin import AdminError
 from raftkeeper.history import (
     HistoryError,

@@ -12,8 +12,8 @@ from tests.formats import samples
 
 from harness.segments import find_segments
 from raftkeeper.backup.inspection import InspectionError, Inspector
-from raftkeeper.backup.operations import check_unused
 from raftkeeper.backup.repository import BackupError
+from raftkeeper.backup.restoring import check_unused
 from raftkeeper.storage import DataDirectory, StorageError, StorageOptions, discard_data
 
 OPTIONS = StorageOptions()

@@ -35,7 +35,7 @@ class MembersQuery:
     """A request to list the members."""
 
     linearizable: bool = False
-    """Confirm leadership with a quorum first, so that the list cannot be stale. Only the leader accepts true."""
+    """Confirm with a quorum that the list is current. Without `Follower-Read`, only the leader accepts true."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
