@@ -229,7 +229,8 @@ def test_runbook_index_lists_every_alert() -> None:
     rows = dict(re.findall(r"^\| (RaftKeeper\w+) \| \[[^]]*\]\(([^)]*)\) \|$", text, re.MULTILINE))
     pages = {name: (ROOT / "docs/runbook" / page).resolve() for name, page in rows.items()}
     assert pages == {
-        alert["alert"]: page_of(alert["annotations"]["runbook"]).resolve() for alert in alerts()
+        alert["alert"]: page_of(alert["annotations"]["runbook"]).resolve()
+        for alert in [*alerts(), make_alerts.BACKUPS_STOPPED]
     }
 
 
