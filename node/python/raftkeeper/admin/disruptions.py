@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 
 from raftkeeper.protocol.disruption import Disruption, GrantStatus, Standing, check_disruption
+from raftkeeper.protocol.member_reports import DRAINED, LOST_FILES, SLOW_DISK, UNLINKED, describe
 from raftkeeper.protocol.problems import NOT_IN_SYNC
-from raftkeeper.server.ensemble.leader_placement import DRAINED, SLOW_DISK, UNLINKED
 from raftkeeper.server.ensemble.views import EnsembleStatus, MemberStatus
 
 
@@ -21,7 +21,7 @@ def standing_of(member: MemberStatus, config_index: int = 0) -> Standing:
     in_contact = member.link_up and member.active
     # The member's own report comes first, because it is the cause if the member also lags.
     if in_contact and member.ineligible not in {"", DRAINED, SLOW_DISK, UNLINKED}:
-        fault = f"reports a fault ({member.ineligible})"
+        fault = f"reports a fault ({describe(member.ineligible or '')})"
     elif not (in_contact and member.caught_up):
         fault = NOT_IN_SYNC
     votes = member.role != "learner"
@@ -34,7 +34,8 @@ def standing_of(member: MemberStatus, config_index: int = 0) -> Standing:
         is_drained,
         has_stored,
         member.unlinked,
-        member.restart_blocker,
+        describe(member.restart_blocker),
+        has_lost_files=member.restart_blocker == LOST_FILES,
     )
 
 

@@ -171,7 +171,7 @@ def build_members(node: NodeAccess) -> models.Members:
             "ineligible": member.ineligible,
             "fault": standing_of(member).fault if leads else None,
             "unlinked": sorted(member.unlinked) if leads else None,
-            "restart_blocker": member.restart_blocker if leads else None,
+            "restart_blocker": standing_of(member).restart_blocker if leads else None,
             "stop": judge_disruption(member, members, status),
             "stop_with_new_files": judge_disruption(member, members, status, new_files=True),
             "removal": judge_disruption(member, members, status, removal=True),

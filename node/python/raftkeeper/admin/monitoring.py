@@ -129,7 +129,8 @@ def environment(view: NodeView) -> dict[str, str]:
         port = view.config.client.port if view.config.client.plaintext else -1
         servers = _server_lines(view, view.parts)
         members = " ".join([f"serverId={view.member_id}", f"clientPort={port}", *servers])
-    problems = [[one.runbook, one.message, one.member_id] for one in find_problems(view)]
+    found = find_problems(view)
+    problems = [[one.runbook, one.message, one.member_id] for one in found]
     serving = assess_serving(view)
     return {
         "zookeeper.version": describe_version(view),
@@ -139,6 +140,7 @@ def environment(view: NodeView) -> dict[str, str]:
         "raftkeeper.cluster_id": cluster_id,
         "raftkeeper.members": members,
         "raftkeeper.problems": json.dumps(problems),
+        "raftkeeper.problem_kinds": json.dumps([one.kind for one in found]),
         "host.name": view.host_name,
         "python.version": platform.python_version(),
         "python.executable": sys.executable,

@@ -15,6 +15,7 @@ from raftkeeper.protocol.addresses import format_address
 from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.route import NoParameters
 from raftkeeper.protocol.import_record import ImportRecord
+from raftkeeper.protocol.problems import HAS_LOST_FILES
 from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
 from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
@@ -240,7 +241,7 @@ def _disk(node: NodeAccess, parts: NodeParts) -> dict[str, Any]:
     return {
         "writes_rejected": parts.writer.full,
         "warning": " and ".join(disk_warnings(node.view)),
-        "lost_files": parts.retention.missing_files.problem,
+        "lost_files": HAS_LOST_FILES if parts.retention.missing_files.problem else "",
         "log_bytes": config["dataLogSize"],
         "snapshot_bytes": config["dataDirSize"],
         "free_bytes": next((one.free_bytes for one in volumes if one.has_snapshots), -1),

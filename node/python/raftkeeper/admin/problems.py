@@ -6,16 +6,17 @@ from typing import Any, Final
 
 from raftkeeper._engine import Engine, certificate_dates
 from raftkeeper.protocol.disruption import GRANT_STUCK_MS
+from raftkeeper.protocol.member_reports import STALLED_DISK, catch_up_progress, is_catching_up
 from raftkeeper.protocol.problems import (
     CHILD_LIST_WARNING_FRACTION,
     COUNTER_WARNING_PERCENT,
-    HAS_NO_LINK,
+    HAS_LOST_FILES,
     HAS_STALLED_DISK,
     NOT_IN_SYNC,
     Problem,
+    ProblemKind,
     Runbook,
 )
-from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
 from raftkeeper.raft import NO_MEMBER
 from raftkeeper.server.basics import limits
 from raftkeeper.server.ensemble.serving_gate import describe_truncation
@@ -46,9 +47,6 @@ def find_problems(view: NodeView) -> list[Problem]:
     if parts is None:  # The member is still loading its data.
         return _own(view, *_resources(view), *_files(view))
     findings = (
-        *_truncation(parts),
-        *_links(parts),
-        *_disk(parts),
         *_resources(view),
         *_connections(view, parts),
         *_files(view),
@@ -56,6 +54,9 @@ def find_problems(view: NodeView) -> list[Problem]:
         *_data_directory(view, parts),
     )
     return [
+        *_own(view, *_truncation(parts)),
+        *_own(view, *_links(parts), kind=ProblemKind.MISSING_LINK),
+        *_disk(view, parts),
         *_own(view, *findings),
         *_followers(parts),
         *_grant(view, parts),
@@ -63,11 +64,13 @@ def find_problems(view: NodeView) -> list[Problem]:
     ]
 
 
-def _own(view: NodeView, *findings: tuple[Runbook, str]) -> list[Problem]:
+def _own(view: NodeView, *findings: tuple[Runbook, str], kind: str = "") -> list[Problem]:
     """Turn findings about this member into problems. Each is a runbook page, and a phrase that follows its name."""
     member_id = own_id(view)
     return [
-        Problem(runbook=runbook, message=f"member {member_id} {phrase}", member_id=member_id)
+        Problem(
+            runbook=runbook, message=f"member {member_id} {phrase}", member_id=member_id, kind=kind
+        )
         for runbook, phrase in findings
     ]
 
@@ -119,7 +122,7 @@ def _links(parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
     if parts.core.leader_id in {NO_MEMBER, parts.core.config.member_id}:
         return
     for voter in sorted(parts.driver.peering.voter_links.missing()):
-        yield Runbook.NO_LEADER, f"{HAS_NO_LINK} to member {voter}, which an election may need"
+        yield Runbook.NO_LEADER, f"has no link to member {voter}, which an election may need"
 
 
 def _followers(parts: NodeParts) -> Iterator[Problem]:
@@ -128,28 +131,30 @@ def _followers(parts: NodeParts) -> Iterator[Problem]:
         # Only the leader knows who is active. It knows no more than the tools about a member that is not.
         if member.role == "leader" or not (member.active and member.link_up):
             continue
-        runbook, reason = Runbook.MEMBER_LAGGING, member.ineligible or ""
+        runbook, report, kind = Runbook.MEMBER_LAGGING, member.ineligible or "", ""
         if wait := parts.driver.awaited_members.reported.get(member.id):
-            yield Problem(runbook=runbook, message=wait, member_id=member.id)
-            continue
-        if reason == STALLED_DISK:
-            runbook, phrase = Runbook.STORAGE_STALL, HAS_STALLED_DISK
-        elif reason.startswith(IS_CATCHING_UP):
-            phrase = reason.removeprefix("it ")
+            message, kind = wait, ProblemKind.WRITES_WAIT
+        elif report == STALLED_DISK:
+            runbook, kind = Runbook.STORAGE_STALL, ProblemKind.STALLED_DISK
+            message = f"member {member.id} {HAS_STALLED_DISK}"
+        elif is_catching_up(report):
+            message = f"member {member.id} is catching up{catch_up_progress(report)}"
         elif not member.in_sync:
-            phrase = NOT_IN_SYNC
+            message = f"member {member.id} {NOT_IN_SYNC}"
         else:
             continue
-        yield Problem(runbook=runbook, message=f"member {member.id} {phrase}", member_id=member.id)
+        yield Problem(runbook=runbook, message=message, member_id=member.id, kind=kind)
 
 
-def _disk(parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
+def _disk(view: NodeView, parts: NodeParts) -> list[Problem]:
     # If most disks hang, the state of every member shows only the effect: its log is stalled, or it has no leader.
     health = parts.driver.storage_health
     if health.hung_write:
-        yield Runbook.STORAGE_STALL, HAS_STALLED_DISK
-    elif health.is_disk_late:
-        yield Runbook.STORAGE_STALL, "has a disk that takes several seconds to store an entry"
+        return _own(view, (Runbook.STORAGE_STALL, HAS_STALLED_DISK), kind=ProblemKind.STALLED_DISK)
+    if health.is_disk_late:
+        phrase = "has a disk that takes several seconds to store an entry"
+        return _own(view, (Runbook.STORAGE_STALL, phrase))
+    return []
 
 
 def _resources(view: NodeView) -> Iterator[tuple[Runbook, str]]:
@@ -211,8 +216,8 @@ def _credentials(view: NodeView, parts: NodeParts) -> Iterator[tuple[Runbook, st
 
 
 def _data_directory(view: NodeView, parts: NodeParts) -> Iterator[tuple[Runbook, str]]:
-    if loss := parts.retention.missing_files.problem:
-        yield Runbook.FILES_MISSING, loss
+    if parts.retention.missing_files.problem:
+        yield Runbook.FILES_MISSING, HAS_LOST_FILES
         # Snapshots fail without their directory, but their page assumes that the log is intact.
         return
     if parts.snapshotter.consecutive_failures >= SNAPSHOT_FAILURES_MIN:

@@ -7,7 +7,7 @@ from raftkeeper.cli.output import format_table, format_value, paragraph
 from raftkeeper.client.admin import AdminError
 from raftkeeper.protocol.admin_models.ensemble import MemberProgress, Members, Status
 from raftkeeper.protocol.disruption import explain_grant
-from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
+from raftkeeper.protocol.member_reports import STALLED_DISK, is_catching_up
 
 STATUS_COLUMNS = "ENDPOINT ID ROLE LEADER TERM COMMIT APPLIED CLIENTS LEVEL".split()
 MEMBER_COLUMNS = "ID ROLE STATE MATCH LAG CONTACT ADDRESS ZONE".split()
@@ -91,7 +91,7 @@ def _replication_state(member: MemberProgress) -> str:
         return "stalled"
     if member["state"] == "snapshot":
         return "snapshot"
-    if (member["ineligible"] or "").startswith(IS_CATCHING_UP):
+    if is_catching_up(member["ineligible"] or ""):
         return "catching-up"
     return "in-sync" if member["caught_up"] else "lagging"
 

@@ -17,7 +17,6 @@ from raftkeeper.cli.connection import (
 )
 from raftkeeper.cli.on_call.text import format_health
 from raftkeeper.cli.output import fail, format_table, paragraph, print_json
-from raftkeeper.client.dial import is_refusal
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.health import Health, MemberReport, assess_reports, probe_ensemble
 from raftkeeper.client.session import Server
@@ -74,7 +73,7 @@ def status(
     reports = probe_ensemble(server.addresses.split(","), timeout_s, server.tls)
     if not any(report.responded for report in reports):
         hint = UNREACHABLE_HINT if any(report.role == "unreachable" for report in reports) else ""
-        is_refused = all(is_refusal(report.error) for report in reports)
+        is_refused = all(report.is_port_closed for report in reports)
         if hint and server.tls is None and not is_refused:
             # A TLS port closes a plaintext connection without saying why.
             hint = f"{TLS_HINT}. Otherwise, {hint}"

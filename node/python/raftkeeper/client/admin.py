@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
-from raftkeeper.client.dial import dial, is_refusal
+from raftkeeper.client.dial import dial
 from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
@@ -60,6 +60,11 @@ class AdminError(Exception):
     def is_stall(self) -> bool:
         """Whether the member stopped advancing or responding, so that its work may still be in progress."""
         return self.code == "TIMEOUT" or isinstance(self.__cause__, TimeoutError)
+
+    @property
+    def is_port_closed(self) -> bool:
+        """Whether nothing listens on the endpoint, which TLS settings cannot cause."""
+        return isinstance(self.__cause__, ConnectionRefusedError)
 
 
 @dataclass(frozen=True, slots=True)
@@ -392,6 +397,6 @@ def _unreachable(endpoint: str, error: Exception) -> AdminError:
         "check that the node is running and that admin.token_file is set; the node logs its "
         "admin port at startup"
     )
-    if not is_refusal(reason):
+    if not isinstance(error, ConnectionRefusedError):
         hint += f"; {TLS_HINT}"
     return AdminError(f"cannot reach {endpoint}: {reason}", code="UNREACHABLE", hint=hint)

@@ -1,7 +1,6 @@
 """Opens TCP connections to names with several IP addresses, for asynchronous and blocking clients."""
 
 import asyncio
-import errno
 import os
 import socket
 import ssl
@@ -51,11 +50,3 @@ def dial(
     sock = start_in_daemon_thread("dial", run).result()
     sock.settimeout(timeout_s)
     return tls.wrap_socket(sock, server_hostname=endpoint[0]) if tls else sock
-
-
-def is_refusal(message: str) -> bool:
-    """Return whether an error message ends with a refused connection, which TLS settings cannot cause.
-
-    This takes the message, because the reports on several members keep nothing else of an error.
-    """
-    return message.endswith(os.strerror(errno.ECONNREFUSED))

@@ -13,20 +13,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from itertools import zip_longest
 from typing import NamedTuple
 
 from raftkeeper.client.dial import open_socket
 from raftkeeper.daemon_threads import start_in_daemon_thread
 from raftkeeper.protocol.addresses import CLIENT_PORT, split_address
-from raftkeeper.protocol.problems import (
-    HAS_NO_LINK,
-    HAS_STALLED_DISK,
-    NOT_IN_SYNC,
-    WRITES_WAIT_FOR_MEMBER,
-    Problem,
-    Runbook,
-)
-from raftkeeper.protocol.serving_state import NO_LEADER, ServingState
+from raftkeeper.protocol.problems import NOT_IN_SYNC, Problem, ProblemKind, Runbook
+from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.wording import count
 
 RESPONSE_BYTES_MAX = 4 * 1024 * 1024
@@ -44,7 +38,9 @@ _ALLOW_COMMANDS = f"four_letter.whitelist must include {' and '.join(STATUS_COMM
 
 DRAINED = "is drained, so it accepts no clients"
 
+_NONE_SERVES = "no reachable member is serving clients"
 _URGENCY: dict[str, int] = {runbook: rank for rank, runbook in enumerate(Runbook)}
+_STATES_WITHOUT_LEADER = frozenset({ServingState.ELECTING, ServingState.NO_QUORUM})
 _STATES_WITH_PROGRESS = frozenset({ServingState.STARTING, ServingState.CATCHING_UP})
 """The states whose reason says what the member is doing, such as "catching up: replaying the log (42%)"."""
 
@@ -53,6 +49,7 @@ _MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;([^;\s]*))?(?:;(\S*))?"
 """A server line: its ID, its peer ports and role, its client address, and the TLS address of ZooKeeper 3.10."""
 _CLUSTER_ID = re.compile(r"^raftkeeper\.cluster_id=(\w+)$", re.MULTILINE)
 _PROBLEMS = re.compile(r"^raftkeeper\.problems=(.*)$", re.MULTILINE)
+_PROBLEM_KINDS = re.compile(r"^raftkeeper\.problem_kinds=(.*)$", re.MULTILINE)
 _STATE = re.compile(r"^raftkeeper\.state=(.*)\nraftkeeper\.reason=(.*)$", re.MULTILINE)
 _WILDCARD_HOSTS = ("0.0.0.0:", "[::]:", "[0:0:0:0:0:0:0:0]:")
 
@@ -67,6 +64,10 @@ class NotServing(ProbeError):
 
 class Refused(ProbeError):
     """A server's host refused the connection, or the server closed it without a response."""
+
+
+class NotListening(Refused):
+    """A server's host refused the connection, which TLS settings cannot cause."""
 
 
 class CommandNotAllowed(ProbeError):
@@ -136,6 +137,8 @@ class MemberReport:
     """The server's mode, or its state if it is not serving."""
     responded: bool = False
     refused: bool = False
+    is_port_closed: bool = False
+    """Whether nothing listens on the port. A TLS port refuses a plaintext request too."""
     state: ServingState | None = None
     """None if the server did not respond, or is not serving and does not say why."""
     reason: str = ""
@@ -219,6 +222,8 @@ def send_command(
     except OSError as error:
         reason = error.strerror or str(error) or "it closed the connection"
         kind = Refused if isinstance(error, ConnectionError) else ProbeError
+        if isinstance(error, ConnectionRefusedError):
+            kind = NotListening
         raise kind(f"cannot reach {address}: {reason}") from error
 
 
@@ -282,6 +287,7 @@ def _probe(
     except ProbeError as error:
         report.role, report.error = "unreachable", str(error)
         report.refused = isinstance(error, Refused)
+        report.is_port_closed = isinstance(error, NotListening)
         return report
     report.responded = True
     # The health report is still useful without these commands, which the server may not allow.
@@ -339,13 +345,16 @@ def _read_details(report: MemberReport, details: str) -> None:
             report.state = ServingState(match[1])
     with suppress(ValueError, TypeError):
         if match := _PROBLEMS.search(details):
+            kinds = _PROBLEM_KINDS.search(details)
+            rows = zip_longest(json.loads(match[1]), json.loads(kinds[1]) if kinds else ())
             report.problems = tuple(
                 Problem(
                     runbook=str(runbook),
                     message=str(message),
                     member_id=member_id and int(member_id),
+                    kind=str(kind or ""),
                 )
-                for runbook, message, member_id in json.loads(match[1])
+                for (runbook, message, member_id), kind in rows
             )
             return
     if "raftkeeper" in report.metrics.get("version", ""):
@@ -409,8 +418,7 @@ def assess_health(
     waits = _find_waits(members, problems)
     if stalled or waits:
         # Every member reports a stalled log if most disks hang, or if the quorum needs a member that is behind.
-        symptom = ServingState.LOG_STALLED.fault
-        problems = [one for one in problems if not one.message.endswith(symptom)]
+        problems = [one for one in problems if one.kind != ProblemKind.STALLED_LOG]
     # Members report a problem of the shared state separately, with slightly different figures.
     shared = {one.runbook: one for m in members for one in m.problems if one.member_id is None}
     problems = sorted(dict.fromkeys([*problems, *shared.values()]), key=_rank)
@@ -428,9 +436,13 @@ def assess_health(
         others = [one for one in problems if one.runbook not in symptoms and one not in waits]
         problems = [*waits, *others]
     elif not is_serving:
-        outage = _explain_outage(members, stalled, problems)
         others = [one for one in problems if one.runbook != Runbook.NO_LEADER]
-        problems = [outage, *(one for one in others if not outage.message.endswith(one.message))]
+        outage = _explain_outage(members, stalled, problems)
+        if outage is None:
+            cause = _find_cause(problems)
+            outage = replace(cause, message=f"{_NONE_SERVES}: {cause.message}")
+            others = [one for one in others if one != cause]
+        problems = [outage, *others]
     elif in_sync < voters:
         is_down = any(member.voter and not member.responded for member in members)
         runbook = Runbook.MEMBER_DOWN if is_down else Runbook.MEMBER_LAGGING
@@ -457,7 +469,9 @@ def assess_health(
 
 def has_stalled_disk(member_id: int | None, problems: Sequence[Problem]) -> bool:
     """Return whether an ensemble's problems say that this member's own disk is stalled."""
-    return any(one.member_id == member_id and HAS_STALLED_DISK in one.message for one in problems)
+    return any(
+        one.member_id == member_id and one.kind == ProblemKind.STALLED_DISK for one in problems
+    )
 
 
 def _find_waits(members: Sequence[MemberCondition], problems: Sequence[Problem]) -> list[Problem]:
@@ -467,7 +481,7 @@ def _find_waits(members: Sequence[MemberCondition], problems: Sequence[Problem])
         one.member_id: one
         for member in members
         for one in member.problems
-        if one.message.startswith(WRITES_WAIT_FOR_MEMBER)
+        if one.kind == ProblemKind.WRITES_WAIT
     }
     return [
         wait
@@ -478,7 +492,7 @@ def _find_waits(members: Sequence[MemberCondition], problems: Sequence[Problem])
 
 def _rank(problem: Problem) -> float:
     # A missing link does no harm until the next election, and its cause is often a fault of the member at its far end.
-    if HAS_NO_LINK in problem.message:
+    if problem.kind == ProblemKind.MISSING_LINK:
         return _URGENCY[Runbook.MEMBER_LAGGING] + 0.5
     return _URGENCY.get(problem.runbook, len(_URGENCY))
 
@@ -524,8 +538,10 @@ def _list_problems(member: MemberCondition, members: Sequence[MemberCondition]) 
         of_state = next((one for one in relayed if one.member_id == member.id), of_state)
     if of_state is None:
         return own
-    # The state may begin with the words of a reported problem, and then says more.
-    return [of_state, *(one for one in own if not of_state.message.startswith(one.message))]
+    if of_state.kind == ProblemKind.STALLED_DISK:
+        # The state names the stalled disk too, and says what follows from it.
+        own = [one for one in own if one.kind != ProblemKind.STALLED_DISK]
+    return [of_state, *own]
 
 
 def _find_lost_member(member: MemberCondition, others: Sequence[MemberCondition]) -> Problem | None:
@@ -548,7 +564,7 @@ def _find_lost_member(member: MemberCondition, others: Sequence[MemberCondition]
 
 def _find_member_problem(member: MemberCondition) -> Problem | None:
     """Return why a member does not serve clients or follow the leader, or None if it does."""
-    state, runbook = member.state, Runbook.MEMBER_DOWN
+    state, runbook, kind = member.state, Runbook.MEMBER_DOWN, ""
     if not member.responded:
         # The leader's count means only that the member has the log, and not that it accepts clients.
         if (member.in_sync and not member.refused) or not member.error:
@@ -557,22 +573,27 @@ def _find_member_problem(member: MemberCondition) -> Problem | None:
     elif state is None:
         phrase = "is not serving clients"
     elif not state.is_ready:
-        phrase, runbook = state.fault or DRAINED, state.runbook
+        phrase, runbook, kind = state.fault or DRAINED, state.runbook, state.problem_kind
         if state in _STATES_WITH_PROGRESS and member.reason:
             phrase = f"is {member.reason}"
     elif member.in_sync is False:
         phrase, runbook = NOT_IN_SYNC, Runbook.MEMBER_LAGGING
     else:
         return None
-    return Problem(runbook=runbook, message=f"{member.name} {phrase}", member_id=member.id)
+    return Problem(
+        runbook=runbook, message=f"{member.name} {phrase}", member_id=member.id, kind=kind
+    )
 
 
 def _explain_outage(
     members: Sequence[MemberCondition],
     stalled: Sequence[MemberCondition],
     problems: Sequence[Problem],
-) -> Problem:
-    """Return why no member serves clients, given those with a stalled disk and the problems in order of urgency."""
+) -> Problem | None:
+    """Return why no member serves clients, or None if the ensemble's state does not say and a member's fault must.
+
+    `stalled` are the members with a stalled disk.
+    """
     voters = {member.name: member for member in members if member.voter}.values()
     # The leader reports only on members that it is in contact with. Their client ports may be closed.
     relayed = {one.member_id for member in members for one in member.problems if one.member_id}
@@ -600,14 +621,15 @@ def _explain_outage(
         return Problem(
             runbook=Runbook.STORAGE_STALL, message=message, member_id=next(iter(hung.values()))
         )
-    if all(
-        member.state and member.state.fault == NO_LEADER for member in members if member.responded
-    ):
+    if all(member.state in _STATES_WITHOUT_LEADER for member in members if member.responded):
         return Problem(runbook=Runbook.NO_LEADER, message="no reachable member has a leader")
-    outage = "no reachable member is serving clients"
     if has_leader:
-        return Problem(runbook=Runbook.MEMBER_DRAINED, message=outage)
+        return Problem(runbook=Runbook.MEMBER_DRAINED, message=_NONE_SERVES)
+    return None
+
+
+def _find_cause(problems: Sequence[Problem]) -> Problem:
+    """Return the fault that best explains an outage. `problems` are in order of urgency."""
     # One member lacks a leader because of what is wrong with the others.
     faults = [one for one in problems if _rank(one) <= _URGENCY[Runbook.MEMBER_LAGGING]]
-    cause = next((one for one in faults if one.runbook != Runbook.NO_LEADER), problems[0])
-    return replace(cause, message=f"{outage}: {cause.message}")
+    return next((one for one in faults if one.runbook != Runbook.NO_LEADER), problems[0])

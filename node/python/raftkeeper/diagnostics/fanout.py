@@ -15,7 +15,6 @@ from functools import partial
 from typing import Generic, TypeVar
 
 from raftkeeper.client.admin import TLS_HINT, Access, AdminClient, AdminError
-from raftkeeper.client.dial import is_refusal
 from raftkeeper.diagnostics.reports import Failure
 from raftkeeper.protocol.admin_models.route import NoParameters, Route
 from raftkeeper.protocol.admin_routes import REPORT_PROGRESS
@@ -216,7 +215,13 @@ def unknown_address(member_id: int) -> AdminError:
 
 def to_failure(member_id: int | None, endpoint: str, error: AdminError) -> Failure:
     """Convert a request error to an entry of `Report.failures`."""
-    return Failure(member_id=member_id, endpoint=endpoint, code=error.code, message=str(error))
+    return Failure(
+        member_id=member_id,
+        endpoint=endpoint,
+        code=error.code,
+        message=str(error),
+        is_port_closed=error.is_port_closed,
+    )
 
 
 def merge_failures(*groups: Iterable[Failure]) -> tuple[Failure, ...]:
@@ -233,7 +238,7 @@ def no_response(failures: Sequence[Failure]) -> AdminError:
         )
     messages = [failure.message for failure in failures]
     hint = "pass the admin address of a running member with --endpoints"
-    if not all(map(is_refusal, messages)):
+    if not all(failure.is_port_closed for failure in failures):
         hint += f"; {TLS_HINT}"
     return AdminError("; ".join(messages), code=UNREACHABLE, hint=hint)
 

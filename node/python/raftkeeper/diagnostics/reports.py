@@ -42,6 +42,8 @@ class Failure:
     code: str
     """An admin API error code, or UNREACHABLE."""
     message: str
+    is_port_closed: bool = False
+    """Whether nothing listens on the endpoint."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -52,6 +52,8 @@ class Standing:
     """The voters to which the member has no link."""
     restart_blocker: str = ""
     """Why the member could not rejoin after a restart, as a phrase that follows its name. Empty if it could."""
+    has_lost_files: bool = False
+    """Whether files that a restart needs are missing from its data directory."""
 
 
 def explain_grant(member_id: int, holder: str) -> str:
@@ -146,7 +148,7 @@ def check_disruption(
     if not member.in_contact and not (member.votes and removal):
         return verdict("it is already out of contact with the leader", safe=True)
     # A new pod gets other Secrets, but the same data directory.
-    is_repair = new_files and member.restart_blocker != HAS_LOST_FILES
+    is_repair = new_files and not member.has_lost_files
     # Such a stop would last until someone repairs the files. A removed member does not start again.
     if member.restart_blocker and not (removal or is_repair):
         return verdict(f"it could not rejoin: member {member.id} {member.restart_blocker}")
@@ -164,8 +166,8 @@ def check_disruption(
         return verdict(f"another voter is unhealthy{faults}")
     # A voter that has lost files still acknowledges writes, so this member may have their only durable copy. One that
     # has lost files itself may be removed, or none could be replaced once all have.
-    is_intact = not member.fault and member.restart_blocker != HAS_LOST_FILES
-    damaged = [voter.id for voter in voters if voter.restart_blocker == HAS_LOST_FILES]
+    is_intact = not member.fault and not member.has_lost_files
+    damaged = [voter.id for voter in voters if voter.has_lost_files]
     if needs_grant and is_intact and damaged:
         return verdict(
             f"another voter must be replaced first; member {damaged[0]} {HAS_LOST_FILES}; "

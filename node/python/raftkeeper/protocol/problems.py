@@ -16,11 +16,7 @@ COUNTER_WARNING_PERCENT: Final = 75
 # Phrases that follow a member's name, and that both the members and the tools use.
 HAS_STALLED_DISK: Final = "has a stalled disk"
 HAS_LOST_FILES: Final = "has lost files from its data directory, and must not be restarted"
-HAS_NO_LINK: Final = "has no link"
 NOT_IN_SYNC: Final = "is not in sync with the leader"
-
-WRITES_WAIT_FOR_MEMBER: Final = "writes wait for member"
-"""The start of a leader's report that it can commit nothing until a member has caught up."""
 
 
 class Runbook(StrEnum):
@@ -70,6 +66,16 @@ CRITICAL: Final = frozenset(
 """The pages whose alert is critical, because requests fail or data is at risk. That of any other is a warning."""
 
 
+class ProblemKind(StrEnum):
+    """The problems that the health rule must tell from others with the same runbook page."""
+
+    STALLED_DISK = "stalled_disk"
+    STALLED_LOG = "stalled_log"
+    MISSING_LINK = "missing_link"
+    WRITES_WAIT = "writes_wait"
+    """The leader can commit nothing until the member has caught up."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Problem:
     """Something that needs an operator's attention."""
@@ -82,3 +88,5 @@ class Problem:
     """The affected member, or null if the problem concerns the whole ensemble."""
     path: str = ""
     """The affected znode, as far as the caller may see it."""
+    kind: str = ""
+    """One of `stalled_disk`, `stalled_log`, `missing_link` and `writes_wait`, or empty for any other problem."""

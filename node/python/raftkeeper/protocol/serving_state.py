@@ -9,15 +9,9 @@ from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Self
 
-from raftkeeper.protocol.problems import HAS_STALLED_DISK, Runbook
+from raftkeeper.protocol.problems import HAS_STALLED_DISK, ProblemKind, Runbook
 
-NO_LEADER = "has no leader"
-
-STALLED_DISK = "a disk write is stalled"
-"""Why a member should not lead, as it reports that to the leader."""
-
-IS_CATCHING_UP = "it is catching up"
-"""The start of another such reason. The member's progress may follow."""
+_NO_LEADER = "has no leader"
 
 
 class Service(IntEnum):
@@ -50,14 +44,14 @@ class ServingState(StrEnum):
     BUFFERING = "buffering", Service.FULL, f"{HAS_STALLED_DISK}, and serves from memory"
     READ_ONLY = "read_only", Service.READ_ONLY, "serves only read-only clients"
     DRAINING = "draining", Service.CONNECTED_CLIENTS, ""
-    ELECTING = "electing", Service.CONNECTED_CLIENTS, NO_LEADER
+    ELECTING = "electing", Service.CONNECTED_CLIENTS, _NO_LEADER
     DISK_FULL = "disk_full", Service.CONNECTED_CLIENTS, "cannot write to its log"
     LOG_STALLED = "log_stalled", Service.CONNECTED_CLIENTS, "has a stalled log"
     HELD = "held", Service.NONE, ""
     STARTING = "starting", Service.NONE, "is starting"
     WAITING_TO_JOIN = "waiting_to_join", Service.NONE, "is waiting to join an ensemble"
     CATCHING_UP = "catching_up", Service.NONE, "is catching up"
-    NO_QUORUM = "no_quorum", Service.NONE, NO_LEADER
+    NO_QUORUM = "no_quorum", Service.NONE, _NO_LEADER
     NO_LEASE = "no_lease", Service.NONE, "has no lease from the leader"
     DISK_STALLED = "disk_stalled", Service.NONE, f"{HAS_STALLED_DISK}, and accepts no clients"
     OUT_OF_MEMORY = "out_of_memory", Service.NONE, "has too little memory"
@@ -84,7 +78,18 @@ class ServingState(StrEnum):
         """The page for a member that is in this state, unless the state is ready."""
         return _STATE_RUNBOOKS.get(self, Runbook.MEMBER_DOWN)
 
+    @property
+    def problem_kind(self) -> str:
+        """The `Problem.kind` of a member that is in this state."""
+        return _STATE_KINDS.get(self, "")
 
+
+_STATE_KINDS = {
+    ServingState.BUFFERING: ProblemKind.STALLED_DISK,
+    ServingState.DISK_STALLED: ProblemKind.STALLED_DISK,
+    ServingState.LOG_STALLED: ProblemKind.STALLED_LOG,
+    ServingState.LINKING: ProblemKind.MISSING_LINK,
+}
 _STATE_RUNBOOKS = {
     # The other members may still have a quorum.
     ServingState.READ_ONLY: Runbook.NO_LEADER,

@@ -106,7 +106,7 @@ class Eligibility(NamedTuple):
 
     term: int
     ineligible: str
-    """The reason, or '' if the member is eligible."""
+    """The reason, or '' if the member is eligible. `protocol/member_reports.py` has those with a fixed meaning."""
     unlinked: bytes = b""
     """The voters to which the member lacks a link. See `ensemble/voter_links.py`."""
     unusable_files: str = ""

@@ -9,10 +9,10 @@ from tests.unit.admin.test_reconfig_command import body, command
 
 from raftkeeper.admin.disruptions import judge_disruption
 from raftkeeper.admin.reconfig_command import NEW_CONFIG_NO_QUORUM
+from raftkeeper.protocol import member_reports
 from raftkeeper.protocol.disruption import GrantStatus, Standing, check_disruption
-from raftkeeper.protocol.problems import HAS_LOST_FILES
+from raftkeeper.protocol.member_reports import DRAINED, LOST_FILES, SLOW_DISK, UNLINKED
 from raftkeeper.raft import Grant, Membership
-from raftkeeper.server.ensemble.leader_placement import DRAINED, SLOW_DISK, UNLINKED
 
 
 def ensemble_of(voters: int, learners: int = 0) -> FakeEnsemble:
@@ -68,7 +68,7 @@ def test_member_that_could_not_rejoin_may_be_removed_but_not_stopped() -> None:
 
 def test_new_secrets_do_not_let_a_member_stop_that_has_lost_its_data() -> None:
     ensemble = ensemble_of(3, 1)
-    ensemble.restart_blockers = {2: "cannot reload peer.tls", 4: HAS_LOST_FILES}
+    ensemble.restart_blockers = {2: "cannot reload peer.tls", 4: LOST_FILES}
     members, status = ensemble.members(), ensemble.status()
     verdicts = [judge_disruption(one, members, status, new_files=True) for one in members]
     assert [verdict and verdict.safe for verdict in verdicts] == [True, True, True, False]
@@ -80,15 +80,31 @@ def test_only_the_voters_that_have_lost_files_may_go_until_they_are_replaced(
     damaged: list[int],
 ) -> None:
     ensemble = ensemble_of(3, 1)
-    ensemble.restart_blockers = dict.fromkeys(damaged, HAS_LOST_FILES)
+    ensemble.restart_blockers = dict.fromkeys(damaged, LOST_FILES)
     assert allowed(ensemble) == [4]
     assert allowed(ensemble, removal=True) == [*damaged, 4]
 
 
 def test_unhealthy_voter_may_be_restarted_while_another_has_lost_files() -> None:
     ensemble = ensemble_of(3)
-    ensemble.restart_blockers, ensemble.lagging = {3: HAS_LOST_FILES}, {2}
+    ensemble.restart_blockers, ensemble.lagging = {3: LOST_FILES}, {2}
     assert allowed(ensemble) == [2]
+
+
+def test_verdicts_do_not_depend_on_the_words_for_people(monkeypatch: pytest.MonkeyPatch) -> None:
+    for code in (LOST_FILES, DRAINED):
+        monkeypatch.setitem(member_reports._SENTENCES, code, "says something else")
+    ensemble = ensemble_of(3)
+    ensemble.ineligible = {2: DRAINED}
+    assert allowed(ensemble) == [1, 2, 3]
+    ensemble.restart_blockers = {3: LOST_FILES}
+    assert allowed(ensemble) == []
+    members = ensemble.members()
+    verdict = judge_disruption(members[2], members, ensemble.status(), new_files=True)
+    assert (verdict.safe, verdict.reason) == (
+        False,
+        "it could not rejoin: member 3 says something else",
+    )
 
 
 def without_links(voters: int, *pairs: tuple[int, int]) -> FakeEnsemble:

@@ -18,7 +18,6 @@ from raftkeeper.admin.membership_changes import (
 )
 from raftkeeper.protocol.addresses import HOST_CHARACTERS_MAX, split_address
 from raftkeeper.raft import (
-    BASE_LEVEL,
     AddLearner,
     Member,
     Membership,
@@ -27,6 +26,7 @@ from raftkeeper.raft import (
     Replace,
     Update,
 )
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 
 
 def changes(ensemble: FakeEnsemble) -> MembershipChanges:
@@ -133,7 +133,7 @@ async def test_node_that_is_too_small_is_neither_added_nor_promoted() -> None:
 
 async def test_node_below_the_ensemble_feature_level_is_not_added() -> None:
     ensemble = FakeEnsemble(outdated={7})
-    ensemble.membership = replace(ensemble.membership, level=BASE_LEVEL + 1)
+    ensemble.membership = replace(ensemble.membership, level=FEATURE_LEVEL + 1)
     assert await code_of(add(ensemble, 7, 10)) == "FEATURE_LEVEL_TOO_LOW"
     known = NewMember("10.0.0.7:2888", incarnation(7))
     work = changes(ensemble).add_learner(known, 10, cluster_id=CLUSTER, timeout_s=1)

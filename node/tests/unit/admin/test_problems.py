@@ -11,8 +11,9 @@ from tests.unit.admin.fake_node import build_view
 
 from raftkeeper.admin import monitoring, problems
 from raftkeeper.console.pages.runbook import PAGES
+from raftkeeper.protocol.member_reports import STALLED_DISK
 from raftkeeper.protocol.problems import Runbook
-from raftkeeper.protocol.serving_state import STALLED_DISK, ServingState
+from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.server.basics import limits
 from raftkeeper.server.clients.connection_limit import ConnectionLimit
 from raftkeeper.server.lifecycle.view import NodeView

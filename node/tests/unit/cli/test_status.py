@@ -30,7 +30,9 @@ def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
         if command == servers[address].get("forbids"):
             return f"{command} is not executed because it is not in the whitelist.\n"
         if command == "envi" and "problems" in servers[address]:
-            return f"raftkeeper.problems={servers[address]['problems']}\n"
+            kinds = servers[address].get("kinds")
+            line = f"raftkeeper.problem_kinds={kinds}\n" if kinds else ""
+            return f"raftkeeper.problems={servers[address]['problems']}\n{line}"
         if "state" in servers[address]:
             state = f"raftkeeper.state={servers[address]['state']}\nraftkeeper.reason=why\n"
             state += f"raftkeeper.members=serverId={address[3]} {' '.join(members.split())}\n"
@@ -58,6 +60,15 @@ def test_status_prints_a_health_summary_and_then_the_members(
     assert verdict == "Healthy: 3 of 3 voters in sync"
     roles = [row.split()[:2] for row in rows]
     assert roles == [["1", "follower"], ["2", "leader"], ["3", "follower"]]
+
+
+def test_status_goes_by_the_kind_of_a_problem_and_not_by_its_words(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
+    servers["zk-2:2181"]["problems"] = '[["member-lagging", "nothing commits without member 3", 3]]'
+    assert status(capsys)[0].startswith("Degraded: nothing commits")
+    servers["zk-2:2181"]["kinds"] = '["writes_wait"]'
+    assert status(capsys, exit_code=1)[0].startswith("Unavailable: nothing commits")
 
 
 def test_status_is_degraded_when_a_follower_is_down(

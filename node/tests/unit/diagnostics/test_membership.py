@@ -187,7 +187,12 @@ def test_member_that_is_loading_its_data_is_listed() -> None:
 
 def with_hung_disk(summary: Summary, state: ServingState) -> Summary:
     message = f"member {summary.member_id} has a stalled disk"
-    hung = Problem(runbook=Runbook.STORAGE_STALL, message=message, member_id=summary.member_id)
+    hung = Problem(
+        runbook=Runbook.STORAGE_STALL,
+        message=message,
+        kind="stalled_disk",
+        member_id=summary.member_id,
+    )
     return replace(summary, state=state, problems=(hung,))
 
 
@@ -218,7 +223,10 @@ def test_outage_names_the_stalled_disks_and_not_the_member_that_waits_for_them(
 
 
 WAIT = Problem(
-    runbook=Runbook.MEMBER_LAGGING, message="writes wait for member 2 to catch up", member_id=2
+    runbook=Runbook.MEMBER_LAGGING,
+    message="writes wait for member 2 to catch up",
+    member_id=2,
+    kind="writes_wait",
 )
 
 
@@ -246,7 +254,10 @@ def test_outage_names_the_disk_that_keeps_an_awaited_member_from_catching_up() -
 def test_voter_that_only_the_leader_reaches_counts_toward_the_quorum() -> None:
     results = ensemble() | {2: DOWN, 3: DOWN}
     relayed = Problem(
-        runbook=Runbook.STORAGE_STALL, message="member 2 has a stalled disk", member_id=2
+        runbook=Runbook.STORAGE_STALL,
+        message="member 2 has a stalled disk",
+        member_id=2,
+        kind="stalled_disk",
     )
     results[1] = replace(results[1], state=ServingState.LOG_STALLED, problems=(relayed,))
     assert observe(results).reason == "writes wait for the stalled disk of member 2"
@@ -262,7 +273,12 @@ def test_outage_names_the_fault_that_leaves_another_member_without_a_leader() ->
 
 def test_member_that_catches_up_comes_before_the_missing_link_to_it() -> None:
     results = ensemble()
-    unlinked = Problem(runbook=Runbook.NO_LEADER, message="member 2 has no link to 3", member_id=2)
+    unlinked = Problem(
+        runbook=Runbook.NO_LEADER,
+        message="member 2 has no link to 3",
+        member_id=2,
+        kind="missing_link",
+    )
     results[2] = replace(results[2], problems=(unlinked,))
     results[3] = replace(results[3], state=ServingState.CATCHING_UP)
     assert [one.member_id for one in observe(results).problems] == [3, 2]

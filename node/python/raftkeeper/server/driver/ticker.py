@@ -5,7 +5,8 @@ nor expires sessions.
 """
 
 from raftkeeper.progress import ProgressTracker
-from raftkeeper.protocol.serving_state import IS_CATCHING_UP, ServingState
+from raftkeeper.protocol.member_reports import report_catch_up
+from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.driver.driver import Driver
@@ -124,8 +125,8 @@ class Ticker:
             return f"it {closed.state.fault}"
         # The client port may still be closed, so `raftkeeper status` can learn this only from the leader.
         if self._loading and self._loading.latest.is_active:
-            return f"{IS_CATCHING_UP}: {self._loading.latest.describe()}"
-        return IS_CATCHING_UP
+            return report_catch_up(self._loading.latest.describe())
+        return report_catch_up("")
 
     def _why_replaying(self) -> str:
         """Return why a backlog of entries keeps this member from granting leases as the leader, or ''.

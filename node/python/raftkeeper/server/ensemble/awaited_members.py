@@ -16,8 +16,7 @@ The result affects only rates, reports and who leads, and never what is committe
 """
 
 from raftkeeper.progress import ProgressReport
-from raftkeeper.protocol.problems import WRITES_WAIT_FOR_MEMBER
-from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
+from raftkeeper.protocol.member_reports import STALLED_DISK, catch_up_progress, is_catching_up
 from raftkeeper.raft import FollowerState, Index, MemberId, RaftCore
 from raftkeeper.raft.progress import FollowerStatus
 from raftkeeper.raft.quorum import has_quorum
@@ -122,23 +121,21 @@ class AwaitedMembers:
         last_old_index = max(core.commit_index, core.log.first_cached - 1)
         # A new leader's match index is 0 until a probe succeeds, even if the follower has every entry.
         is_position_known = follower.state is not FollowerState.PROBE
-        if is_position_known and follower.ineligible.startswith(IS_CATCHING_UP):
+        if is_position_known and is_catching_up(follower.ineligible):
             # It does not blame its disk, so what it has not acknowledged is still on the way.
             return follower.match_index < last_old_index
         return follower.next_index <= last_old_index
 
     def _describe(self, follower: FollowerStatus) -> str:
-        sentence = f"{WRITES_WAIT_FOR_MEMBER} {follower.member} to catch up"
+        sentence = f"writes wait for member {follower.member} to catch up"
         if follower.state is FollowerState.REPLICATE:
             # The member cannot tell how far it has to go, unless this leader has committed an entry.
             start = self._start_indexes[follower.member]
             done, total = follower.match_index - start, self._core.last_index - start
             progress = ProgressReport("Receiving the log", done, total)
             return f"{sentence}: {progress.describe()}"
-        if follower.ineligible.startswith(IS_CATCHING_UP):
-            # Only the member knows how much of a snapshot it has.
-            return sentence + follower.ineligible.removeprefix(IS_CATCHING_UP)
-        return sentence
+        # Only the member knows how much of a snapshot it has.
+        return sentence + catch_up_progress(follower.ineligible)
 
 
 def _waits_for_leader(follower: FollowerStatus) -> bool:

@@ -5,6 +5,7 @@ shutting down, is replaying its log, or has a full or slow disk. The core choose
 members. Failed transfers are retried. A member that would give up leadership also campaigns last.
 """
 
+from raftkeeper.protocol.member_reports import DRAINED, SLOW_DISK, UNLINKED, describe
 from raftkeeper.raft import NO_MEMBER, NotLeader, RaftCore, Role, TransferRejected
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import Clock
@@ -12,10 +13,6 @@ from raftkeeper.server.interfaces import PeerLinks
 from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
-
-SLOW_DISK = "its disk is much slower than the other voters' disks"
-DRAINED = "it is being drained"
-UNLINKED = "it has no link to another voter"
 
 
 class LeaderPlacement:
@@ -103,7 +100,7 @@ class LeaderPlacement:
         except (NotLeader, TransferRejected) as error:
             log.debug("leadership.transfer_skipped", reason=str(error))
         else:
-            log.info("leadership.transfer", to=self._core.transferee, reason=reason)
+            log.info("leadership.transfer", to=self._core.transferee, reason=describe(reason))
 
     def _pause(self) -> None:
         self._not_before_us = self._clock.now_us() + int(limits.TRANSFER_PAUSE_S * 1_000_000)

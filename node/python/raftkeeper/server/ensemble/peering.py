@@ -7,6 +7,7 @@ and tells the engine whether this member is the leader. It never applies entries
 from collections.abc import Callable
 
 from raftkeeper._engine import Engine
+from raftkeeper.protocol.member_reports import UNLINKED
 from raftkeeper.raft import (
     NO_MEMBER,
     Grant,
@@ -20,7 +21,6 @@ from raftkeeper.raft import (
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.basics.feature_level import DATED_SESSIONS
-from raftkeeper.server.ensemble.leader_placement import UNLINKED
 from raftkeeper.server.ensemble.member_addresses import MemberAddresses
 from raftkeeper.server.ensemble.restart_check import RestartCheck
 from raftkeeper.server.ensemble.voter_links import VoterLinks, decode_members, encode_members

@@ -58,7 +58,7 @@ class MemberStatus:
     unlinked: frozenset[int] = frozenset()
     """The voters to which the member has reported that it lacks a link."""
     restart_blocker: str = ""
-    """Why the member could not rejoin after a restart, as a phrase that follows its name. Empty if it could."""
+    """Why the member could not rejoin after a restart, or ''. Show it with `member_reports.describe`."""
     has_new_leader: bool = False
     """Whether the leader was elected too recently to have measured whether the member keeps up."""
 

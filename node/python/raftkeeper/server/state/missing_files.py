@@ -19,7 +19,7 @@ A false alarm would block every rollout. Invariants:
 
 import asyncio
 
-from raftkeeper.protocol.problems import HAS_LOST_FILES
+from raftkeeper.protocol.member_reports import LOST_FILES
 from raftkeeper.raft import RaftCore
 from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.state.snapshotter import Snapshotter
@@ -52,8 +52,8 @@ class MissingFiles:
 
     @property
     def problem(self) -> str:
-        """Why a restart would fail or lose writes, or ''. The phrase follows the member's name."""
-        return HAS_LOST_FILES if self._lost else ""
+        """Why a restart would fail or lose writes, as a report to the leader, or ''."""
+        return LOST_FILES if self._lost else ""
 
     async def check(self) -> None:
         """Look for missing files, and start a snapshot if one would help.

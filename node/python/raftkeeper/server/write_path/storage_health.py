@@ -24,7 +24,7 @@ import math
 from collections import deque
 from typing import Protocol
 
-from raftkeeper.protocol.serving_state import STALLED_DISK
+from raftkeeper.protocol.member_reports import STALLED_DISK, describe
 from raftkeeper.raft import Index
 from raftkeeper.server.basics import limits
 from raftkeeper.server.interfaces import LeaseGrant
@@ -245,7 +245,7 @@ class StorageHealth:
             self.reported = self.stalled or describe_disk_lag(core)
         elif self._write_samples >= self._stall_samples:
             # The write may be a vote, or the start of a log after a snapshot. No entry waits for it then.
-            self.reported = self.stalled or f"{STALLED_DISK}: check this member's disk"
+            self.reported = self.stalled or f"{describe(STALLED_DISK)}: check this member's disk"
         if self.reported and not was_reported:
             self.reported_count += 1
             log.warning("storage.stalled", reason=self.reported, effect="this member is not ready")

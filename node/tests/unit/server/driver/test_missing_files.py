@@ -14,7 +14,7 @@ from structlog.testing import capture_logs
 from tests.unit.server.driver.sole_voter import FULL_BYTES, LAST_INDEX, Member
 
 from harness.polling import TIMEOUT_S
-from raftkeeper.protocol.problems import HAS_LOST_FILES
+from raftkeeper.protocol.member_reports import LOST_FILES
 from raftkeeper.server.driver.retention import MEASURE_EVERY_US, Retention
 from raftkeeper.server.lifecycle.shutdown import save_if_files_are_missing
 from raftkeeper.storage import SnapshotMeta, StorageError, StorageFailed, StorageFull
@@ -71,7 +71,7 @@ async def check(member: Member, retention: Retention) -> bool:
     problem = retention.missing_files.problem
     if member.snapshotter.running:
         await member.snapshotter.take()
-    assert problem in {"", HAS_LOST_FILES}
+    assert problem in {"", LOST_FILES}
     return bool(problem)
 
 

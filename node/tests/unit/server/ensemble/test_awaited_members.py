@@ -7,7 +7,7 @@ from structlog.testing import capture_logs
 from tests.unit.raft.ensemble import core_of, ensemble
 from tests.unit.server.ensemble.fakes import RecordingLinks
 
-from raftkeeper.protocol.serving_state import IS_CATCHING_UP, STALLED_DISK
+from raftkeeper.protocol.member_reports import CATCHING_UP, STALLED_DISK
 from raftkeeper.raft import FollowerState
 from raftkeeper.server.ensemble.awaited_members import AwaitedMembers
 from raftkeeper.server.settings.ensemble_settings import EnsembleSettings
@@ -193,7 +193,7 @@ def test_new_leader_does_not_await_a_starting_member_before_it_knows_its_log() -
     leader.run("crash 1", "restart 1", "force 1", "persist 1")
     core = core_of(leader.scenario, 1)
     leader.members = AwaitedMembers(core, leader.links, leader.health)
-    leader.run("deliver", "persist 2", "deliver", f"ineligible 1 2 {IS_CATCHING_UP}")
+    leader.run("deliver", "persist 2", "deliver", f"ineligible 1 2 {CATCHING_UP}")
     assert [follower.match_index for follower in core.followers()] == [0, 0]
     assert leader.awaited == []
 
@@ -204,7 +204,7 @@ def test_member_that_has_been_sent_every_entry_is_awaited_only_if_it_is_catching
     leader.run("read_disk 1")
     leader.stop(3)
     assert leader.awaited == []
-    leader.run(f"ineligible 1 2 {IS_CATCHING_UP}")
+    leader.run(f"ineligible 1 2 {CATCHING_UP}")
     assert leader.awaited == [2]
 
 
@@ -226,7 +226,7 @@ def test_wait_is_logged_once_and_reported_with_its_progress_until_the_last_entry
 def test_wait_for_a_snapshot_is_reported_with_the_members_own_progress() -> None:
     leader = Leader()
     leader.stop(3)
-    leader.run("snapshot 1", f"ineligible 1 2 {IS_CATCHING_UP}: receiving a snapshot (7%)")
+    leader.run("snapshot 1", f"ineligible 1 2 {CATCHING_UP}: receiving a snapshot (7%)")
     leader.pass_ticks(1)
     assert leader.members.reported == {2: f"{WAIT}: receiving a snapshot (7%)"}
 

@@ -13,6 +13,7 @@ from tests.unit.server.ensemble.fakes import (
 )
 
 from harness.memory_nodes import FakeClock
+from raftkeeper.protocol.member_reports import UNLINKED
 from raftkeeper.raft import (
     NO_MEMBER,
     Append,
@@ -27,7 +28,6 @@ from raftkeeper.raft.membership_change import decide_change
 from raftkeeper.raft.messages import SnapshotFetch
 from raftkeeper.server.basics import limits
 from raftkeeper.server.driver.peer_message_handler import PeerMessageHandler
-from raftkeeper.server.ensemble.leader_placement import UNLINKED
 from raftkeeper.server.ensemble.peering import Peering
 from raftkeeper.server.ensemble.voter_links import encode_members
 from raftkeeper.server.interfaces import WANTS_WHOLE_BATCH, Eligibility, ForwardedBatch
