@@ -312,7 +312,7 @@ explore: engine ## Visit every state of small ensembles of Raft cores
 .PHONY: scarcity
 scarcity: SEEDS = 1000
 scarcity: engine ## Run the operator's model with late and too few nodes
-#: NAME=outages, pools, pairs or seeds; SEEDS=1000 fixed seeds,
+#: NAME=outages, pools, sieges, pairs or seeds; SEEDS=1000 fixed seeds,
 #: or new ones with ARGS=--first=N, at about a second each
 	cd operator && PYTHONPATH=. $(abspath $(BIN))/python -P -m tests.model.scenarios \
 	  $(if $(SEED),--only seeds --first $(SEED) --seeds 1,$(if $(NAME),--only $(NAME)) --seeds $(SEEDS)) $(ARGS)

@@ -481,22 +481,21 @@ spec:
                   message: exactly one of volume, s3, gcs and azure must be set
               retention:
                 type: object
-                description: Retention policy for scheduled backups. A backup is deleted when it exceeds
-                  either limit. The backups of an earlier ensemble, such as one that lost its volumes,
-                  are never deleted.
+                description: Retention policy for scheduled backups. A backup is kept while either limit
+                  keeps it. The backups of an earlier ensemble, such as one that lost its volumes, are
+                  never deleted.
                 properties:
                   keepLast:
                     type: integer
                     minimum: 1
                     maximum: 1000
-                    description: Number of successful backups to keep.
+                    description: Number of the newest successful backups to keep, whatever their age.
                     default: 7
                   maxAge:
                     type: string
                     pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
                     maxLength: 24
-                    description: Backups older than this are deleted. The newest successful backup is
-                      always kept.
+                    description: Also keep every backup that is not older than this.
                 default: {}
               timeout:
                 type: string
@@ -1172,7 +1171,8 @@ spec:
                     type: array
                     maxItems: 40
                     description: Four-letter commands enabled on the client port. `*` enables all. If
-                      empty, the default set is used, which excludes expensive commands.
+                      empty, the default set is used, which excludes expensive commands. Where a login
+                      is required, it also excludes cons, stat, crst and srst.
                     x-kubernetes-list-type: set
                     items:
                       type: string
@@ -1950,9 +1950,17 @@ spec:
                   allowSingleNodeDrain:
                     type: boolean
                     description: Allow a node drain to evict the only member of a single-replica cluster.
-                      The cluster is unavailable until the member is running again. Set to false if the
-                      member has a local volume and drained nodes are deleted.
+                      The cluster is unavailable until the member is running again. A member with a local
+                      volume is evicted only with `nodesAreNeverDeleted`.
                     default: true
+                  nodesAreNeverDeleted:
+                    type: boolean
+                    description: State that no drain or autoscaler deletes or reimages a node, as on kind,
+                      k3s and fixed hosts. Only a pod protects the node of a local volume. By default,
+                      the operator therefore holds a hibernation, a drain with fewer than three voters,
+                      and larger requests for a sole voter. This field allows all three. It has no effect
+                      on network disks that the operator may read.
+                    default: false
                   replaceAfter:
                     type: string
                     pattern: ^(Never|(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*)$
@@ -2063,8 +2071,9 @@ spec:
               hibernate:
                 type: boolean
                 description: Stop all members and keep their volumes. Set it to false to start them again.
-                  With local volumes, take a backup first. Their nodes then look empty, so an autoscaler
-                  or a node pool upgrade can delete them, and all the data.
+                  With local volumes, the members keep running until `disruption.nodesAreNeverDeleted`
+                  is set, because an autoscaler or a node pool upgrade could delete their empty nodes,
+                  and all the data.
                 default: false
               paused:
                 type: boolean
@@ -2641,6 +2650,7 @@ spec:
               disruption:
                 podDisruptionBudget: true
                 allowSingleNodeDrain: true
+                nodesAreNeverDeleted: false
                 replaceAfter: 30m
                 rebalanceClients: true
               monitoring:

@@ -183,22 +183,21 @@ spec:
                   message: exactly one of volume, s3, gcs and azure must be set
               retention:
                 type: object
-                description: Retention policy for scheduled backups. A backup is deleted when it exceeds
-                  either limit. The backups of an earlier ensemble, such as one that lost its volumes,
-                  are never deleted.
+                description: Retention policy for scheduled backups. A backup is kept while either limit
+                  keeps it. The backups of an earlier ensemble, such as one that lost its volumes, are
+                  never deleted.
                 properties:
                   keepLast:
                     type: integer
                     minimum: 1
                     maximum: 1000
-                    description: Number of successful backups to keep.
+                    description: Number of the newest successful backups to keep, whatever their age.
                     default: 7
                   maxAge:
                     type: string
                     pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
                     maxLength: 24
-                    description: Backups older than this are deleted. The newest successful backup is
-                      always kept.
+                    description: Also keep every backup that is not older than this.
                 default: {}
               timeout:
                 type: string

@@ -4,6 +4,8 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
+import pytest
+
 from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
 from raftkeeper_operator.decide.backups.backup_plan import (
     CONCURRENT_BACKUPS_MAX,
@@ -14,6 +16,7 @@ from raftkeeper_operator.decide.backups.backup_plan import (
     StartBackup,
     decide_backups,
     next_due_ms,
+    outdated,
 )
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
@@ -156,6 +159,15 @@ def test_latest_successful_backup_is_never_pruned() -> None:
     assert decide_backups(observed(*made, schedules=(kept,))) == (DeleteBackup("F2", "uid-F2"),)
 
 
+@pytest.mark.parametrize(
+    ("retention", "kept"),
+    [({"maxAge": "720h"}, 48), ({"maxAge": "10h"}, 10), ({"maxAge": "1h"}, 7), ({}, 7)],
+)
+def test_backup_is_kept_while_either_limit_keeps_it(retention: dict[str, str], kept: int) -> None:
+    made, hourly = scheduled_backups(*range(1, 49)), schedule(retention=retention)
+    assert outdated(observed(*made, schedules=(hourly,)), hourly) == tuple(made[kept:])
+
+
 def test_manual_backups_are_never_pruned() -> None:
     kept = schedule(retention={"keepLast": 1})
     manual = [backup(f"h{age}", "Succeeded", age_h=age) for age in (1, 2, 3)]
@@ -171,6 +183,6 @@ def test_retention_never_deletes_the_backups_of_an_earlier_ensemble() -> None:
         *(taken(age, "empty") for age in (1, 2, 3)),
         *(taken(age, "lost") for age in (4, 5, 99)),
     ]
-    policy = schedule(retention={"keepLast": 2, "maxAge": "24h"})
+    policy = schedule(retention={"keepLast": 2, "maxAge": "2h"})
     actions = decide_backups(observed(*backups, schedules=(policy,)))
     assert actions == (DeleteBackupFile("b3", "uid-b3", "b3"),)

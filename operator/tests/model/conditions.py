@@ -82,6 +82,11 @@ def _tolerates_member_failure(world: "World") -> bool:
     return len(_up(world)) - 1 >= quorum(len(_voters(world)))
 
 
+def _tolerates_drain(world: "World") -> bool:
+    accepts_outage = world.desired.allow_single_node_drain and not world.may_lose_volumes
+    return accepts_outage if len(_voters(world)) == 1 else _tolerates_member_failure(world)
+
+
 def _tolerates_zone_failure(world: "World") -> bool:
     zones = {voter.zone for voter in _voters(world)}
     left = [sum(voter.zone != zone for voter in _up(world)) for zone in zones]
@@ -103,7 +108,7 @@ PREDICATES = {
     C.SIZE_ALIGNED: (_has_desired_members, True),
     C.OBSERVERS_READY: (_observers_serve, True),
     C.UPGRADED: (_upgraded, True),
-    C.DISRUPTION_ALLOWED: (_tolerates_member_failure, True),
+    C.DISRUPTION_ALLOWED: (_tolerates_drain, True),
     C.NODE_FAULT_TOLERANT: (_tolerates_member_failure, True),
     C.ZONE_FAULT_TOLERANT: (_tolerates_zone_failure, True),
     C.STORAGE_HEALTHY: (_disks_intact, True),

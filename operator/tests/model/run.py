@@ -492,7 +492,8 @@ class Run:
             )
         if facts.state.orphans:
             raise InvariantViolation(f"not adopted: {facts.state.orphans}")
-        if world.kube.budget not in {None, world.desired.replicas - (not world.desired.site)}:
+        is_closed = world.desired.site or (world.desired.replicas == 1 and world.may_lose_volumes)
+        if world.kube.budget not in {None, world.desired.replicas - (not is_closed)}:
             raise InvariantViolation(f"the budget keeps {world.kube.budget} pods")
         retained = world.desired.when_scaled == "Retain"
         # A claim from before a forced recovery is retained under every policy.

@@ -335,6 +335,8 @@ class ScarceRun(Run):
             return False  # no change is possible, and rule 1 says which voters must run
         if self._sole_voter_cannot_restart() or self._outdated_pod_is_tied():
             return False
+        if world.desired.hibernate:
+            return not world.may_lose_volumes
         facts = world.spec_facts()
         wanted = [slot.pod for slot in facts.all_wanted_slots]
         voters = {member.pod for member in world.ensemble.members if member.votes}
@@ -354,7 +356,9 @@ class ScarceRun(Run):
         voters = [member.pod for member in world.ensemble.members if member.votes]
         if len(voters) > 1 or world.kube.pods[voters[0]].revision == world.desired.revision:
             return False
-        return not self._can_place(voters, [])
+        grows = request_of(world.desired.revision) > request_of(world.kube.pods[voters[0]].revision)
+        # The operator cannot know whether larger requests fit.
+        return (grows and world.may_lose_volumes) or not self._can_place(voters, [])
 
     def _outdated_pod_is_tied(self) -> bool:
         """Return whether an outdated pod has a local volume on a node where the spec's pod could not run."""
@@ -416,6 +420,9 @@ class ScarceRun(Run):
             or "If the change is the cause, revert it" in message
         ):
             self.change(revision=self.world.revisions.good)
+        elif "set spec.disruption.nodesAreNeverDeleted" in message:
+            self.autoscaler = Autoscaler()
+            self.change(nodes_are_never_deleted=True)
         elif "Raise the ResourceQuota" in message:
             self.set_quota("", 0)
         elif found := re.search(r"Make room on node (\w+)", message):
@@ -534,6 +541,7 @@ def _move_local_volumes(run: ScarceRun, rng: random.Random) -> None:
     world, pool = run.world, run.pool
     pool.local_volumes_name_zones = rng.random() < 0.5
     run.set_quota("", 0)
+    run.change(nodes_are_never_deleted=False)
     run.autoscaler = Autoscaler(pool.nodes)
     for pod in world.kube.pods.values():
         # Whoever deletes a pod on a cordoned or overfull node loses its volume, whatever the operator does.

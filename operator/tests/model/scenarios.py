@@ -1,4 +1,4 @@
-"""Runs the model with a limited pool of nodes: outages, node-pool upgrades, pairs of spec changes, and seeds.
+"""Runs the model with a limited pool of nodes: outages, node-pool upgrades, sieges, pairs of spec changes, and seeds.
 
 By default, the seeds are fixed, so the result depends only on the commit (docs/internals/releasing.md).
 """
@@ -12,6 +12,7 @@ from typing import TypeAlias
 
 from tests.model.changes_in_outages import ChangeInOutage, changes_in_outages
 from tests.model.ensemble import InvariantViolation
+from tests.model.last_copies import Siege, sieges
 from tests.model.node_pools import PoolUpgrade, pool_upgrades
 from tests.model.pairs import Pair, pairs
 from tests.model.run import Decide
@@ -55,7 +56,7 @@ ACCEPTED_FAILURES: Mapping[int, AcceptedFailure] = {
 }
 """The seeds that must keep failing in a known way. They run with the fixed seeds, whatever their numbers."""
 
-Scenario: TypeAlias = ChangeInOutage | PoolUpgrade | Pair | Seed
+Scenario: TypeAlias = ChangeInOutage | PoolUpgrade | Siege | Pair | Seed
 
 
 def describe(violation: InvariantViolation) -> str:
@@ -111,6 +112,8 @@ def _scenarios(options: argparse.Namespace) -> Iterator[Scenario]:
         yield from changes_in_outages()
     if options.only in {None, "pools"}:
         yield from pool_upgrades()
+    if options.only in {None, "sieges"}:
+        yield from sieges()
     if options.only in {None, "pairs"}:
         yield from pairs()
     if options.only in {None, "seeds"}:
@@ -121,7 +124,7 @@ def _scenarios(options: argparse.Namespace) -> Iterator[Scenario]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=("outages", "pools", "pairs", "seeds"))
+    parser.add_argument("--only", choices=("outages", "pools", "sieges", "pairs", "seeds"))
     parser.add_argument("--first", type=int, help="the first seed (default: the fixed seeds)")
     parser.add_argument("--seeds", type=int, default=FIXED_SEEDS, help="the number of seeds")
     parser.add_argument("--jobs", type=int, help="the number of processes (default: one per CPU)")

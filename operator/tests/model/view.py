@@ -1,6 +1,7 @@
 """Builds the operator's observed state from the model."""
 
 from dataclasses import replace
+from decimal import Decimal
 from typing import TYPE_CHECKING
 
 from tests.model.kubernetes import (
@@ -12,7 +13,7 @@ from tests.model.kubernetes import (
     corruption_reason,
 )
 from tests.model.releases import level_of
-from tests.model.scheduler import SHARING_REVISION, ModelNode
+from tests.model.scheduler import SHARING_REVISION, ModelNode, request_of
 
 from raftkeeper_operator.observe.ensemble import Ensemble, NodeStatus
 from raftkeeper_operator.observe.observed_state import (
@@ -22,6 +23,7 @@ from raftkeeper_operator.observe.observed_state import (
     ObservedState,
     Pod,
     RecoveryOrder,
+    Requests,
     RollbackPlacement,
     StatefulSet,
     Volume,
@@ -55,6 +57,7 @@ def observe(world: "World") -> ObservedState:
         revisions=replace(
             world.revisions, other_requirements=kube.other_requirements(world.revisions.good)
         ),
+        requests=_requests(world),
         budget=_observe_budget(world),
         orphans=tuple(
             ("StatefulSet", s.name) for s in kube.stateful_sets.values() if s.uid in kube.orphans
@@ -68,6 +71,12 @@ def observe(world: "World") -> ObservedState:
         recovery_request=world.recovery_request,
         previous=world.previous,
     )
+
+
+def _requests(world: "World") -> dict[str, Requests]:
+    in_use = (*world.kube.pods.values(), *world.kube.stateful_sets.values())
+    revisions = {world.desired.revision, *world.revisions.known, *(one.revision for one in in_use)}
+    return {revision: {"memory": Decimal(request_of(revision))} for revision in revisions}
 
 
 def _live_zones(world: "World") -> frozenset[str]:
@@ -237,6 +246,7 @@ def _observe_node(world: "World", pod: ModelPod) -> NodeStatus:
         draining=pod.draining,
         removed=world.is_removed(pod),
         clients=0,
+        memory_level="ok",
         last_term=disk.term,
         last_index=disk.last_index,
         recovery_epoch=disk.recovery_epoch,

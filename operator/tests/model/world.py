@@ -149,6 +149,12 @@ class World:
         order = RecoveryOrder.parse((self.kube.bootstrap or {}).get("recovery", ""))
         return order is not None and self.ensemble.recovery_epoch < order.epoch
 
+    @property
+    def may_lose_volumes(self) -> bool:
+        """Whether a node that has no pod may be deleted with a volume on it."""
+        is_local = self.kube.pool is not None and self.kube.pool.binding == "node"
+        return is_local and not self.desired.nodes_are_never_deleted
+
     def tick(self) -> None:
         """Advance the modeled Kubernetes controllers and the ensemble by one tick, without running the operator."""
         self.now_ms += TICK_MS

@@ -307,6 +307,13 @@ def test_backup_waits_and_reports_the_result() -> None:
         output_of(api, "backup", "zoo", "--to-claim", "c")
 
 
+def test_backup_that_does_not_finish_is_reported_with_its_cause() -> None:
+    api = Resources(STATUS)
+    api.backup_status = {"phase": "Running", "message": "claim c not found"}
+    with pytest.raises(TimedOut, match=r"did not finish.*claim c not found"):
+        output_of(api, "backup", "zoo", "--to-claim", "c", "--timeout", "5s")
+
+
 def test_backup_of_a_missing_cluster_is_rejected() -> None:
     api = Resources(STATUS)
     with pytest.raises(RequestFailed):

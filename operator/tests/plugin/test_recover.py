@@ -196,6 +196,15 @@ def test_restore_of_a_hibernated_cluster_takes_two_runs() -> None:
     assert cluster.world.offer.phase == "Completed"
 
 
+def test_restore_is_not_advised_while_the_hibernation_is_on_hold() -> None:
+    cluster = Cluster()
+    want(cluster.world, hibernate=True)
+    cluster.more_status = {"phase": "Blocked", "plan": {"reason": "Held", "message": "set a field"}}
+    with pytest.raises(RequestFailed, match="x is not hibernated: set a field"):
+        cluster.recover("--restored", typed=("x",))
+    assert not cluster.world.recovery_requests
+
+
 def test_command_says_why_no_recovery_is_possible_while_it_waits_for_a_majority() -> None:
     cluster = Cluster()
     cluster.world.kube.slow_pods = {"x-1", "x-2"}

@@ -34,6 +34,7 @@ from tests.decide.states import (
 )
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.rules import decide
 from raftkeeper_operator.observe.observed_state import (
     Certificate,
@@ -41,6 +42,7 @@ from raftkeeper_operator.observe.observed_state import (
     ObservedState,
 )
 from raftkeeper_operator.report.cluster_conditions import evaluate_cluster
+from raftkeeper_operator.report.storage_condition import storage_condition
 from raftkeeper_operator.report.verdict import STALLING, merge_conditions
 
 FOREIGN = change_ensemble(healthy_cluster(), cluster_id="f" * 32)
@@ -183,7 +185,14 @@ CASES: list[tuple[str, ObservedState, str, str]] = [
         "False",
         "GrantHeld",
     ),
-    ("DisruptionAllowed", healthy_cluster(replicas=1), "False", "TooFewVoters"),
+    ("DisruptionAllowed", healthy_cluster(replicas=1), "True", "OutageAccepted"),
+    (
+        "DisruptionAllowed",
+        healthy_cluster(replicas=1, allow_single_node_drain=False),
+        "False",
+        "TooFewVoters",
+    ),
+    ("DisruptionAllowed", healthy_cluster(replicas=2), "False", "TooFewVoters"),
     ("DisruptionAllowed", break_pod(healthy_cluster(), "x-1"), "False", "MemberDown"),
     (
         "DisruptionAllowed",
@@ -404,6 +413,7 @@ REASONS: dict[ConditionType, tuple[Reason, ...]] = {
         R.CHANGE_IN_PROGRESS,
         R.GRANT_HELD,
         R.BUDGET_NOT_APPLIED,
+        R.OUTAGE_ACCEPTED,
         R.RESTART_WOULD_FAIL,
         R.TOO_FEW_VOTERS,
     ),
@@ -518,6 +528,13 @@ def test_resuming_from_hibernation_updates_the_transition_time() -> None:
     asleep = merge_conditions([], [("Ready", "False", "Hibernated", "m")], 1, 0)
     woken = merge_conditions(asleep, [("Ready", "False", "NoLeader", "n")], 1, 60_000)
     assert woken[0]["lastTransitionTime"] == "1970-01-01T00:01:00Z"
+
+
+def test_expansion_does_not_hide_a_full_volume() -> None:
+    state = change_volume(healthy_cluster(), "data-x-1", capacity_bytes=1)
+    assert storage_condition(Facts(state))[2] == "VolumeResizing"
+    state = change_node(state, "x-1", disk_warning="is low on space")
+    assert storage_condition(Facts(state))[2] == "VolumeNearlyFull"
 
 
 def test_memory_alarm_message_names_the_spec_field_to_change() -> None:

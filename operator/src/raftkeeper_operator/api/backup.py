@@ -154,15 +154,15 @@ class BackupStatus(ApiModel):
 
 
 class BackupRetention(ApiModel):
-    """Retention policy for scheduled backups. A backup is deleted when it exceeds either limit.
+    """Retention policy for scheduled backups. A backup is kept while either limit keeps it.
 
     The backups of an earlier ensemble, such as one that lost its volumes, are never deleted.
     """
 
     keep_last: Annotated[int, Field(ge=1, le=1_000)] = 7
-    """Number of successful backups to keep."""
+    """Number of the newest successful backups to keep, whatever their age."""
     max_age_ms: Annotated[DurationMs | None, Field(alias="maxAge")] = None
-    """Backups older than this are deleted. The newest successful backup is always kept."""
+    """Also keep every backup that is not older than this."""
 
 
 CronExpression = Annotated[

@@ -147,8 +147,8 @@ class ClusterSpec(ApiModel):
     hibernate: bool = False
     """Stop all members and keep their volumes. Set it to false to start them again.
 
-    With local volumes, take a backup first. Their nodes then look empty, so an autoscaler or a
-    node pool upgrade can delete them, and all the data.
+    With local volumes, the members keep running until `disruption.nodesAreNeverDeleted` is set,
+    because an autoscaler or a node pool upgrade could delete their empty nodes, and all the data.
     """
     paused: bool = False
     """Pause reconciliation.

@@ -93,7 +93,7 @@ class Reason(StrEnum):
     VOLUME_RETAINED = "VolumeRetained"
     """A new member needs the name of a claim that only an administrator may delete."""
     HELD_BY_LOCAL_VOLUME = "HeldByLocalVolume"
-    """A rollout has waited for upgrade.progressDeadline, because a member could not return to its local volume."""
+    """A rollout or a hibernation waits, because it could leave the node of a local volume without its pod."""
     PAUSED = "Paused"
     """Reconciliation is paused by spec.paused."""
     # Reasons for the FullyReplicated condition
@@ -135,6 +135,8 @@ class Reason(StrEnum):
     # Reasons for the DisruptionAllowed condition
     ALL_VOTERS_HEALTHY = "AllVotersHealthy"
     """All voters are healthy, so one member may be taken down."""
+    OUTAGE_ACCEPTED = "OutageAccepted"
+    """A drain may evict the only voter, as spec.disruption.allowSingleNodeDrain permits."""
     CHANGE_IN_PROGRESS = "ChangeInProgress"
     """A membership change or leadership transfer is in progress."""
     GRANT_HELD = "GrantHeld"
@@ -262,6 +264,7 @@ NORMAL_REASONS: Final = frozenset(
         Reason.UP_TO_DATE,
         Reason.ROLLING_OUT,
         Reason.ALL_VOTERS_HEALTHY,
+        Reason.OUTAGE_ACCEPTED,
         Reason.CHANGE_IN_PROGRESS,
         Reason.VOTERS_SPREAD,
         Reason.ZONES_BALANCED,

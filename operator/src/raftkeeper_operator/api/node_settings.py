@@ -170,7 +170,8 @@ class KeeperSpec(ApiModel):
     four_letter_words: Annotated[tuple[FourLetterWord, ...], set_list(max_length=40)] = ()
     """Four-letter commands enabled on the client port.
 
-    `*` enables all. If empty, the default set is used, which excludes expensive commands.
+    `*` enables all. If empty, the default set is used, which excludes expensive commands. Where a login
+    is required, it also excludes cons, stat, crst and srst.
     """
     extra: Annotated[
         dict[str, Annotated[str, Field(max_length=1024)]],

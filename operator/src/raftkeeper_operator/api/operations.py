@@ -74,8 +74,15 @@ class DisruptionSpec(ApiModel):
     allow_single_node_drain: bool = True
     """Allow a node drain to evict the only member of a single-replica cluster.
 
-    The cluster is unavailable until the member is running again. Set to false if the member has a local volume
-    and drained nodes are deleted.
+    The cluster is unavailable until the member is running again. A member with a local volume is
+    evicted only with `nodesAreNeverDeleted`.
+    """
+    nodes_are_never_deleted: bool = False
+    """State that no drain or autoscaler deletes or reimages a node, as on kind, k3s and fixed hosts.
+
+    Only a pod protects the node of a local volume. By default, the operator therefore holds a
+    hibernation, a drain with fewer than three voters, and larger requests for a sole voter. This
+    field allows all three. It has no effect on network disks that the operator may read.
     """
     replace_after_ms: Annotated[DurationMsOrNever, Field(alias="replaceAfter")] = 30 * MINUTE_MS
     """How long to wait before replacing a member whose data is corrupt or whose volume is bound to a deleted Node.

@@ -23,6 +23,9 @@ CHARACTERS_MAX: Final = 24
 NEVER: Final = "Never"
 
 QUANTITY_PATTERN: Final = r"^([0-9]+|([0-9]+(?:\.[0-9]+)?)([KMGTP]i|[kMGTP]))$"
+_AMOUNT: Final = re.compile(
+    r"([+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]{1,3})?)(?:([KMGTPE])i|([numkMGTPE]))?"
+)
 
 
 def parse_duration_ms(value: object) -> int:
@@ -78,6 +81,17 @@ def parse_quantity(text: str) -> int:
         return int(text)
     base = Decimal(1024 if unit.endswith("i") else 1000)
     return math.ceil(Decimal(number) * base ** ("KMGTP".index(unit[0].upper()) + 1))
+
+
+def parse_amount(text: str) -> Decimal:
+    """Parse any Kubernetes quantity, such as `250m`, `1.5Gi` or `1e3`. Raise ValueError if it is invalid."""
+    match = _AMOUNT.fullmatch(text)
+    if match is None:
+        raise ValueError(f"invalid quantity {text!r}: expected a value such as 250m or 1Gi")
+    number, binary_unit, decimal_unit = match.groups()
+    if binary_unit:
+        return Decimal(number) * Decimal(1024) ** ("KMGTPE".index(binary_unit) + 1)
+    return Decimal(number) * Decimal(1000) ** ("num kMGTPE".index(decimal_unit or " ") - 3)
 
 
 def _check_quantity(text: str) -> str:

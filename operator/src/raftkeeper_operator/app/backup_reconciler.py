@@ -14,7 +14,12 @@ from raftkeeper_operator.app.health import Key
 from raftkeeper_operator.clients.errors import Conflict, KubeError, NotFound, Rejected
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, SCHEDULES
-from raftkeeper_operator.decide.backups.backup_plan import decide_backups, next_due_ms
+from raftkeeper_operator.decide.backups.backup_plan import (
+    decide_backups,
+    next_due_ms,
+    why_backups_wait,
+)
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.observe.backup_reader import read_backups
 from raftkeeper_operator.observe.backup_record import ENDED, status_of
 from raftkeeper_operator.observe.fields import get_field, name_of
@@ -45,6 +50,7 @@ async def reconcile_backups(kube: Kube, observation: Observation) -> tuple[Obser
         return observation, NOTHING_DUE_S
     try:
         observed, backups, schedules = await read_backups(kube, observation)
+        observed = replace(observed, blocked_reason=why_backups_wait(Facts(observation.state)))
         context = BackupContext(kube, observation, observed, backups, schedules)
         acted = await _act(context)
         if not acted:

@@ -29,6 +29,9 @@ from raftkeeper_operator.observe.observed_state import (
     Volume,
 )
 
+OUT_OF_MEMORY_MS = 60 * 60_000
+"""How long an OOM kill continues to count, unless the pod is replaced first."""
+
 
 @dataclass(frozen=True, slots=True)
 class Slot:
@@ -73,9 +76,36 @@ class Facts:
         if state.deleting and state.desired.site:
             # A site leaves the ensemble by scaling to zero.
             self.desired = replace(state.desired, replicas=0, observers=0)
-        if state.desired.hibernate and any(not p.terminating for p in self.pods_with_lost_files):
-            # A hibernation would stop that pod, so the cluster is run as usual. See `availability/lost_files.py`.
+        has_lost_files = state.desired.hibernate and any(
+            not pod.terminating for pod in self.pods_with_lost_files
+        )
+        if has_lost_files or self.is_hibernation_held:
+            # The cluster is run as usual. See `availability/lost_files.py` and `availability/last_copies.py`.
             self.desired = replace(self.desired, hibernate=False)
+
+    @cached_property
+    def volumes_at_risk(self) -> tuple[Volume, ...]:
+        """The voters' volumes that may be deleted with their Kubernetes node, once it has no pod."""
+        if self.state.desired.nodes_are_never_deleted:
+            return ()
+        return tuple(
+            volume
+            for volume in self.state.volumes
+            if volume.may_be_local
+            and not volume.retired_ms
+            and volume.stateful_set != self.observer_set
+        )
+
+    @property
+    def is_hibernation_held(self) -> bool:
+        """Whether the spec's hibernation would free the node of a volume at risk. One that has done so goes on."""
+        state = self.state
+        if not (state.desired.hibernate and self.volumes_at_risk):
+            return False
+        voter_sets = [one for one in state.stateful_sets if one.name != self.observer_set]
+        # Pods have no StatefulSet while it is being recreated.
+        orphans = (pod for pod in self.voter_pods if state.stateful_set(pod.stateful_set) is None)
+        return any(one.replicas for one in voter_sets) or any(not p.terminating for p in orphans)
 
     @property
     def has_other_sites(self) -> bool:
@@ -339,6 +369,13 @@ class Facts:
             return False
         return ensemble.member(report.member_id) is None
 
+    def ran_out_of_memory(self, pod: Pod) -> bool:
+        """Return whether the pod's container was killed for its memory use within `OUT_OF_MEMORY_MS`."""
+        crash = pod.last_crash
+        if crash is None or not crash.out_of_memory:
+            return False
+        return self.state.now_ms - crash.at_ms < OUT_OF_MEMORY_MS
+
     @property
     def plan_age_ms(self) -> int:
         """For how long the status has shown the same plan."""
@@ -348,6 +385,12 @@ class Facts:
     def is_ours(self, member: Member) -> bool:
         """Return whether the member's address belongs to a pod of this cluster."""
         return not member.is_foreign and member.address.endswith(self.desired.address_suffix)
+
+    @property
+    def last_voters(self) -> tuple[Member, ...]:
+        """The voters of the current membership or, without a leader, of the last one that the status recorded."""
+        members = (self.state.ensemble or self.state.previous).members
+        return tuple(member for member in members if member.votes)
 
     def own_voters(self, ensemble: Ensemble) -> tuple[Member, ...]:
         """Return the voters that do not belong to another site."""

@@ -53,6 +53,7 @@ from raftkeeper_operator.decide.availability.disruptions import (
     reconcile_budget,
 )
 from raftkeeper_operator.decide.availability.giving_way import give_way
+from raftkeeper_operator.decide.availability.last_copies import mention_held_hibernation
 from raftkeeper_operator.decide.availability.leadership import (
     handle_transfer_request,
     move_leader,
@@ -292,7 +293,7 @@ SHARED_RULES: Phase = (*QUORUM, *MEMBERSHIP, *SPEC, *ROLLOUT, *UPKEEP)
 def decide(state: ObservedState) -> Plan:
     """Return the next plan for a cluster."""
     facts = Facts(state)
-    return mention_lost_files(facts, _choose_plan(facts))
+    return mention_held_hibernation(facts, mention_lost_files(facts, _choose_plan(facts)))
 
 
 def _evaluate(rule: Rule, facts: Facts) -> Plan | None:

@@ -53,9 +53,10 @@ async def read_backups(
     return (
         ObservedBackups(
             observation.state.now_ms,
-            _blocked_reason(observation),
-            tuple(observed_backups),
-            tuple(schedule for body in schedules.values() if (schedule := _read_schedule(body))),
+            backups=tuple(observed_backups),
+            schedules=tuple(
+                schedule for body in schedules.values() if (schedule := _read_schedule(body))
+            ),
         ),
         backups,
         schedules,
@@ -68,18 +69,6 @@ def _for_cluster(bodies: list[Object], cluster: str) -> dict[str, Object]:
         for body in bodies
         if get_field(body, "spec", "cluster") == cluster and not is_deleting(body)
     }
-
-
-def _blocked_reason(observation: Observation) -> str:
-    if observation.state.deleting:
-        return "the cluster is being deleted"
-    if observation.state.desired.hibernate:
-        return "the cluster is hibernated"
-    if observation.state.importing or observation.state.is_held:
-        return "the cluster's import has not completed"
-    if observation.state.desired.site and not any(pod.ready for pod in observation.state.pods):
-        return "this site has no ready member"
-    return "" if observation.state.ensemble is not None else "the cluster has no leader"
 
 
 def _backup_spec(body: Object) -> BackupSpec | None:

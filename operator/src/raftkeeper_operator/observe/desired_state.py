@@ -50,6 +50,7 @@ class DesiredState:
     soak_period_ms: int | None = 24 * 3_600_000
     pod_disruption_budget: bool = True
     allow_single_node_drain: bool = True
+    nodes_are_never_deleted: bool = False
     rebalance_clients: bool = True
     replace_after_ms: int | None = 30 * 60_000
     """How long a disk may be unavailable before its member is replaced. None disables replacement."""

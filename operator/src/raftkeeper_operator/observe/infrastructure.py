@@ -257,9 +257,9 @@ class Infrastructure:
                 body = await self._kube.get(VOLUMES, "", volume)
             except Rejected as error:
                 self._warn_once(VOLUMES.plural, error)
-                return VolumeTopology()
+                return VolumeTopology(is_unknown=True)
             if body is None:
-                return VolumeTopology()
+                return VolumeTopology(is_unknown=True)
             if len(self._topologies) >= TOPOLOGIES_MAX:
                 self._topologies.clear()
             self._topologies[key] = read_volume_topology(body)

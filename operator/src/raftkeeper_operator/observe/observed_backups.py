@@ -77,7 +77,7 @@ class ObservedBackups:
 
     now_ms: int
     blocked_reason: str = ""
-    """Why backups cannot run now, or '' if they can."""
+    """Why backups cannot run now, or '' if they can. The reconciler fills it in from `why_backups_wait`."""
     backups: tuple[ObservedBackup, ...] = ()
     schedules: tuple[ObservedSchedule, ...] = ()
 

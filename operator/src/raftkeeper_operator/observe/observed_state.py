@@ -9,6 +9,8 @@ on the membership being at least as recent as the pods.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from decimal import Decimal
+from typing import TypeAlias
 
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus, SiteReport
@@ -18,6 +20,9 @@ BOOTSTRAP_SUFFIX = "-bootstrap"
 """Revision suffix for a pod that still mounts volume claims needed only during bootstrap."""
 NO_SURVIVOR = "nobody:1"
 """A peer address that matches no pod. It replaces the survivor of a completed recovery, so that no node repeats it."""
+
+Requests: TypeAlias = Mapping[str, Decimal]
+"""The amount of each resource that a pod requests, in cores, bytes or units."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,6 +173,8 @@ class Volume:
     """The Kubernetes nodes that can mount the volume, or None if any can or that is unknown."""
     is_zonal: bool = False
     """Whether the volume belongs to an area, and outlives its nodes. A local volume may name a zone too."""
+    has_unknown_node: bool = False
+    """Whether the volume may be tied to a node that the operator cannot name, as when it may not read the volume."""
     lost: bool = False
     """Whether the claim's phase is Lost, or all the nodes that it is bound to have been deleted."""
     lost_since_ms: int = 0
@@ -192,6 +199,11 @@ class Volume:
         """The one Kubernetes node that has this volume, or '' if it is not local, or that node is gone or unknown."""
         nodes = self.node_names or ()
         return min(nodes) if len(nodes) == 1 and not self.is_zonal else ""
+
+    @property
+    def may_be_local(self) -> bool:
+        """Whether the deletion of a Kubernetes node may delete the data on this volume."""
+        return bool(self.local_node or self.has_unknown_node) and not self.lost
 
     def is_of_other_ensemble(self, cluster_id: str) -> bool:
         """Return whether the claim is labeled with an ensemble other than `cluster_id`, such as a replaced one."""
@@ -494,6 +506,8 @@ class ObservedState:
     """Other claims that have the cluster's label, or a name that one of its pods needs."""
     bootstrap: BootstrapConfig | None = None
     revisions: Revisions = field(default_factory=Revisions)
+    requests: Mapping[str, Requests] = field(default_factory=dict)
+    """The requests of the spec's revision, and of every revision that is recorded or in use."""
     budget: DisruptionBudget | None = None
     drifted: tuple[DriftedObject, ...] = ()
     """Supporting objects that need to be created, updated or deleted."""

@@ -58,6 +58,7 @@ from raftkeeper_operator.observe.observed_state import (
     ObservedState,
     Pod,
     PreviousStatus,
+    Requests,
     Revisions,
     RollbackPlacement,
     StatefulSet,
@@ -70,6 +71,7 @@ from raftkeeper_operator.observe.referenced_objects import (
     find_restore,
     inspect_referenced_secrets,
 )
+from raftkeeper_operator.observe.resource_requests import read_requests
 from raftkeeper_operator.observe.secret_data import read_access, read_certificates
 from raftkeeper_operator.observe.spec import (
     keep_log_as_bootstrapped,
@@ -84,6 +86,7 @@ from raftkeeper_operator.observe.stored_state import (
     read_bootstrap_config,
     read_revisions,
     target_template,
+    templates_of,
 )
 from raftkeeper_operator.observe.volume_claims import Storage, is_lost, read_volume
 from raftkeeper_operator.observe.warning_events import creation_error
@@ -322,6 +325,7 @@ class Observer:
             ),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
             revisions=revisions,
+            requests=_requests(observation, pods),
             budget=_budget(objects.get(BUDGETS, names.disruption_budget)),
             orphans=find_orphans(objects, names),
             drifted=find_drift(cluster, objects, self._applied),
@@ -445,6 +449,13 @@ def _pods(
         )
         for name, body in pods.items()
     )
+
+
+def _requests(observation: Observation, pods: Mapping[str, Object]) -> dict[str, Requests]:
+    objects, wanted = observation.objects, observation.template
+    recorded = templates_of(objects.get(SECRETS, observation.cluster.names.revisions_secret))
+    in_use = (body["spec"]["template"] for body in objects.of(STATEFUL_SETS).values())
+    return read_requests(recorded | {wanted.revision: wanted.template}, (*pods.values(), *in_use))
 
 
 def _endpoint(pod: Mapping[str, Any]) -> str:

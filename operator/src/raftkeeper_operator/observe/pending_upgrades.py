@@ -92,8 +92,10 @@ def can_roll_out(body: Object) -> bool:
     A cluster whose pods cannot be restarted, such as a paused cluster, is left out of the upgrade queue.
     """
     spec = get_field(body, "spec") or {}
+    # A cluster whose hibernation is on hold still runs, and restarts in its turn.
+    is_asleep = spec.get("hibernate") and condition(body, "Ready").get("status") != "True"
     return (
-        not (is_deleting(body) or spec.get("paused") or spec.get("hibernate"))
+        not (is_deleting(body) or spec.get("paused") or is_asleep)
         and get_field(spec, "upgrade", "strategy") in {None, "Auto"}
         and condition(body, "Upgraded").get("reason") not in REJECTED
     )

@@ -73,6 +73,7 @@ def read_desired(cluster: ClusterContext, revision: str) -> DesiredState:
         soak_period_ms=upgrade.soak_period_ms,
         pod_disruption_budget=disruption.pod_disruption_budget,
         allow_single_node_drain=disruption.allow_single_node_drain,
+        nodes_are_never_deleted=disruption.nodes_are_never_deleted,
         rebalance_clients=disruption.rebalance_clients,
         replace_after_ms=disruption.replace_after_ms,
         restore=spec.bootstrap.restore is not None,

@@ -23,7 +23,10 @@ from raftkeeper_operator.observe.fields import (
 from raftkeeper_operator.observe.hosts import Hosts, Term, read_term
 from raftkeeper_operator.observe.observed_state import Volume
 
-VOLUME_RESIZE_FAILED = ("NodeResizeFailed", "ControllerResizeFailed", "NodeExpansionFailed")
+RESIZE_ERRORS = ("ControllerResizeError", "NodeResizeError")
+"""The conditions of a claim that quote the storage provider's refusal to expand it."""
+RESIZE_FAILURES = frozenset({"ControllerResizeInfeasible", "NodeResizeInfeasible"})
+"""The final states of a failed expansion, in a claim's `allocatedResourceStatuses`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +35,10 @@ class VolumeTopology:
 
     terms: tuple[Term, ...] = ()
     """A node can mount the volume if it satisfies one of these. Empty if any node can, or if that is unknown."""
+    is_unknown: bool = False
+    """Whether the operator could not read the PersistentVolume."""
+    is_host_path: bool = False
+    """Whether it is a directory on the node that runs its pod. Such a volume may lack an affinity, as on minikube."""
 
     def zone(self, topology_key: str) -> str:
         """Return the volume's zone under this key, or '' if it is not restricted to one."""
@@ -68,7 +75,8 @@ class Storage:
 def read_volume_topology(volume: Mapping[str, Any]) -> VolumeTopology:
     """Parse the required node affinity of a PersistentVolume."""
     terms = get_field(volume, "spec", "nodeAffinity", "required", "nodeSelectorTerms") or []
-    return VolumeTopology(tuple(map(read_term, terms)))
+    is_host_path = bool(get_field(volume, "spec", "hostPath"))
+    return VolumeTopology(tuple(map(read_term, terms)), is_host_path=is_host_path)
 
 
 def has_member_claim_name(body: Mapping[str, Any]) -> bool:
@@ -99,6 +107,16 @@ def _node_names(body: Mapping[str, Any], storage: Storage) -> frozenset[str] | N
 def _is_zonal(body: Mapping[str, Any], storage: Storage, topology_key: str) -> bool:
     terms = _topology(body, storage).terms
     return storage.hosts is not None and storage.hosts.are_areas(terms, topology_key)
+
+
+def _has_unknown_node(body: Mapping[str, Any], storage: Storage, topology_key: str) -> bool:
+    topology = _topology(body, storage)
+    if not topology.terms:
+        return topology.is_unknown or topology.is_host_path
+    if _node_names(body, storage):
+        return False
+    # No known node matches, so only the names of the keys can show that the volume outlives its nodes.
+    return not Hosts({}).are_areas(topology.terms, topology_key)
 
 
 def _topology(body: Mapping[str, Any], storage: Storage) -> VolumeTopology:
@@ -133,6 +151,7 @@ def read_volume(
         zone=_topology(body, storage).zone(topology_key),
         node_names=_node_names(body, storage),
         is_zonal=_is_zonal(body, storage, topology_key),
+        has_unknown_node=_has_unknown_node(body, storage, topology_key),
         lost=is_lost(body, storage, topology_key),
         lost_since_ms=lost_since_ms,
         expandable=(storage.classes or {}).get(class_of(body), False),
@@ -172,10 +191,10 @@ def stateful_set_owners(body: Mapping[str, Any]) -> list[Object]:
 
 
 def _resize_error(body: Mapping[str, Any]) -> str:
-    for kind in VOLUME_RESIZE_FAILED:
+    for kind in RESIZE_ERRORS:
         found = condition(body, kind)
         if found.get("status") == "True":
             return str(found.get("message") or kind)
     statuses = get_field(body, "status", "allocatedResourceStatuses") or {}
-    failed = [state for state in statuses.values() if "Infeasible" in state or "Failed" in state]
+    failed = [state for state in statuses.values() if state in RESIZE_FAILURES]
     return failed[0] if failed else ""

@@ -239,7 +239,11 @@ def backup(
         found: Object = context.api.get(BACKUPS, name).get("status") or {}
         return found if found.get("phase") in {"Succeeded", "Failed"} else None
 
-    found = context.wait(poll, timeout_s, f"backup {name} did not finish")
+    try:
+        found = context.wait(poll, timeout_s, f"backup {name} did not finish")
+    except TimedOut as error:
+        cause = (context.api.get(BACKUPS, name).get("status") or {}).get("message")
+        raise TimedOut(f"{error}: {cause}" if cause else str(error)) from None
     if found["phase"] == "Failed":
         raise RequestFailed(f"backup {name} failed: {found.get('message', 'no reason was given')}")
     context.console.print(

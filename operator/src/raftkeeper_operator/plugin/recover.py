@@ -62,8 +62,9 @@ def recover(context: CommandContext, name: str, options: RecoverOptions) -> None
     command = _Recovery(context, name, options)
     try:
         if options.restored:
+            is_asleep = command.wait_for_hibernation()
             command.isolate()
-            if (context.api.get(CLUSTERS, name).get("spec") or {}).get("hibernate"):
+            if is_asleep:
                 command.say(
                     "Restore the volumes now. Then set spec.hibernate to false, and run "
                     f"`kubectl raftkeeper recover {name}`."
@@ -163,6 +164,24 @@ class _Recovery:
             return False
         age = self._context.now() - datetime.fromisoformat(accepted_at)
         return age.total_seconds() < RECENT_S
+
+    def wait_for_hibernation(self) -> bool:
+        """Return whether the spec hibernates the cluster. If it does, return only once all members have stopped."""
+        if not (self._get().get("spec") or {}).get("hibernate"):
+            return False
+
+        def poll() -> bool | None:
+            body = self._get()
+            status = views.read_status(body)
+            is_current = (status.observed_generation or 0) >= body["metadata"]["generation"]
+            if not is_current or status.plan is None:
+                return None
+            if status.phase not in {None, "Hibernated"}:
+                raise RequestFailed(f"{self._name} is not hibernated: {status.plan.message}")
+            return True if status.plan.reason == Reason.HIBERNATED else None
+
+        self._context.wait(poll, self._options.timeout_s, "the members did not stop")
+        return True
 
     def wait_for_result(self) -> None:
         """Print the progress of the recovery until its ensemble has a leader."""

@@ -15,9 +15,11 @@ from raftkeeper_operator.decide.availability.address_change import (
 from raftkeeper_operator.decide.availability.disruptions import (
     change_blockers,
     reconcile_budget,
+    why_small_ensemble_stays,
     why_voter_cannot_rejoin,
 )
 from raftkeeper_operator.decide.availability.fault_tolerance import can_keep_quorum, can_lose_zone
+from raftkeeper_operator.decide.availability.last_copies import hibernation_warning
 from raftkeeper_operator.decide.availability.leaderless import (
     is_lasting_outage,
     is_waking,
@@ -25,7 +27,6 @@ from raftkeeper_operator.decide.availability.leaderless import (
 )
 from raftkeeper_operator.decide.availability.local_volumes import (
     explain_held_rollout,
-    hibernation_warning,
 )
 from raftkeeper_operator.decide.availability.lost_files import why_pods_must_stay
 from raftkeeper_operator.decide.availability.pod_obstacles import why_not_running
@@ -71,8 +72,6 @@ LEARNER_STALLED_MS = 30 * 60_000
 
 It makes none while the leader takes a snapshot for it.
 """
-OUT_OF_MEMORY_MS = 60 * 60_000
-"""How long an OOM kill continues to be reported, unless the pod is replaced first."""
 
 
 def evaluate_cluster(state: ObservedState, plan: Plan) -> tuple[str, list[Verdict]]:
@@ -120,6 +119,8 @@ def phase_of(facts: Facts) -> str:
         return "Repairing"
     if facts.learners(state.ensemble):
         return "Scaling"  # it has caught up, but has no vote yet
+    if facts.is_hibernation_held:
+        return "Blocked"
     return "Upgrading" if _rolling(facts) else "Running"
 
 
@@ -216,9 +217,7 @@ def _recent_oom_kills(facts: Facts) -> str:
     return "; ".join(
         f"{pod.name} at {describe_crash(pod)}"
         for pod in facts.state.pods
-        if pod.last_crash is not None
-        and pod.last_crash.out_of_memory
-        and facts.state.now_ms - pod.last_crash.at_ms < OUT_OF_MEMORY_MS
+        if facts.ran_out_of_memory(pod)
     )
 
 
@@ -236,7 +235,7 @@ def _reconciling(facts: Facts, plan: Plan) -> Verdict:
         return yes(C.RECONCILING, Reason(overdue.reason), overdue.message)
     # A drain or a pool upgrade ends a hold without any help, so it gets the same time as a late node.
     is_overdue = is_unchanged and facts.plan_age_ms >= facts.desired.progress_deadline_ms
-    if plan.reason == R.HELD_BY_LOCAL_VOLUME and is_overdue:
+    if plan.reason == R.HELD_BY_LOCAL_VOLUME and (is_overdue or facts.is_hibernation_held):
         return yes(C.RECONCILING, R.HELD_BY_LOCAL_VOLUME, plan.message)
     return yes(C.RECONCILING, R.BLOCKED, plan.message)
 
@@ -391,9 +390,10 @@ def _disruption(facts: Facts) -> Verdict:
             kind, R.GRANT_HELD, f"{names([ensemble.granted])} has the disruption grant, {held}"
         )
     if len(ensemble.voters) < 3:
-        return no(
-            kind, R.TOO_FEW_VOTERS, f"{len(ensemble.voters)} voter(s) cannot tolerate a disruption"
-        )
+        if why := why_small_ensemble_stays(facts):
+            return no(kind, R.TOO_FEW_VOTERS, why)
+        message = "a drain may evict the only voter, and the cluster is down until it runs again"
+        return yes(kind, R.OUTAGE_ACCEPTED, message)
     unhealthy = [voter for voter in ensemble.voters if not facts.healthy(voter)]
     if unhealthy:
         pods = [facts.pod_of(voter) for voter in unhealthy if voter.active]

@@ -41,7 +41,9 @@ class Metrics:
             [*cluster, "reason"],
         )
         self.ready = gauge("cluster_ready", "Whether the cluster has quorum.", cluster)
-        self.hibernated = gauge("cluster_hibernated", "Whether spec.hibernate is set.", cluster)
+        self.hibernated = gauge(
+            "cluster_hibernated", "Whether spec.hibernate is in effect.", cluster
+        )
         self.voters = gauge("cluster_voters", "Number of voters in the membership.", cluster)
         self.desired_voters = gauge(
             "cluster_voters_desired", "Desired number of voters (spec.replicas).", cluster

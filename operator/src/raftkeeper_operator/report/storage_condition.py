@@ -8,6 +8,7 @@ from raftkeeper_operator.decide.availability.lost_files import why_pods_must_sta
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.storage.volume_states import wanted_bytes
 from raftkeeper_operator.observe.ensemble import Member
+from raftkeeper_operator.observe.observed_state import Volume
 from raftkeeper_operator.report.verdict import Verdict, no, unknown, yes
 
 R = Reason
@@ -29,10 +30,14 @@ def storage_condition(facts: Facts) -> Verdict:
         f"{pod.name}: {node.writes_rejected}" for pod, node in nodes if node.writes_rejected
     ]:
         return no(KIND, R.WRITES_REJECTED, "; ".join(rejecting))
-    if (sizes := _sizes(facts)) is not None:
-        return sizes
+    if why := _why_resize_failed(facts):
+        return no(KIND, R.VOLUME_RESIZE_FAILED, why)
+    # An expansion that does not finish must not hide the lack of space.
     if full := [f"{pod.name} {node.disk_warning}" for pod, node in nodes if node.disk_warning]:
         return no(KIND, R.VOLUME_NEARLY_FULL, "; ".join(full))
+    for volume in _mounted(facts):
+        if 0 < volume.capacity_bytes < max(wanted_bytes(facts, volume), volume.requested_bytes):
+            return no(KIND, R.VOLUME_RESIZING, f"{volume.name} is being expanded")
     if why_leader_unreachable(facts) or not _voters(facts) or not facts.state.pods:
         return unknown(KIND, facts)
     if unreported := [slot.pod for slot in facts.occupied_slots if not facts.node_in(slot.pod)]:
@@ -42,10 +47,7 @@ def storage_condition(facts: Facts) -> Verdict:
 
 
 def _voters(facts: Facts) -> tuple[Member, ...]:
-    """Return the voters reported by the current leader or, without a leader, those recorded in the cluster status."""
-    ensemble = facts.state.ensemble
-    members = ensemble.members if ensemble is not None else facts.state.previous.members
-    return tuple(member for member in members if member.votes and facts.is_ours(member))
+    return tuple(filter(facts.is_ours, facts.last_voters))
 
 
 def lost_disks(facts: Facts) -> list[str]:
@@ -87,19 +89,18 @@ def _pending(facts: Facts) -> Iterator[str]:
             yield f"{volume.name}: {volume.class_error}"
 
 
-def _sizes(facts: Facts) -> Verdict | None:
-    """Return the StorageHealthy condition if a volume is being expanded or cannot be expanded, otherwise None."""
+def _why_resize_failed(facts: Facts) -> str:
+    """Return why a volume cannot be expanded, or ''."""
     for volume in facts.state.volumes:
         if volume.resize_error:
-            return no(KIND, R.VOLUME_RESIZE_FAILED, f"{volume.name}: {volume.resize_error}")
+            return f"{volume.name}: {volume.resize_error}"
+    for volume in _mounted(facts):
+        if volume.requested_bytes < wanted_bytes(facts, volume) and not volume.expandable:
+            return f"{volume.name}: its storage class does not allow expansion"
+    return ""
+
+
+def _mounted(facts: Facts) -> Iterator[Volume]:
     for volume in facts.state.volumes:
-        spec_bytes = wanted_bytes(facts, volume)
-        slot = Slot(volume.stateful_set, volume.ordinal)
-        if volume.retired_ms or facts.pod_at(slot) is None:
-            continue
-        if volume.requested_bytes < spec_bytes and not volume.expandable:
-            why = f"{volume.name}: its storage class does not allow expansion"
-            return no(KIND, R.VOLUME_RESIZE_FAILED, why)
-        if 0 < volume.capacity_bytes < max(spec_bytes, volume.requested_bytes):
-            return no(KIND, R.VOLUME_RESIZING, f"{volume.name} is being expanded")
-    return None
+        if facts.pod_at(Slot(volume.stateful_set, volume.ordinal)) and not volume.retired_ms:
+            yield volume

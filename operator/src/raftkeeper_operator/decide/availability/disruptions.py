@@ -14,6 +14,7 @@ With several sites, no budget sees every voter. A site's budget is therefore ope
 from dataclasses import replace
 from typing import Final
 
+from raftkeeper_operator.decide.availability.last_copies import explain_held_drain, has_last_copies
 from raftkeeper_operator.decide.availability.rejoining import (
     gets_new_files,
     stop_verdict,
@@ -209,7 +210,9 @@ def reconcile_budget(facts: Facts) -> Plan | None:
         is_unsafe = bool(
             facts.desired.site or why_secrets_unusable(facts) or facts.pods_with_lost_files
         )
-        must_close = is_unsafe and is_budget_open(facts)
+        # A cluster that was recreated on its volumes has no budget yet.
+        is_exposed = has_last_copies(facts) and (budget is None or is_budget_open(facts))
+        must_close = is_exposed or (is_unsafe and is_budget_open(facts))
         return _set_budget(facts, is_open=False) if must_close else _update_policy(facts)
     return _set_budget(facts, is_open=_may_be_open(facts, ensemble)) or _update_policy(facts)
 
@@ -239,9 +242,21 @@ def _may_be_open(facts: Facts, ensemble: Ensemble) -> bool:
     if ensemble.grant is not None and ensemble.grant.holder != OPERATOR_HOLDER:
         return False  # the holder may stop its member at any time
     if len(ensemble.voters) < 3:
-        # Any eviction ends the quorum. The spec can accept that for a single node.
-        return _covered_pods(facts) == 1 and facts.desired.allow_single_node_drain
+        return not why_small_ensemble_stays(facts)
     return not _why_closed(facts, ensemble) or _is_budget_spent(facts, ensemble)
+
+
+def why_small_ensemble_stays(facts: Facts) -> str:
+    """Return why a drain may not evict a voter of an ensemble with fewer than three, or '' if the spec accepts that.
+
+    Any eviction ends such a quorum. The budget and the condition DisruptionAllowed both follow this answer.
+    """
+    why = f"{len(facts.last_voters)} voter(s) cannot tolerate a disruption"
+    if _covered_pods(facts) != 1 or facts.desired.site:
+        return why
+    if not facts.desired.allow_single_node_drain:
+        return f"{why}, and spec.disruption.allowSingleNodeDrain is false"
+    return f"{why}, and {explain_held_drain(facts)}" if has_last_copies(facts) else ""
 
 
 def maintain_budget(facts: Facts) -> Plan | None:
@@ -304,6 +319,9 @@ def _covered_pods(facts: Facts) -> int:
         for m in members
         if not m.is_foreign and Slot.of(m.pod).stateful_set != facts.observer_set
     }
+    if not members:
+        held = (volume for volume in facts.volumes_at_risk if volume.member_id)
+        pods = {Slot(volume.stateful_set, volume.ordinal).pod for volume in held}
     pods |= {pod.name for pod in facts.voter_pods if pod.ready}
     nodes = {slot.pod: facts.node_in(slot.pod) for slot in facts.wanted_slots}
     new = {pod for pod, node in nodes.items() if node and node.state == "waiting"} - pods

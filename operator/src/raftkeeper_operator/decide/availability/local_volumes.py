@@ -11,11 +11,12 @@ Invariants:
     The exceptions are a revert, a correction, and the replacement of a volume on a node that the template allows. See
     `is_template_held`.
 
-Only selectors, required node affinity, taints and cordons are certain. Resources are not considered.
+Only selectors, required node affinity, taints and cordons are certain. `last_copies.py` considers resources.
 """
 
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.availability.capacity import is_taken, waits_for_room
+from raftkeeper_operator.decide.availability.last_copies import explain_held_requests
 from raftkeeper_operator.decide.availability.scale_up import pods_needed
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import Plan, wait
@@ -157,7 +158,7 @@ def explain_held_rollout(facts: Facts) -> Plan | None:
     """Report a member whose local volume holds a rollout back, with the ways on, or return None if there is none."""
     held = _held_slots(facts)
     if not held:
-        return None
+        return explain_held_requests(facts)
     # If a held member is down, its volume is the only one that can be replaced.
     slot = next((slot for slot in held if _can_spare(facts, slot)), held[0])
     why = _describe(slot.pod, facts.state.local_nodes[slot.pod])
@@ -224,14 +225,3 @@ def advice_to_replace(facts: Facts, slot: Slot) -> str:
     if not _has_other_node(facts, slot):
         return f", or {replace}"
     return f", or {replace}, starting with `{release_command(facts, slot)}`"
-
-
-def hibernation_warning(facts: Facts) -> str:
-    """Return the warning for a hibernated cluster with local volumes, as a message suffix, or ''."""
-    nodes = {volume.local_node for volume in facts.state.volumes if not volume.retired_ms} - {""}
-    if not nodes:
-        return ""
-    return (
-        f". No pod protects the local volumes on {', '.join(sorted(nodes))}: if an autoscaler or "
-        "a pool upgrade deletes these nodes, the data is lost"
-    )

@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 
 from raftkeeper_operator.api.scalars import format_duration
 from raftkeeper_operator.decide.backups.cron import InvalidSchedule, parse_schedule
+from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.observe.fields import parse_json_object
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
@@ -94,6 +95,20 @@ def decide_backups(observed: ObservedBackups) -> tuple[BackupAction, ...]:
         actions += _create_due(observed, schedule)
         actions += _remove_outdated(observed, schedule)
     return tuple(actions)
+
+
+def why_backups_wait(facts: Facts) -> str:
+    """Return why no backup can start now, or ''. A hibernation that is postponed is no reason."""
+    state = facts.state
+    if state.deleting:
+        return "the cluster is being deleted"
+    if facts.desired.hibernate:
+        return "the cluster is hibernated"
+    if state.importing or state.is_held:
+        return "the cluster's import has not completed"
+    if facts.desired.site and not any(pod.ready for pod in state.pods):
+        return "this site has no ready member"
+    return "" if state.ensemble is not None else "the cluster has no leader"
 
 
 def next_due_ms(schedule: ObservedSchedule, now_ms: int) -> int:
@@ -189,8 +204,8 @@ def _remove_outdated(
 def outdated(observed: ObservedBackups, schedule: ObservedSchedule) -> tuple[ObservedBackup, ...]:
     """Return the backups that the retention policy no longer keeps.
 
-    The latest successful backup is always kept. So are the backups of other ensembles than its own: if the cluster
-    was re-created empty, they are the only copies of its data.
+    A backup is kept if either limit keeps it, as in `raftkeeper backup prune`. So are the backups of other ensembles
+    than that of the latest one: if the cluster was re-created empty, they are the only copies of its data.
     """
     retention = schedule.spec.retention
     found = []
@@ -199,8 +214,7 @@ def outdated(observed: ObservedBackups, schedule: ObservedSchedule) -> tuple[Obs
         own = [backup for backup in same if backup.cluster_id == same[0].cluster_id]
         for position, backup in enumerate(own):
             age_ms = observed.now_ms - backup.created_ms
-            too_old = retention.max_age_ms is not None and age_ms > retention.max_age_ms
-            newest = position == 0 and phase == "Succeeded"
-            if not newest and (position >= retention.keep_last or too_old):
+            is_young = retention.max_age_ms is not None and age_ms <= retention.max_age_ms
+            if position >= retention.keep_last and not is_young:
                 found.append(backup)
     return tuple(found)

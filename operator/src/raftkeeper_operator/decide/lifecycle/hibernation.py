@@ -6,7 +6,7 @@
 from collections.abc import Iterator
 
 from raftkeeper_operator.decide.availability.giving_way import must_wake_after_pending_voters
-from raftkeeper_operator.decide.availability.local_volumes import hibernation_warning
+from raftkeeper_operator.decide.availability.last_copies import hibernation_warning
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import Plan, ScaleStatefulSet, act, wait
 from raftkeeper_operator.decide.storage.foreign_claims import conflicts_last, refuse_new_pods

@@ -31,6 +31,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     pod_competing_for_quota,
 )
 from raftkeeper_operator.decide.availability.disruptions import disrupt
+from raftkeeper_operator.decide.availability.last_copies import held_requests
 from raftkeeper_operator.decide.availability.leadership import best_new_leader
 from raftkeeper_operator.decide.availability.local_volumes import why_restart_strands
 from raftkeeper_operator.decide.availability.rejoining import stop_verdict, why_cannot_rejoin
@@ -91,6 +92,7 @@ def _pods_to_restart(facts: Facts) -> list[Pod]:
         pods = [pod for pod in pods if pod.revision != target + BOOTSTRAP_SUFFIX]
     # `lost_files.py` and `explain_held_rollout` report the pods that are left out. The target may repair the others.
     pods = [pod for pod in pods if pod not in facts.pods_with_lost_files]
+    pods = [pod for pod in pods if not held_requests(facts, pod.name, pod.revision)]
     return [pod for pod in pods if not why_restart_strands(facts, pod)]
 
 

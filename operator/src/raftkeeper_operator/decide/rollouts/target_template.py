@@ -5,6 +5,7 @@ Changing the template restarts no pod, because the strategy is OnDelete. `rollou
 """
 
 from raftkeeper_operator.api import labels
+from raftkeeper_operator.decide.availability.last_copies import are_templates_held
 from raftkeeper_operator.decide.availability.local_volumes import (
     is_template_held,
     newly_excluded,
@@ -111,6 +112,8 @@ def set_pod_templates(facts: Facts) -> Plan | None:
         return wait("UpgradePaused", f"revision {target} is on hold: upgrade.strategy is Paused")
     if rejection := reject_incompatible_version(facts, target):
         return rejection
+    if are_templates_held(facts):
+        return None  # `explain_held_rollout` reports it
     if queued := wait_in_upgrade_queue(facts, target):
         return queued
     if why := missing_prerequisite(facts):
