@@ -8,7 +8,7 @@ import yaml
 
 from e2e.apps.pods import execute
 from e2e.framework.backups import make_claim
-from e2e.framework.ensemble import Ensemble, name_of, pod_uids
+from e2e.framework.ensemble import FIXED_NODES, Ensemble, name_of, pod_uids
 from e2e.framework.provider import Provider
 from e2e.framework.shell import CommandFailed
 from e2e.framework.terminal import follow
@@ -81,7 +81,7 @@ def test_last_copy_outlasts_a_rollout_and_a_recovery_and_is_rescued(
     for flags in ("", "--survivor zoo-0", "--restored"):
         with pytest.raises(CommandFailed, match=r"(?s)zoo-0\s+has\s+lost\s+files.*files-missing"):
             follow(provider, ensemble, f"kubectl raftkeeper recover NAME --yes {flags}")
-    ensemble.change(hibernate=True)
+    ensemble.change(hibernate=True, disruption=FIXED_NODES)
     ensemble.wait(
         "the hibernation to be postponed",
         lambda: "hibernation is postponed" in ensemble.status()["plan"]["message"],

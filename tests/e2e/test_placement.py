@@ -1,7 +1,7 @@
 """Tests of zone changes and hibernation under load."""
 
 from e2e.framework.api import Api
-from e2e.framework.ensemble import Ensemble
+from e2e.framework.ensemble import FIXED_NODES, Ensemble
 from e2e.framework.images import NODE_IMAGE
 from e2e.load import Load
 
@@ -35,12 +35,18 @@ def test_members_move_when_a_zone_is_removed_and_added_again(
     print(report)
 
 
-def test_hibernation_keeps_all_members_and_data(ensemble: Ensemble, load: Load) -> None:
+def test_hibernation_keeps_all_members_and_data(
+    ensemble: Ensemble, load: Load, provider: Provider
+) -> None:
     ensemble.apply()
     ensemble.wait_settled(3)
     load.start(ensemble.host, NODE_IMAGE)
     ids, claims = {member.id for member in ensemble.members()}, ensemble.claims()
     ensemble.change(hibernate=True)
+    if provider.name != "kubeconfig":  # that cluster may have network disks
+        ensemble.wait_for_message("Stalled", "spec.disruption.nodesAreNeverDeleted")
+        load.wait_for_progress(timeout_s=60)
+    ensemble.change(disruption=FIXED_NODES)
 
     def asleep() -> bool:
         plan = ensemble.status().get("plan") or {}

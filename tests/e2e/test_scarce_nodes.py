@@ -7,6 +7,7 @@ import pytest
 from e2e.framework.api import Api, Object
 from e2e.framework.ensemble import (
     DEFAULTS,
+    FIXED_NODES,
     SHARED_NODES,
     AvailabilityWatch,
     Ensemble,
@@ -214,7 +215,7 @@ def test_operator_restarts_and_hibernates_a_voter_that_its_budget_protects(
     ensemble.wait("every pod to be unready", lambda: not any(map(is_ready, ensemble.pods())))
     ensemble.annotate(restart="1")
     ensemble.wait("zoo-0 to restart", lambda: pod_uids(ensemble).get("zoo-0", old) != old)
-    ensemble.change(hibernate=True)
+    ensemble.change(hibernate=True, disruption=FIXED_NODES)
     ensemble.wait("every pod to stop", lambda: not ensemble.pods())
 
 

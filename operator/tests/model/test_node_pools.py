@@ -61,7 +61,7 @@ def test_half_finished_move_is_not_rolled_back_to_nodes_that_are_gone() -> None:
 
 
 def test_sole_voter_without_room_is_stalled_until_the_change_is_reverted() -> None:
-    run = start(capacity=1, replicas=1)
+    run = start(capacity=1, replicas=1, nodes_are_never_deleted=True)
     run.change(revision=LARGE_REVISION)
     assert not run.settle()
     assert "revert the change" in str(run.stall)

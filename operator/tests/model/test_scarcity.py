@@ -259,7 +259,7 @@ def test_scale_down_does_not_wait_for_the_replacement_of_a_surplus_voter() -> No
 
 
 def test_revert_frees_the_quota_that_an_observer_took_from_the_only_voter() -> None:
-    run = start(capacity=ROOMY, replicas=1, observers=1)
+    run = start(capacity=ROOMY, replicas=1, observers=1, nodes_are_never_deleted=True)
     run.set_quota("requests", 0)
     run.change(revision=LARGE_REVISION)
     stall_of(run)

@@ -28,6 +28,8 @@ DEFAULTS: Object = {
     "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
     "upgrade": {"minHealthySeconds": 2, "progressDeadline": "60s"},
 }
+# The volumes are local, so a hibernation, and the drain of a sole voter, need this `disruption`.
+FIXED_NODES: Object = {"nodesAreNeverDeleted": True}
 # Placement for tests that run more members than there are Kubernetes nodes. All other tests use the
 # default placement.
 SHARED_NODES: Object = {"nodeAntiAffinity": "Preferred"}
