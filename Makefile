@@ -349,6 +349,11 @@ sanitize: need-nightly ## Run the client I/O tests under TSan and ASan (30 minut
 compat: need-java engine ## Test against real clients and applications (40 minutes)
 	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults)
 
+.PHONY: upgrade
+upgrade: engine ## Upgrade real members from an earlier commit, and return to it
+#: FROM=COMMIT; the default is in tests/harness/previous_release.py
+	cd tests/upgrade && $(if $(FROM),RAFTKEEPER_PREVIOUS='$(FROM)') $(PYTEST)
+
 # Uses kind if Docker and kind work, and otherwise a local cluster, which requires root.
 .PHONY: e2e
 e2e: engine ## Run the main end-to-end tests on Kubernetes

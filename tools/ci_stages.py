@@ -173,6 +173,12 @@ LONG = (
         rewrites="docs/reference/compatibility.md",
     ),
     Stage(
+        "upgrade",
+        "A rolling upgrade from the previous release, the way back, and its backups",
+        (f"{WHEEL} upgrade",),
+        BASIC,
+    ),
+    Stage(
         "e2e-full",
         "All end-to-end tests",
         (f"{WHEEL} engine", CAN_RUN_KUBERNETES, f"{WHEEL} e2e MARK=all"),

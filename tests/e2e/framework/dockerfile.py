@@ -1,13 +1,14 @@
 """Reads from the Dockerfile which stages and Debian packages an image needs."""
 
 import re
+from pathlib import Path
 
 from e2e.framework.cache import REPOSITORY
 
 
-def reduce_to(target: str) -> str:
+def reduce_to(target: str, sources: Path = REPOSITORY) -> str:
     """Return the Dockerfile without the stages that `target` does not use. The legacy builder would build them."""
-    text = (REPOSITORY / "Dockerfile").read_text()
+    text = (sources / "Dockerfile").read_text()
     header, *stages = re.split(r"^(?=FROM )", text, flags=re.MULTILINE)
     needed, kept = {target}, []
     # A stage can use only those above it.

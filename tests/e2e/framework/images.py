@@ -12,6 +12,7 @@ from e2e.framework.cache import REPOSITORY, home, progress
 from e2e.framework.docker import Engine, engine
 from e2e.framework.provider import Provider, choose_name
 from e2e.framework.shell import run
+from harness import previous_release
 
 REGISTRY = os.environ.get("RAFTKEEPER_E2E_REGISTRY", "").rstrip("/")
 """The registry that holds the images, or '' if they are built locally and loaded onto the nodes."""
@@ -20,6 +21,8 @@ NODE_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper:dev"
 NEXT_NODE_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper:next"
 OPERATOR_IMAGE = f"{REGISTRY or LOCAL_REGISTRY}/raftkeeper-operator:dev"
 TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
+PREVIOUS_NODE_IMAGE = f"{LOCAL_REGISTRY}/raftkeeper:previous"
+PREVIOUS_OPERATOR_IMAGE = f"{LOCAL_REGISTRY}/raftkeeper-operator:previous"
 
 DEFAULT_BASE = "debian:bookworm-slim"
 LOCAL_BASE = "localhost/raftkeeper-base"
@@ -40,6 +43,17 @@ def provide_next(provider: Provider) -> None:
         provider.load_image(next_version(node))
 
 
+def provide_previous(provider: Provider) -> None:
+    """Build and load the node and operator images of the previous release."""
+    sources = previous_release.checkout()
+    for target, name in {"node": PREVIOUS_NODE_IMAGE, "operator": PREVIOUS_OPERATOR_IMAGE}.items():
+        path = home() / "images" / f"previous-{target}-{sources.name}.tar"
+        if not path.exists():
+            with engine() as docker:
+                _build_one(docker, target, name, path, sources)
+        provider.load_image(path)
+
+
 def build() -> list[Path]:
     """Return the archives of both images, rebuilding them if their inputs have changed."""
     make_wheels()
@@ -49,7 +63,7 @@ def build() -> list[Path]:
         return list(archives.values())
     with engine() as docker:
         for target, path in archives.items():
-            _build_one(docker, target, path)
+            _build_one(docker, target, TARGETS[target], path, REPOSITORY)
     _delete_stale_archives(set(archives.values()))
     return list(archives.values())
 
@@ -68,8 +82,8 @@ def make_wheels() -> None:
     run("make", "wheels", cwd=REPOSITORY, timeout_s=WHEELS_TIMEOUT_S)
 
 
-def build_target(docker: Engine, target: str, name: str) -> None:
-    """Build a Dockerfile target from the output of `make_wheels`."""
+def build_target(docker: Engine, target: str, name: str, sources: Path = REPOSITORY) -> None:
+    """Build a Dockerfile target from the wheels in a checkout, such as those of `make_wheels`."""
     base = _base(docker, target)
     progress(f"building the image {name}")
     args = ["--target", target, "--tag", name]
@@ -77,16 +91,16 @@ def build_target(docker: Engine, target: str, name: str) -> None:
     if base.startswith(LOCAL_BASE):
         # The local base image has the packages of this target, and lacks those of the other stages.
         args += ["--network", "none", "--file", "-"]
-        docker.call("build", *args, REPOSITORY, stdin=dockerfile.reduce_to(target))
+        docker.call("build", *args, sources, stdin=dockerfile.reduce_to(target, sources))
     else:
-        docker.call("build", *args, REPOSITORY)
+        docker.call("build", *args, sources)
 
 
-def _build_one(docker: Engine, target: str, path: Path) -> None:
-    build_target(docker, target, TARGETS[target])
+def _build_one(docker: Engine, target: str, name: str, path: Path, sources: Path) -> None:
+    build_target(docker, target, name, sources)
     path.parent.mkdir(parents=True, exist_ok=True)
     unfinished = path.with_suffix(".unfinished")
-    docker.call("save", "--output", unfinished, TARGETS[target])
+    docker.call("save", "--output", unfinished, name)
     unfinished.rename(path)
 
 

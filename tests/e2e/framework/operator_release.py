@@ -1,6 +1,7 @@
 """Installs, kills and observes the operator under test."""
 
 import json
+from pathlib import Path
 
 import yaml
 
@@ -24,14 +25,25 @@ READY_TIMEOUT_S = 240
 class Operator:
     """The Helm release of the operator."""
 
-    def __init__(self, provider: Provider, api: Api, release: str = RELEASE) -> None:
+    def __init__(
+        self,
+        provider: Provider,
+        api: Api,
+        release: str = RELEASE,
+        *,
+        sources: Path = REPOSITORY,
+        image: str = OPERATOR_IMAGE,
+    ) -> None:
+        """Describe a release of the charts in the checkout `sources`, with the operator's `image`."""
+        self._sources = sources
+        self._image = image
         self._provider = provider
         self._api = api
         self._release = release
 
     def install(self, **overrides: object) -> None:
-        """Install both charts with this checkout's images and wait until the operator is ready."""
-        chart = REPOSITORY / "charts" / "raftkeeper-crds"
+        """Install both charts and wait until the operator is ready."""
+        chart = self._sources / "charts" / "raftkeeper-crds"
         self._helm("upgrade", "--install", CRDS_RELEASE, chart, "--create-namespace")
         self.install_operator_chart(**overrides)
 
@@ -40,7 +52,7 @@ class Operator:
 
         `overrides` replaces chart values. Each Helm release uses its own Lease.
         """
-        repository, _, tag = OPERATOR_IMAGE.rpartition(":")
+        repository, _, tag = self._image.rpartition(":")
         values = {
             "image": {"repository": repository, "tag": tag},
             "nodeImage": NODE_IMAGE.rpartition(":")[0],
@@ -48,7 +60,7 @@ class Operator:
             # Enable failpoints, which the tests set through an annotation on the RaftKeeperCluster.
             "testing": {"clusterFailpoints": True},
         }
-        chart = REPOSITORY / "charts" / "raftkeeper-operator"
+        chart = self._sources / "charts" / "raftkeeper-operator"
         self._helm(
             *["upgrade", "--install", self._release, chart, "--create-namespace"],
             *["--values", "-"],
@@ -58,7 +70,7 @@ class Operator:
 
     def render(self, **values: object) -> list[Object]:
         """Return the objects of the operator chart with these values, without installing them."""
-        chart = REPOSITORY / "charts" / "raftkeeper-operator"
+        chart = self._sources / "charts" / "raftkeeper-operator"
         text = self._helm(
             "template", self._release, chart, "--values", "-", stdin=json.dumps(values)
         )
