@@ -286,9 +286,9 @@ def _decode_meta(body: bytes) -> SnapshotMeta:
         membership=value["membership"].encode(),
         cluster_id=bytes.fromhex(value["cluster_id"]),
         installed=value["installed"],
-        config_index=value.get("config_index", 0),
+        config_index=value["config_index"],
         # A wrong clock must not make a snapshot unreadable.
-        time_ms=min(max(value.get("time_ms", 0), 0), _TIME_MS_MAX),
+        time_ms=min(max(value["time_ms"], 0), _TIME_MS_MAX),
         subtree=value.get("subtree", "/"),
     )
     numbers = (meta.index, meta.term, meta.zxid, meta.config_index, meta.time_ms)

@@ -1,9 +1,7 @@
 """Tests of writing, verifying and retaining snapshots."""
 
 import errno
-import json
 import random
-import struct
 import threading
 from collections.abc import Callable
 from dataclasses import replace
@@ -13,9 +11,8 @@ import pytest
 
 from harness.faulty_files import FaultyFiles, Survival
 from harness.polling import TIMEOUT_S
-from raftkeeper._engine import crc32c
-from raftkeeper.storage.layout import FORMAT_VERSION, snapshot_name
-from raftkeeper.storage.snapshot_file import SnapshotMeta, Summary
+from raftkeeper.storage.layout import snapshot_name
+from raftkeeper.storage.snapshot_file import SnapshotMeta
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.storage.storage_errors import StorageError, StorageFull
 from raftkeeper.storage.storage_options import SNAPSHOT_SYNC_BYTES
@@ -71,17 +68,6 @@ def test_snapshot_round_trips(store: SnapshotStore) -> None:
 def test_snapshot_preserves_config_index(store: SnapshotStore) -> None:
     store.begin(replace(meta_of(7), config_index=3)).finish()
     assert store.newest_valid(CLUSTER) == (replace(meta_of(7), config_index=3), None)
-
-
-def test_header_without_config_index_is_accepted(files: FaultyFiles, store: SnapshotStore) -> None:
-    fields = {"index": 7, "term": 3, "zxid": 70, "membership": '{"voters":[1]}', "installed": False}
-    body = json.dumps({**fields, "cluster_id": CLUSTER.hex()}).encode()
-    header = struct.pack("<4sIII", b"RKSN", FORMAT_VERSION, len(body), crc32c(body)) + body
-    summary = Summary()
-    summary.add(header)
-    fd = files.create(ROOT / snapshot_name(7, 3, installed=False))
-    files.write(fd, header + summary.trailer(), 0)
-    assert store.newest_valid(CLUSTER) == (meta_of(7), None)
 
 
 def test_every_bit_flip_and_truncation_is_detected(
