@@ -27,6 +27,7 @@ from raftkeeper.client.admin import Access, AdminClient
 from raftkeeper.protocol import wire
 from raftkeeper.raft import Entry, Membership
 from raftkeeper.raft.messages import BATCH, CONFIG, Append
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 from raftkeeper.server.peers import codec
 from raftkeeper.server.peers.authentication import Credentials, Role, SecretFile, accept_handshake
 from raftkeeper.server.peers.handshake import Hello, Purpose, decode_hello, protocol_of
@@ -99,6 +100,7 @@ def test_backup_can_be_restored(sample: Path, expected: Any, tmp_path: Path) -> 
     with node:
         # This includes the ephemeral znode, which remains until its session times out.
         assert samples.read_znodes(node.port) == expected["backup"]["znodes"]
+        assert node.events("ensemble.feature_level")[0]["in_use"] == FEATURE_LEVEL
 
 
 def recorded(sample: Path, purpose: Purpose) -> list[tuple[Frames, Frames]]:

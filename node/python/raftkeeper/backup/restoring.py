@@ -25,6 +25,7 @@ from raftkeeper.backup.selection import find_backup
 from raftkeeper.headroom.resource_checks import check_disk
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.raft import Member, Membership, MembershipTooNew
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
 from raftkeeper.server.lifecycle.bootstrap import FIRST_MEMBER_ID
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state.forced_recovery import begin_in
@@ -194,12 +195,13 @@ def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
 
 
 def _membership(snapshot: LoadedSnapshot, identity: Identity, target: RestoreTarget) -> Membership:
-    """Build the restored member's single-voter membership, keeping the backup's next member ID and feature level."""
+    """Build the restored member's single-voter membership, with the backup's next ID, at the newest feature level."""
     me = Member(
         identity.member_id, identity.incarnation, target.address, target.zone, target.priority
     )
     try:
         before = Membership.decode(snapshot.meta.membership)
-        return Membership.of([me.id], details=[me], next_id=before.next_id, level=before.level)
+        level = max(before.level, FEATURE_LEVEL)
+        return Membership.of([me.id], details=[me], next_id=before.next_id, level=level)
     except (ValueError, TypeError, RecursionError, MembershipTooNew) as error:
         raise BackupError(f"cannot use the membership in the backup's header: {error}") from error
