@@ -95,6 +95,7 @@ class LiveOptions:
     """The connection settings. `server.addresses` is empty unless --into is given."""
     mode: Mode
     former_acls: bool
+    open_parents: bool
     yes: bool
     digest: str
 
@@ -121,6 +122,13 @@ def _live_options(
             help="Restore ACLs even if they admit readers whom a later ACL excluded.",
         ),
     ] = False,
+    open_parents: Annotated[
+        bool,
+        typer.Option(
+            "--open-parents",
+            help="Restore znodes even under a parent that now lets other clients list or delete them.",
+        ),
+    ] = False,
     yes: YesOption = False,
     digest: PlanOption = "",
     into: Annotated[
@@ -139,7 +147,7 @@ def _live_options(
         )
     server = with_fields(credentials, addresses=into)
     mode: Mode = "replace" if replace else "overwrite" if overwrite else "create"
-    return LiveOptions(server, mode, former_acls, yes, digest)
+    return LiveOptions(server, mode, former_acls, open_parents, yes, digest)
 
 
 @commands.add(
@@ -323,7 +331,12 @@ def _restore_live(
                 cluster_id = earlier.origin.cluster_id
             progress("Comparing znodes", 0, 0)
             planned = history.Restore(
-                earlier, find_target, live.mode, cluster_id=cluster_id, former_acls=live.former_acls
+                earlier,
+                find_target,
+                live.mode,
+                cluster_id=cluster_id,
+                former_acls=live.former_acls,
+                open_parents=live.open_parents,
             )
         if not dry_run:
             approve(planned.plan, yes=live.yes, digest=live.digest)

@@ -51,6 +51,7 @@ class Restore:
         mode: Whether existing znodes may be overwritten or deleted.
         cluster_id: The ensemble that `earlier` must come from, or a prefix of its ID. By default, this is the target.
         former_acls: Restore ACLs even if they admit readers whom a later ACL excluded.
+        open_parents: Create znodes even under a parent that now lets other clients list or delete them.
     """
 
     def __init__(
@@ -61,11 +62,14 @@ class Restore:
         *,
         cluster_id: str = "",
         former_acls: bool = False,
+        open_parents: bool = False,
     ) -> None:
         check_restorable(earlier.path)
         self.report = SubtreeRestore(earlier.path, earlier.zxid, earlier.time_ms)
         self._find_target = find_target
-        self._merge = merge = SubtreeMerge(earlier.tree, self.report, mode, former_acls=former_acls)
+        self._merge = merge = SubtreeMerge(
+            earlier.tree, self.report, mode, former_acls=former_acls, open_parents=open_parents
+        )
         origin = earlier.origin
 
         async def compare(session: Session, target: EnsembleRef) -> EnsembleRef:

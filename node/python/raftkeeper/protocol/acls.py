@@ -2,6 +2,8 @@
 
 from raftkeeper.protocol.wire import PERMISSIONS, AclEntry, decode_acl, parse_permissions
 
+ANYONE = ("world", "anyone")
+
 
 def parse_acl_entry(text: str) -> AclEntry:
     """Parse one entry, whose ID may contain colons. Raise ValueError if it is malformed or masked."""
@@ -28,9 +30,25 @@ def is_as_private(acl: bytes, other: bytes) -> bool:
     """
     if acl == other:
         return True
-    mask = PERMISSIONS["read"] | PERMISSIONS["admin"]
-    mine, theirs = (
-        {entry[1:] for entry in decode_acl(one, "surrogateescape") if entry.permissions & mask}
-        for one in (acl, other)
-    )
-    return ("world", "anyone") in theirs or mine <= theirs
+    mine, theirs = _holders(acl, "read"), _holders(other, "read")
+    return ANYONE in theirs or mine <= theirs
+
+
+def gained_access_to_children(acl: bytes, former: bytes) -> set[tuple[str, str]]:
+    """Return the schemes and IDs that can list or delete children under an encoded ACL, but not under `former`.
+
+    The admin permission counts as both, because it can grant them.
+    """
+    gained: set[tuple[str, str]] = set()
+    if acl == former:
+        return gained
+    for permission in ("read", "delete"):
+        now, before = _holders(acl, permission), _holders(former, permission)
+        if ANYONE not in before:
+            gained |= now - before
+    return gained
+
+
+def _holders(acl: bytes, permission: str) -> set[tuple[str, str]]:
+    mask = PERMISSIONS[permission] | PERMISSIONS["admin"]
+    return {entry[1:] for entry in decode_acl(acl, "surrogateescape") if entry.permissions & mask}

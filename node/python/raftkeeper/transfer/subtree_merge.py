@@ -13,7 +13,7 @@ from typing import Final, Literal, NamedTuple, Protocol
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.acls import is_as_private
+from raftkeeper.protocol.acls import ANYONE, gained_access_to_children, is_as_private
 from raftkeeper.protocol.paths import (
     ancestors_of,
     child_path,
@@ -37,9 +37,6 @@ Mode = Literal["create", "overwrite", "replace"]
 _ADVANCE: Final = "advance the sequence counter of"
 
 _RECREATED: Final = "Recreated since, so the former data and ACL are not restored: {}. Only overwriting restores them."
-_OPEN_PARENT: Final = (
-    "Recreated with another ACL, which may let other clients list and delete its children: {}."
-)
 _REUSED_NAME: Final = (
     "Sequential names that a recreated parent has assigned again: {}. The former and the current znode are "
     "probably different items, such as two jobs, and only one of them can have the name."
@@ -54,6 +51,23 @@ _CLICKHOUSE_SCHEMA: Final = re.compile(rb".{4}metadata format version: ", re.DOT
 ClickHouse uses this znode's version as the number of the schema, and stores that number in other znodes. With any
 other version than the former one, every ALTER of the restored table would fail.
 """
+
+
+class OpenParents(ClientError):
+    """A restore was refused, because it would create znodes under a parent that has become open."""
+
+    def __init__(self, root: str, parents: PathList, *, needs_overwrite: bool) -> None:
+        fix = (
+            "restore the former ACL and data too, by overwriting (--overwrite)"
+            if needs_overwrite
+            else "first set the former ACL again (`raftkeeper acl set`)"
+        )
+        super().__init__(
+            f"cannot restore {root}: the current ACL of {_name_some(parents)} would let other "
+            "clients list or delete the restored children, so nothing was changed",
+            f"{fix}; to accept the current ACL, run `raftkeeper restore` with --open-parents",
+        )
+        self.needs_overwrite = needs_overwrite
 
 
 class Reader(Protocol):
@@ -93,21 +107,48 @@ class _Write(NamedTuple):
         return records.stamp_of(self.path, self.current.stat) if self.current else 0
 
 
+class _Parent(NamedTuple):
+    """An existing znode under which znodes may be created."""
+
+    czxid: int
+    former_acl: bytes
+    is_recreated: bool
+
+    def is_opened_by(self, acl: bytes) -> bool:
+        """Return whether restored children would lose their protection if this znode had `acl`.
+
+        Whoever changed the ACL of the original znode was entitled to, so that counts only if it admits anyone.
+        """
+        gained = gained_access_to_children(acl, self.former_acl)
+        return bool(gained) if self.is_recreated else ANYONE in gained
+
+
 class SubtreeMerge:
     """Merges the earlier state of the subtree at `report.path` into an ensemble, and fills in `report`."""
 
     def __init__(
-        self, earlier: EarlierTree, report: SubtreeRestore, mode: Mode, *, former_acls: bool = False
+        self,
+        earlier: EarlierTree,
+        report: SubtreeRestore,
+        mode: Mode,
+        *,
+        former_acls: bool = False,
+        open_parents: bool = False,
     ) -> None:
-        """With `former_acls`, ACLs are restored even if more clients can then read a znode."""
+        """With `former_acls`, ACLs are restored even if more clients can then read a znode.
+
+        With `open_parents`, znodes are created even under a parent that has become open.
+        """
         self.failures = PathReport()
         self._earlier = earlier
         self._report = report
         self._mode = mode
         self._former_acls = former_acls
         self._writes: list[_Write] = []
-        self._parents: dict[str, int] = {}
-        """The czxid of each existing znode under which znodes may be created."""
+        self._open_parents = open_parents
+        self._parents: dict[str, _Parent] = {}
+        self._opened: dict[str, bool] = {}
+        """The parents that would expose restored children, each with whether overwriting would restore its ACL."""
         self._warnings: dict[str, PathList] = defaultdict(PathList, {_RECREATED: report.recreated})
 
     @property
@@ -116,7 +157,8 @@ class SubtreeMerge:
 
         def precondition(write: _Write) -> int:
             if write.action == "create":
-                return self._parents.get(parent_of(write.path), 0)
+                parent = self._parents.get(parent_of(write.path))
+                return parent.czxid if parent else 0
             return write.head.stat.czxid if write.action == _ADVANCE else write.stamp
 
         return tuple(Step(one.action, one.path, precondition(one)) for one in self._writes)
@@ -153,10 +195,22 @@ class SubtreeMerge:
         await visit_all(walk, visit)
         if self.failures:
             raise ClientError("cannot read some znodes:\n" + "\n".join(self.failures.lines()))
+        self._check_parents()
         status = await read_status(target.session)
         for write in self._writes:
             if write.action in {"create", "overwrite"}:
                 check_fits(write.path, write.head, status.request_bytes_max)
+
+    def _check_parents(self) -> None:
+        """Raise OpenParents if a znode would be created under a parent that has become open."""
+        used = {parent_of(write.path) for write in self._writes if write.action == "create"}
+        opened = {path: is_fixable for path, is_fixable in self._opened.items() if path in used}
+        if not opened:
+            return
+        paths = PathList()
+        for path in opened:
+            paths.add(path)
+        raise OpenParents(self._report.path, paths, needs_overwrite=all(opened.values()))
 
     async def apply(self, importer: Importer) -> None:
         """Execute the steps. Those whose znode has changed are skipped, and added to `failures`."""
@@ -175,9 +229,13 @@ class SubtreeMerge:
                     one.path: parent_of(one.path) for one in level[piece] if one.action == "create"
                 }
                 heads = await _heads(target, [*self._parents.keys() & parents.values()])
-                unrestored.update(p for p in heads if heads[p].stat.czxid != self._parents[p])
+                unrestored.update(
+                    path
+                    for path, head in heads.items()
+                    if head.stat.czxid != self._parents[path].czxid or self._exposes(path, head.acl)
+                )
                 failed = {
-                    path: "its parent was not restored, or was recreated after the plan was made"
+                    path: "its parent was not restored, or was recreated or opened after the plan was made"
                     for path, parent in parents.items()
                     if parent in unrestored
                 }
@@ -215,14 +273,18 @@ class SubtreeMerge:
                 report.recreated.add(path)
             else:
                 entered[path] = False
-                if head.stat.children or selected is not None:
-                    self._parents[path] = current.stat.czxid
                 is_wanted = len(path) >= len(report.path) if selected is None else path in selected
-                if is_wanted and self._overwrites(path, head, current, has_data=path in same_data):
+                has_data = path in same_data
+                overwrites = is_wanted and self._overwrites(path, head, current, has_data=has_data)
+                if head.stat.children or selected is not None:
+                    is_recreated = _is_recreated(head.stat, current.stat)
+                    self._parents[path] = _Parent(current.stat.czxid, head.acl, is_recreated)
+                    if self._exposes(
+                        path, self._writes[-1].head.acl if overwrites else current.acl
+                    ):
+                        self._opened[path] = is_wanted and self._mode == "create"
+                if overwrites:
                     continue
-                is_recreated = _is_recreated(head.stat, current.stat)
-                if is_recreated and counter and head.acl not in {current.acl, wire.OPEN_ACL}:
-                    self._warnings[_OPEN_PARENT].add(path)
                 # The counter of a recreated znode restarted at 0. Raise it, so that new sequential children do not
                 # reuse the names of restored ones.
                 if current.creations < counter:
@@ -230,6 +292,9 @@ class SubtreeMerge:
                         _Write(_ADVANCE, path, current, _with_counter(current, counter))
                     )
         return {path: is_new for path, is_new in entered.items() if path not in leaves}
+
+    def _exposes(self, parent: str, acl: bytes) -> bool:
+        return not self._open_parents and self._parents[parent].is_opened_by(acl)
 
     def _overwrites(
         self, path: str, head: ZnodeMetadata, current: ZnodeMetadata, *, has_data: bool

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 
 import pytest
+from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE
 from playwright.sync_api import expect
 
 from harness.console import run_console
@@ -108,6 +109,24 @@ def test_usage_page_shows_large_subtrees_and_long_child_lists(tab: Tab, staged: 
         tab.open("runbook?page=child-list-near-limit")
         expect(tab.page.get_by_role("heading", name="Child list near its limit")).to_be_visible()
         tab.review("runbook")
+
+
+def test_restore_under_a_parent_that_has_become_open_offers_to_overwrite(
+    tab: Tab, staged: Incidents
+) -> None:
+    with owner_client(staged.ensemble.address) as client:
+        client.create("/tokens", acl=CREATOR_ALL_ACL)
+        client.create("/tokens/alice")
+        former_acl = client.get_acls("/tokens")[0]
+        client.delete("/tokens", recursive=True)
+        client.create("/tokens", acl=OPEN_ACL_UNSAFE)
+        tab.open("history?path=/tokens")
+        tab.click("Restore…", "button", within=tab.rows("Deletions").first)
+        expect(tab.page.get_by_text("This plan also overwrites")).to_be_visible()
+        assert client.get_children("/tokens") == []
+        tab.page.get_by_role("button", name="Restore", exact=True).click()
+        expect(tab.page.get_by_text("Restored 2 znodes under")).to_be_visible()
+        assert client.get_acls("/tokens")[0] == former_acl
 
 
 def test_delete_dialog_and_restore_of_a_recreated_znode(tab: Tab, staged: Incidents) -> None:

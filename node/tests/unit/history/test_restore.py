@@ -1,9 +1,11 @@
 """Tests of restoring into a running ensemble, with an in-process member."""
 
 import asyncio
+import itertools
 import random
 import struct
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -20,7 +22,7 @@ from raftkeeper.protocol.acls import parse_acl_entry
 from raftkeeper.protocol.paths import child_path, parent_of
 from raftkeeper.transfer.importer import Importer
 from raftkeeper.transfer.reading import Dialect, TreeReader
-from raftkeeper.transfer.subtree_merge import Mode, SubtreeMerge
+from raftkeeper.transfer.subtree_merge import Mode, OpenParents, SubtreeMerge
 
 SCHEMA = b"metadata format version: 1\n"
 
@@ -101,9 +103,9 @@ class App:
             asyncio.run(run())
         return report, merge
 
-    def undo(self, mode: Mode = "create") -> tuple[SubtreeRestore, SubtreeMerge]:
+    def undo(self, mode: Mode = "create", **options: Any) -> tuple[SubtreeRestore, SubtreeMerge]:
         deletion = read_history(self.member, "/").deletions[0]
-        return self.restore(deletion.path, deletion.zxids, mode)
+        return self.restore(deletion.path, deletion.zxids, mode, **options)
 
 
 @pytest.fixture
@@ -213,6 +215,72 @@ def test_each_deletion_of_a_znode_that_another_session_recreates_can_be_restored
         assert admin.read("/config")[0] == value
 
 
+def delete_protected_child(admin: App, former: bytes, current: bytes, *, recreate: bool) -> int:
+    """Delete /tokens/a, change the ACL of its parent, and return a zxid from before."""
+    admin.create("/tokens", acl=former)
+    admin.create("/tokens/a")
+    point = admin.client.zxid
+    admin.delete("/tokens/a")
+    if recreate:
+        admin.delete("/tokens")
+        admin.create("/tokens", acl=current)
+    else:
+        admin.set_acl("/tokens", current)
+    return point
+
+
+PUBLIC = acl("digest:alice:hash:cdrwa", "world:anyone:r")
+
+
+@pytest.mark.parametrize(
+    ("former", "current", "recreate", "is_refused"),
+    [
+        (ALICE, wire.OPEN_ACL, True, True),
+        (ALICE, wire.OPEN_ACL, False, True),
+        (ALICE, BOB, True, True),
+        (PUBLIC, acl("world:anyone:rd"), True, True),
+        (ALICE, BOB, False, False),
+        (ALICE, ALICE, True, False),
+        (PUBLIC, ALICE, True, False),
+        (wire.OPEN_ACL, BOB, True, False),
+    ],
+    ids=itertools.count(),
+)
+def test_children_are_not_restored_under_a_parent_that_has_become_open(
+    admin: App, former: bytes, current: bytes, recreate: bool, is_refused: bool
+) -> None:
+    point = delete_protected_child(admin, former, current, recreate=recreate)
+    if is_refused:
+        with pytest.raises(OpenParents, match=r"\(/tokens\) would let") as raised:
+            admin.restore("/tokens", point)
+        assert "--overwrite" in raised.value.hint
+        assert not admin.children("/tokens")
+    admin.restore("/tokens", point, open_parents=is_refused)
+    assert admin.children("/tokens") == ["/tokens/a"]
+
+
+def test_overwriting_closes_an_open_parent_only_within_the_restored_subtree(admin: App) -> None:
+    point = delete_protected_child(admin, ALICE, wire.OPEN_ACL, recreate=True)
+    with pytest.raises(OpenParents) as raised:
+        admin.restore("/tokens/a", point, "overwrite")
+    assert "acl set" in raised.value.hint
+    admin.restore("/tokens", point, "overwrite")
+    assert (admin.read("/tokens")[1], admin.children("/tokens")) == (ALICE, ["/tokens/a"])
+
+
+def test_open_parent_does_not_block_a_restore_that_creates_nothing_under_it(admin: App) -> None:
+    point = delete_protected_child(admin, ALICE, wire.OPEN_ACL, recreate=False)
+    admin.create("/tokens/a")
+    assert not admin.restore("/tokens", point)[0].created.count
+
+
+def test_parent_that_is_opened_after_the_plan_gets_no_children(admin: App) -> None:
+    point = delete_protected_child(admin, ALICE, ALICE, recreate=False)
+    opening = partial(admin.set_acl, "/tokens", wire.OPEN_ACL)
+    _, merge = admin.restore("/tokens", point, meanwhile=opening)
+    assert (len(merge.failures), admin.children("/tokens")) == (1, [])
+
+
 def test_recreated_queue_is_reported_and_overwritten_without_deleting(admin: App) -> None:
     admin.create("/queue", b"header", ALICE)
     for _ in range(3):
@@ -221,14 +289,13 @@ def test_recreated_queue_is_reported_and_overwritten_without_deleting(admin: App
     for path in ("/queue", "/queue/job-", "/queue/newer"):
         admin.create(path, b"job" if "job" in path else b"")
 
-    report, merge = admin.undo()
+    report, merge = admin.undo(open_parents=True)
     assert (report.created.count, report.recreated.paths) == (
         2,
         ["/queue", "/queue/job-0000000000"],
     )
     assert [text.split()[:2] for text in merge.warnings] == [
         ["Recreated", "since,"],
-        ["Recreated", "with"],
         ["Sequential", "names"],
     ]
 
@@ -347,4 +414,4 @@ def test_nothing_is_created_under_a_parent_that_was_recreated_after_the_plan(adm
 
     _, stale = admin.restore("/keys", point, meanwhile=recreate)
     assert ([*stale.failures.paths], admin.children("/keys")) == (["/keys/1"], [])
-    assert not set(stale.steps) & set(admin.restore("/keys", point)[1].steps)
+    assert not set(stale.steps) & set(admin.restore("/keys", point, open_parents=True)[1].steps)

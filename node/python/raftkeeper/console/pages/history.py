@@ -14,6 +14,7 @@ from raftkeeper.console.formats import shorten
 from raftkeeper.console.rendering import link, redirect, render
 from raftkeeper.history import (
     EnsembleSource,
+    HistoryError,
     Point,
     Restore,
     SubtreeRestore,
@@ -23,13 +24,18 @@ from raftkeeper.history import (
 )
 from raftkeeper.protocol.plans import Plan
 from raftkeeper.server.basics.clock import SystemClock
-from raftkeeper.transfer.subtree_merge import Mode
+from raftkeeper.transfer.subtree_merge import Mode, OpenParents
 from raftkeeper.wording import count
 
 T = TypeVar("T")
 
 ADMIN_TIMEOUT_S: Final = 60.0
 QUEUE_TIMEOUT_S: Final = 60.0
+
+OPEN_PARENTS: Final = (
+    "A parent now lets other clients list or delete its children, so they cannot be restored alone. "
+    "This plan also overwrites, which restores the parent's ACL."
+)
 
 routes = web.RouteTableDef()
 
@@ -81,11 +87,22 @@ async def _restore(
     mode: Mode = next((one for one in get_args(Mode) if one == fields.get("mode")), "create")
     client = request.app[CONSOLE].options.client
 
+    problem = ""
+
     def run(source: EnsembleSource) -> tuple[Plan, SubtreeRestore]:
+        nonlocal mode, problem
+        find_target = partial(source.client_target, client.identities, client.tls)
         with load_point(source, path, point) as earlier:
-            planned = Restore(
-                earlier, partial(source.client_target, client.identities, client.tls), mode
-            )
+            try:
+                planned = Restore(earlier, find_target, mode)
+            except HistoryError as error:
+                if not (
+                    isinstance(cause := error.__cause__, OpenParents) and cause.needs_overwrite
+                ):
+                    raise
+                # An error page could not offer the way out.
+                mode, problem = "overwrite", OPEN_PARENTS
+                planned = Restore(earlier, find_target, mode)
             if planned.plan.digest == digest:
                 planned.execute()
         return planned.plan, planned.report
@@ -108,7 +125,7 @@ async def _restore(
         else {"point": hex(report.zxid)},
         problem="Nothing was restored, because the subtree has changed. Check the new plan."
         if is_stale
-        else "",
+        else problem,
     )
 
 
