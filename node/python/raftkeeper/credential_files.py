@@ -21,6 +21,14 @@ def credential_lines(content: bytes) -> dict[int, bytes]:
     }
 
 
+def read_credentials(file: Path) -> dict[int, bytes]:
+    """Return the `credential_lines` of a file. Raise OSError, or a ValueError that names the file."""
+    try:
+        return credential_lines(file.read_bytes())
+    except ValueError as error:
+        raise ValueError(f"{file}: {error}") from error
+
+
 def read_pem(file: Path) -> bytes:
     """Return a PEM file without byte order marks. Unlike OpenSSL, rustls silently skips the block after one."""
     return file.read_bytes().replace(BOM_UTF8, b"")

@@ -20,6 +20,7 @@ from aiohttp import web
 
 from raftkeeper.admin.api_messages import route_of
 from raftkeeper.admin.errors import AdminApiError, Code
+from raftkeeper.credential_files import read_credentials
 from raftkeeper.protocol.admin_models.route import Role
 from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.server.lifecycle.view import NodeView
@@ -62,7 +63,7 @@ class TokenFile:
         return not self.files.error and any(hmac.compare_digest(token, known) for known in tokens)
 
     def _load(self) -> frozenset[bytes]:
-        tokens = frozenset(map(bytes.strip, self._path.read_bytes().split(b"\n"))) - {b""}
+        tokens = frozenset(read_credentials(self._path).values())
         if not tokens:
             raise ValueError(f"{self._path} contains no token")
         if min(map(len, tokens)) < TOKEN_LENGTH_MIN:

@@ -18,6 +18,7 @@ from raftkeeper.client.dial import dial
 from raftkeeper.client.errors import ConnectionLost
 from raftkeeper.client.session import HANDSHAKE_BYTES_MAX, Server, describe_failure, handshake
 from raftkeeper.client.znodes.client import Client
+from raftkeeper.credential_files import read_pem
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import format_address
 
@@ -177,8 +178,8 @@ def _load_tls(tls: Tls) -> LoadTls:
     try:
         identity = None
         if tls.certificate:
-            identity = tls.certificate.read_bytes(), (tls.key or tls.certificate).read_bytes()
-        return LoadTls(Path(ca).read_bytes(), identity)
+            identity = read_pem(tls.certificate), read_pem(tls.key or tls.certificate)
+        return LoadTls(read_pem(Path(ca)), identity)
     except (OSError, ValueError) as error:
         raise BenchError(f"cannot load the TLS certificates: {error}") from error
 

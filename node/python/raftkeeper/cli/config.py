@@ -1,6 +1,7 @@
 """The `config` and `secret` commands."""
 
 import os
+import sys
 from pathlib import Path
 from typing import Annotated
 
@@ -9,7 +10,7 @@ import typer
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.output import fail, print_result
 from raftkeeper.cli.settings_help import build_reference, describe_settings
-from raftkeeper.server.settings.sources import ConfigError, load_config
+from raftkeeper.server.settings.sources import ConfigError, load_config, misspelled_variables
 
 commands = Commands(usage_errors=(ConfigError,))
 
@@ -27,6 +28,8 @@ def check(
     from raftkeeper.server.ports.shared_authority import check_authorities
 
     check_authorities(load_config(file, os.environ, {}))
+    for name, meant in misspelled_variables(os.environ).items():
+        print(f"warning: the variable {name} is ignored; did you mean {meant}?", file=sys.stderr)
     print_result({"file": str(file), "valid": True}, f"{file}: valid", as_json=as_json)
 
 

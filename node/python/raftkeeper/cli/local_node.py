@@ -49,7 +49,9 @@ def _trust_own_certificate(config: Config) -> ssl.SSLContext:
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
         # Omit the rest of the chain, which would vouch for other certificates.
-        leaf = Path(client.tls_certificate).read_text().partition(ssl.PEM_FOOTER)[0]
+        leaf = (
+            Path(client.tls_certificate).read_text("ascii", "replace").partition(ssl.PEM_FOOTER)[0]
+        )
         leaf = leaf.rpartition(ssl.PEM_HEADER)[2]
         context.load_verify_locations(cadata=ssl.PEM_HEADER + leaf + ssl.PEM_FOOTER)
         if client.tls_client_auth == "need":

@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from raftkeeper.client.dial import dial
+from raftkeeper.credential_files import credential_lines, read_credentials
 from raftkeeper.private_files import create_private
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import admin_routes as routes
@@ -123,12 +124,14 @@ def read_token(file: Path | None, environment: str) -> str:
     Both may list several tokens, one per line, as they do during a rotation.
     """
     try:
-        text = environment if file is None else file.read_text("utf-8", "replace")
+        lines = read_credentials(file) if file else credential_lines(os.fsencode(environment))
     except OSError as error:
         raise AdminError(f"cannot read the token file {file}: {error.strerror}") from error
-    token = next((line.strip() for line in text.split("\n") if line.strip()), "")
+    except ValueError as error:
+        raise AdminError(f"cannot read the token: {error}") from error
+    token = next(iter(lines.values()), b"").decode(errors="replace")
     if file is not None and not token:
-        raise AdminError(f"the token file {file} is empty")
+        raise AdminError(f"the token file {file} contains no token")
     # The HTTP library would reject such a token with an exception that quotes it.
     if not (token.isascii() and token.isprintable()):
         raise AdminError(f"the token in {file or 'the environment'} is not printable ASCII text")

@@ -151,7 +151,7 @@ def test_token_variable_may_hold_the_contents_of_a_token_file(text: str) -> None
     assert read_token(None, text) == "old"
 
 
-@pytest.mark.parametrize("data", [b"canary\rcanary", b"canary\xff", "canary€".encode()])
+@pytest.mark.parametrize("data", [b"canary\x01canary", b"canary\xff", "canary€".encode()])
 def test_unusable_token_is_not_quoted(tmp_path: Path, data: bytes) -> None:
     (file := tmp_path / "token").write_bytes(data.replace(b"\r", b"\0"))
     for source in ((file, ""), (None, data.decode(errors="surrogateescape"))):

@@ -2,6 +2,7 @@
 
 import os
 import sys
+from codecs import BOM_UTF8
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -60,4 +61,4 @@ def shell(
 
 def read_script() -> Iterator[str]:
     """Yield the lines of standard input, preserving bytes that are not valid text."""
-    return map(os.fsdecode, sys.stdin.buffer)
+    return (os.fsdecode(line.removeprefix(BOM_UTF8)) for line in sys.stdin.buffer)

@@ -1,6 +1,7 @@
 """Shell commands that read and change the membership through the client protocol."""
 
 import re
+from codecs import BOM_UTF8
 from pathlib import Path
 from typing import Annotated
 
@@ -89,7 +90,7 @@ def _read_members(file: Path) -> str:
     import javaproperties
 
     try:
-        properties = javaproperties.loads(file.read_bytes())
+        properties = javaproperties.loads(file.read_bytes().removeprefix(BOM_UTF8))
     except (OSError, ValueError) as error:
         raise ClientError(f"cannot read {file}: {error}") from error
     members = [f"{key}={value}" for key, value in properties.items() if key.startswith("server.")]

@@ -27,6 +27,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Final, Protocol
 
+from raftkeeper.credential_files import credential_lines
 from raftkeeper.private_files import create_private
 from raftkeeper.protocol.sasl import AuthenticationFailed
 from raftkeeper.server.basics.node_error import NodeError
@@ -76,7 +77,7 @@ class Role(Enum):
 
 def parse_secrets(text: bytes) -> tuple[bytes, ...]:
     """Parse one secret per line. Raise ValueError, without quoting any secret, if the content is invalid."""
-    known = tuple(line.strip() for line in text.split(b"\n") if line.strip())
+    known = tuple(credential_lines(text).values())
     if not known:
         raise ValueError("the file contains no secret; create one with `raftkeeper secret create`")
     if len(known) > COUNT_MAX:

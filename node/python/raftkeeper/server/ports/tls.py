@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 from raftkeeper._engine import TlsConfig, certificate_dates
+from raftkeeper.credential_files import read_pem
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.server.basics.node_error import NodeError
@@ -163,9 +164,9 @@ class ClientTls(TlsFiles[TlsConfig]):
 
     def _build(self) -> TlsConfig:
         return TlsConfig(
-            certificate=self._certificate.read_bytes(),
-            key=self._key.read_bytes(),
-            ca=self._ca.read_bytes() if self._ca is not None else None,
+            certificate=read_pem(self._certificate),
+            key=read_pem(self._key),
+            ca=read_pem(self._ca) if self._ca is not None else None,
             client_auth=self._client_auth,
         )
 

@@ -5,6 +5,7 @@ any specific section or source; `sources` adds the location of the value.
 """
 
 import json
+import re
 from collections.abc import Callable, Mapping
 from datetime import date, datetime, time
 from typing import Annotated, Any, get_origin
@@ -51,6 +52,22 @@ class Section(BaseModel):
                 return value if (number := parse(value)) is None else number
         return value
 
+    @field_validator("*", mode="before")
+    @classmethod
+    def reject_mangled_path(cls, value: object, info: ValidationInfo) -> object:
+        """Reject the quotes or the carriage return that an environment file can leave in a path."""
+        if isinstance(value, str) and str(info.field_name).endswith(_PATH_SUFFIXES):
+            if value != value.strip("\"'"):
+                raise ValueError("the path begins or ends with a quote; remove the quotes")
+            if _CONTROL_CHARACTER.search(value):
+                raise ValueError("the path contains a control character; check the line endings")
+        return value
+
+
+_PATH_SUFFIXES = ("_dir", "_file", "_keytab", "_certificate", "_key", "_ca")
+"""The endings of the names of all settings that are paths."""
+
+_CONTROL_CHARACTER = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 SHOWN_CHARACTERS_MAX = 80
 """Maximum length of an invalid value quoted in an error message."""

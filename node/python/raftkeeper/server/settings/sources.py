@@ -19,6 +19,9 @@ from raftkeeper.server.settings.section import describe_value, message_of
 
 ENVIRONMENT_PREFIX = "RAFTKEEPER__"
 
+_COMMAND_VARIABLES = frozenset({"RAFTKEEPER_ADMIN_TOKEN_FILE"})
+"""The variables of the other commands whose names resemble a setting's."""
+
 _HEADER = re.compile(r"^\s*\[\s*([^\]]+?)\s*\]")
 _KEY = re.compile(r"^\s*([A-Za-z0-9_\-.\" ]+?)\s*=")
 _UNQUOTED_UNIT = re.compile(r"[^=]*(?:_ms|bytes\w*)\s*=\s*([0-9.]+[A-Za-z][\w.]*)")
@@ -108,6 +111,23 @@ def variable_name(section: str, key: str) -> str:
     return f"{ENVIRONMENT_PREFIX}{section.upper()}__{key.upper()}"
 
 
+def misspelled_variables(environment: Mapping[str, str]) -> dict[str, str]:
+    """Map each ignored variable that differs from a setting's only by underscores to that setting's variable.
+
+    These are no error, because Kubernetes defines such names for each Service. Its values are URLs, and are left out.
+    """
+    names = [variable_name(*setting) for setting in settings_by_flag().values()]
+    by_letters = {name.replace("_", ""): name for name in names}
+    return {
+        name: meant
+        for name, value in sorted(environment.items())
+        if (meant := by_letters.get(name.replace("_", "")))
+        and not name.startswith(ENVIRONMENT_PREFIX)
+        and name not in _COMMAND_VARIABLES
+        and not value.startswith("tcp://")
+    }
+
+
 def settings_by_flag() -> dict[str, tuple[str, str]]:
     """Map each flag to its section and key."""
     return {
@@ -122,7 +142,7 @@ def settings_by_flag() -> dict[str, tuple[str, str]]:
 
 def _from_file(file: Path, problems: list[str]) -> list[Setting]:
     try:
-        text = file.read_text(encoding="utf-8")
+        text = file.read_text(encoding="utf-8-sig")
         document = tomllib.loads(text)
     except OSError as error:
         raise ConfigError(

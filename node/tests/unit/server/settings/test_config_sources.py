@@ -8,7 +8,7 @@ import pytest
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.client_sections import FourLetter
 from raftkeeper.server.settings.config import Config, section_models
-from raftkeeper.server.settings.sources import ConfigError, load_config
+from raftkeeper.server.settings.sources import ConfigError, load_config, misspelled_variables
 
 TLS = {"--client-tls-certificate": "node.pem"}
 
@@ -37,6 +37,36 @@ def test_defaults_are_a_valid_configuration() -> None:
     config = load_config(None, {}, {})
     assert config == Config()
     assert (config.client.port, config.session.min_timeout_ms) == (2181, 4000)
+
+
+def test_file_may_begin_with_a_byte_order_mark(tmp_path: Path) -> None:
+    (tmp_path / "node.toml").write_text("[client]\nport = 1\n", encoding="utf-8-sig")
+    assert load_config(tmp_path / "node.toml", {}, {}).client.port == 1
+
+
+def test_variable_that_differs_only_by_underscores_is_reported() -> None:
+    environment = {
+        "RAFTKEEPER_STORAGE_DATA_DIR": "/data",
+        "RAFTKEEPER_AUTH__REQUIRED_SCHEMES": "sasl",
+        "RAFTKEEPER__CLIENT__PORT": "2181",
+        "RAFTKEEPER_CLIENT_PORT": "tcp://10.0.0.1:2181",  # from the Service raftkeeper-client
+        "RAFTKEEPER_ADMIN_TOKEN_FILE": "token",
+    }
+    assert load_config(None, environment, {}) == Config()
+    assert misspelled_variables(environment) == {
+        "RAFTKEEPER_STORAGE_DATA_DIR": "RAFTKEEPER__STORAGE__DATA_DIR",
+        "RAFTKEEPER_AUTH__REQUIRED_SCHEMES": "RAFTKEEPER__AUTH__REQUIRED_SCHEMES",
+    }
+
+
+@pytest.mark.parametrize("variable", ["STORAGE__DATA_DIR", "LOG__AUDIT_FILE", "PEER__TLS_CA"])
+@pytest.mark.parametrize("path", ['"/a"', "'/a'", "/a\r", "/a\tb"])
+def test_path_with_quotes_or_a_control_character_is_rejected(
+    tmp_path: Path, variable: str, path: str
+) -> None:
+    (problem,) = problems_of(tmp_path, "", {f"RAFTKEEPER__{variable}": path})
+    assert re.search(f"{variable}: .*(quote|control character)", problem)
+    assert load_config(None, {"RAFTKEEPER__STORAGE__DATA_DIR": "/o'neil/my däta"}, {})
 
 
 def test_flags_override_environment_which_overrides_file(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ import secrets
 from collections.abc import Callable
 from pathlib import Path
 
+from raftkeeper.credential_files import read_credentials
 from raftkeeper.protocol.sasl import (
     NONCE_BYTES,
     REALM,
@@ -84,10 +85,11 @@ class PasswordExchange:
 def read_users(file: Path) -> dict[str, str]:
     """Read the passwords by user name. Raise OSError or ValueError if the file is unusable."""
     users: dict[str, str] = {}
-    for number, line in enumerate(file.read_text(encoding="utf-8").splitlines(), 1):
-        user, colon, password = line.partition(":")
-        if not line.strip():
-            continue
+    for number, line in read_credentials(file).items():
+        try:
+            user, colon, password = line.decode().partition(":")
+        except UnicodeDecodeError:
+            raise ValueError(f"{file}, line {number}: expected UTF-8 text") from None
         if not user or not colon or not password:
             raise ValueError(f"{file}, line {number}: expected user:password")
         users[user] = password
