@@ -3,6 +3,7 @@
 from e2e.framework.api import Api
 from e2e.framework.ensemble import FIXED_NODES, Ensemble
 from e2e.framework.images import NODE_IMAGE
+from e2e.framework.provider import Provider
 from e2e.load import Load
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
