@@ -8,6 +8,7 @@ before anything is modified.
 import asyncio
 import gc
 import json
+import os
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
@@ -60,7 +61,7 @@ from raftkeeper.server.ports.shared_authority import check_authorities, guard_au
 from raftkeeper.server.ports.tls import why_unusable
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.public import public_settings
-from raftkeeper.server.settings.sources import ConfigError
+from raftkeeper.server.settings.sources import ConfigError, misspelled_variables
 from raftkeeper.server.state.sequence_counters import CounterWarning
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.storage import DataDirectory, SnapshotStore, StorageError, Writer
@@ -126,6 +127,8 @@ def run(config: Config, surfaces: Surfaces, reload: Callable[[], Config] | None 
 
     config = config.model_copy(deep=True)  # a reload must not change the shared default sections
     set_up_logging(config.log.level, config.log.format)
+    for name, meant in misspelled_variables(os.environ).items():
+        log.warning("config.variable_ignored", variable=name, did_you_mean=meant)
     try:
         with open_audit_log(config.log.audit_file) as audit:
             return uvloop.run(Node(config, surfaces, audit).run(reload))
