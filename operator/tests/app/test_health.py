@@ -166,3 +166,18 @@ def test_unfinished_requests_are_bounded_and_do_not_block_a_probe(
         with suppress(ConnectionError):
             idle[2].sendall(b"GET / HTTP/1.1\r\n" + b"A: a\r\n" * health.REQUEST_BYTES_MAX)
             assert idle[2].recv(1) == b""
+
+
+def test_slow_and_malformed_requests_are_ended_without_a_log_line(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(health, "CLIENT_TIMEOUT_S", 0.2)
+    server = HealthServer(("127.0.0.1", 0), Progress(), lambda: b"")
+    server.start()
+    for request in (b"GET /health/live HTTP/1.1\r\n", b"\x16\x03\x01 nonsense\r\n\r\n"):
+        with socket.create_connection(("127.0.0.1", server.port), 60) as client:
+            client.sendall(request)
+            with suppress(ConnectionError), client.makefile("rb") as response:
+                assert b" 200 " not in response.read()
+    server.stop()
+    assert not [record for record in caplog.records if record.levelname == "ERROR"]

@@ -7,6 +7,7 @@ not make the operator unhealthy: a restart would not help, and the operator lose
 
 import asyncio
 import errno
+import logging
 import socket
 import threading
 import time
@@ -14,6 +15,8 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from http import HTTPStatus
 from typing import TypeAlias
+
+from aiohttp import web
 
 Key: TypeAlias = tuple[str, str]
 """A cluster's (namespace, name)."""
@@ -31,6 +34,9 @@ CLIENT_TIMEOUT_S = 5.0
 REQUEST_BYTES_MAX = 16 * 1024
 CONNECTIONS_MAX = 128
 """A further connection replaces the oldest one, so that idle clients cannot keep a probe out."""
+_SILENT = logging.getLogger(f"{__name__}.requests")
+"""The log of the requests. Whoever reaches the port must not be able to fill it with malformed ones."""
+_SILENT.setLevel(logging.CRITICAL)
 
 
 class Progress:
@@ -104,7 +110,6 @@ class HealthServer:
         self.port = int(self._socket.getsockname()[1])
         self._progress = progress
         self._metrics_page = metrics_page
-        self._connections: list[asyncio.StreamWriter] = []
         self._stopped: Future[None] = Future()
         self._thread = threading.Thread(
             target=lambda: asyncio.run(self._run()), name="health", daemon=True
@@ -118,29 +123,56 @@ class HealthServer:
         self._thread.join(CLIENT_TIMEOUT_S)
 
     async def _run(self) -> None:
-        server = await asyncio.start_server(self._serve, sock=self._socket, limit=REQUEST_BYTES_MAX)
+        manager = web.Server(self._serve)
+        transports: list[asyncio.Transport] = []
+        server = await asyncio.get_running_loop().create_server(
+            lambda: _BoundedConnection(manager, transports), sock=self._socket
+        )
         await asyncio.wrap_future(self._stopped)
         server.close()
+        for transport in transports:
+            transport.abort()
+        await manager.shutdown(CLIENT_TIMEOUT_S)
 
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._connections.append(writer)
-        for oldest in self._connections[:-CONNECTIONS_MAX]:
-            oldest.transport.abort()
-        try:
-            async with asyncio.timeout(CLIENT_TIMEOUT_S):
-                _, path, _ = (await reader.readuntil(b"\r\n\r\n")).split(b" ", 2)
-                status, text = _respond(path.decode(), self._progress, self._metrics_page)
-                head = (
-                    f"HTTP/1.0 {status.value} {status.phrase}\r\n"
-                    f"Content-Type: text/plain; charset=utf-8\r\nContent-Length: {len(text)}\r\n\r\n"
-                )
-                writer.write(head.encode() + text)
-                writer.close()
-                await writer.wait_closed()
-        except (OSError, EOFError, ValueError, asyncio.LimitOverrunError):
-            writer.transport.abort()
-        finally:
-            self._connections.remove(writer)
+    async def _serve(self, request: web.BaseRequest) -> web.Response:
+        status, text = _respond(request.path, self._progress, self._metrics_page)
+        response = web.Response(
+            status=status, body=text, content_type="text/plain", charset="utf-8"
+        )
+        response.force_close()  # the limits are those of one request
+        return response
+
+
+class _BoundedConnection(web.RequestHandler):
+    """A connection with the limits that aiohttp lacks: on its duration, its whole request, and the number of them."""
+
+    def __init__(self, manager: web.Server, transports: list[asyncio.Transport]) -> None:
+        """`transports` is shared by all connections, and has the open ones, oldest first."""
+        loop = asyncio.get_running_loop()
+        super().__init__(manager, loop=loop, access_log=_SILENT, logger=_SILENT)
+        self._transports = transports
+        self._received_bytes = 0
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(transport)
+        assert self.transport is not None
+        self._own = self.transport
+        self._deadline = asyncio.get_running_loop().call_later(CLIENT_TIMEOUT_S, self._own.abort)
+        self._transports.append(self._own)
+        for oldest in self._transports[:-CONNECTIONS_MAX]:
+            oldest.abort()
+
+    def data_received(self, data: bytes) -> None:
+        self._received_bytes += len(data)
+        if self._received_bytes > REQUEST_BYTES_MAX:
+            self._own.abort()
+        else:
+            super().data_received(data)
+
+    def connection_lost(self, exc: BaseException | None) -> None:
+        self._deadline.cancel()
+        self._transports.remove(self._own)
+        super().connection_lost(exc)
 
 
 def _listen(host: str, port: int) -> socket.socket:
@@ -158,7 +190,7 @@ def _listen(host: str, port: int) -> socket.socket:
 def _respond(
     path: str, progress: Progress, metrics_page: Callable[[], bytes]
 ) -> tuple[HTTPStatus, bytes]:
-    match path.partition("?")[0]:
+    match path:
         case "/health/live" | "/health/ready":
             if why := progress.unhealthy_reason():
                 return HTTPStatus.SERVICE_UNAVAILABLE, f"{why}\n".encode()
