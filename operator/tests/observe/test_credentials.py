@@ -1,12 +1,16 @@
 """Tests for validating the Secrets in spec.auth."""
 
+import base64
+
 import pytest
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 from tests.observe.test_referenced_objects import put_secret
 
+from raftkeeper import credential_files
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.observe.credentials import read_credentials
+from raftkeeper_operator.observe.secret_data import credential_lines, token_of
 
 CLUSTER = make_cluster(
     {
@@ -42,6 +46,7 @@ async def test_missing_secret_is_reported_for_each_field(kube: Kube) -> None:
         ("digest", "super:hunter2", "digest must have the form user:base64"),
         ("digest", VALID["digest"] + "\n", "without a trailing newline"),
         ("readers", "hunter2", "each at least 16 characters"),
+        ("readers", "# only a long comment\n", "one token per line"),
         ("keytab", "hunter2", "keytab is not a keytab"),
     ],
 )
@@ -52,3 +57,13 @@ async def test_invalid_secret_value_is_reported_without_revealing_it(
     (problem,) = (await read_credentials(kube, CLUSTER)).problems
     assert message in problem
     assert "hunter2" not in problem
+
+
+async def test_files_are_read_as_the_nodes_read_them(api: FakeApi, kube: Kube) -> None:
+    saved = {key: f"\ufeff# note\r\n\r\n {VALID[key]} \r\n" for key in ("users", "readers")}
+    put_secret(api, "auth", **(VALID | saved))
+    assert not (await read_credentials(kube, CLUSTER)).problems
+    for text in saved.values():
+        assert credential_lines(text.encode()) == credential_files.credential_lines(text.encode())
+    admin = {"data": {"token": base64.b64encode(saved["readers"].encode()).decode()}}
+    assert token_of(admin) == VALID["readers"]

@@ -7,6 +7,7 @@ therefore goes unnoticed until a node restarts, so the operator reports it in ad
 import base64
 import hmac
 import re
+from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final
@@ -22,6 +23,7 @@ from raftkeeper_operator.manifests.node_config import (
     TOKEN_FILE,
 )
 from raftkeeper_operator.observe.fields import get_field, uid_of
+from raftkeeper_operator.observe.secret_data import credential_lines
 
 KEYTAB_MAGIC: Final = (b"\x05\x01", b"\x05\x02")
 SUPER_DIGEST: Final = re.compile(rb"[^:]+:[A-Za-z0-9+/]{27,}={0,2}")
@@ -85,7 +87,9 @@ def _references(spec: ClusterSpec) -> Iterator[tuple[str, SecretReference, Calla
 
 
 def _check_tokens(value: bytes) -> str:
-    tokens = [line.strip() for line in value.split(b"\n") if line.strip()]
+    if value.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
+        return "is encoded as UTF-16; save it as UTF-8"
+    tokens = credential_lines(value).values()
     if tokens and all(len(token) >= TOKEN_LENGTH_MIN for token in tokens):
         return ""
     return f"must hold one token per line, each at least {TOKEN_LENGTH_MIN} characters long"
@@ -98,13 +102,12 @@ def _check_super_digest(value: bytes) -> str:
 
 
 def _check_users(value: bytes) -> str:
-    try:
-        lines = value.decode().splitlines()
-    except UnicodeDecodeError:
-        return "is not valid UTF-8"
-    for number, line in enumerate(lines, 1):
-        user, _, password = line.partition(":")
-        if line.strip() and not (user and password):
+    for number, line in credential_lines(value).items():
+        try:
+            user, _, password = line.decode().partition(":")
+        except UnicodeDecodeError:
+            return "is not valid UTF-8"
+        if not (user and password):
             return f"must have the form user:password in line {number}"
     return ""
 

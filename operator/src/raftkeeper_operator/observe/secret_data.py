@@ -3,6 +3,7 @@
 import base64
 import binascii
 import ssl
+from codecs import BOM_UTF8
 from collections.abc import Mapping
 from typing import Any
 
@@ -31,16 +32,31 @@ def decode(secret: Mapping[str, Any] | None) -> dict[str, str]:
     return found
 
 
+def credential_lines(content: bytes) -> dict[int, bytes]:
+    """Return the credentials in a token, secret or user file by line number, as a node reads them.
+
+    Blank lines and lines that start with `#` are omitted, and so are padding and byte order marks.
+    """
+    lines = (line.removeprefix(BOM_UTF8).strip() for line in content.splitlines())
+    return {
+        number: line for number, line in enumerate(lines, 1) if line and not line.startswith(b"#")
+    }
+
+
+def _first_credential(secret: Mapping[str, Any] | None, key: str) -> str:
+    lines = credential_lines(decode(secret).get(key, "").encode())
+    return next(iter(lines.values()), b"").decode()
+
+
 def token_of(secret: Mapping[str, Any] | None) -> str:
     """Return the first admin token in the Secret, or '' if it has none."""
-    lines = decode(secret).get(TOKEN_FILE, "").splitlines()
-    return next((line.strip() for line in lines if line.strip()), "")
+    return _first_credential(secret, TOKEN_FILE)
 
 
 def missing_secrets(admin_secret: Mapping[str, Any] | None) -> tuple[str, ...]:
     """Return the required keys that are missing from the admin Secret."""
-    data = decode(admin_secret)
-    return tuple(key for key in (TOKEN_FILE, MEMBERS_SECRET_FILE) if not data.get(key, "").strip())
+    keys = (TOKEN_FILE, MEMBERS_SECRET_FILE)
+    return tuple(key for key in keys if not _first_credential(admin_secret, key))
 
 
 def read_certificates(cluster: ClusterContext, objects: Objects) -> tuple[Certificate, ...]:
