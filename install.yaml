@@ -1536,6 +1536,12 @@ spec:
                           type: string
                           maxLength: 43
                         default: []
+                      allowUnauthenticated:
+                        type: boolean
+                        description: Accept that anyone who reaches this NodePort or LoadBalancer Service
+                          can read and write the data. Otherwise the Service stays a ClusterIP until a
+                          required login, `networkPolicy` or `loadBalancerSourceRanges` restricts it.
+                        default: false
                     x-kubernetes-validations:
                     - rule: '!has(self.externalTrafficPolicy) || self.type != ''ClusterIP'''
                       message: can be used only with type LoadBalancer or NodePort
@@ -1545,6 +1551,7 @@ spec:
                       annotations: {}
                       labels: {}
                       loadBalancerSourceRanges: []
+                      allowUnauthenticated: false
                   members:
                     type: object
                     description: 'Create a Service for each member, named after its pod.
@@ -1587,6 +1594,12 @@ spec:
                           type: string
                           maxLength: 43
                         default: []
+                      allowUnauthenticated:
+                        type: boolean
+                        description: Accept that anyone who reaches this NodePort or LoadBalancer Service
+                          can read and write the data. Otherwise the Service stays a ClusterIP until a
+                          required login, `networkPolicy` or `loadBalancerSourceRanges` restricts it.
+                        default: false
                     x-kubernetes-validations:
                     - rule: '!has(self.externalTrafficPolicy) || self.type != ''ClusterIP'''
                       message: can be used only with type LoadBalancer or NodePort
@@ -1636,6 +1649,7 @@ spec:
                     annotations: {}
                     labels: {}
                     loadBalancerSourceRanges: []
+                    allowUnauthenticated: false
                   advertise:
                     mode: Auto
               podTemplate:
@@ -2093,7 +2107,7 @@ spec:
                       Remove this field once the cluster is ready. Otherwise, applying the manifest without
                       the cluster''s volumes restores
 
-                      this backup again.'
+                      this backup again. Retained volumes are adopted only if they came from this backup.'
                     properties:
                       backupName:
                         type: string
@@ -2627,6 +2641,7 @@ spec:
                   annotations: {}
                   labels: {}
                   loadBalancerSourceRanges: []
+                  allowUnauthenticated: false
                 advertise:
                   mode: Auto
               podTemplate:

@@ -954,6 +954,12 @@ spec:
                           type: string
                           maxLength: 43
                         default: []
+                      allowUnauthenticated:
+                        type: boolean
+                        description: Accept that anyone who reaches this NodePort or LoadBalancer Service
+                          can read and write the data. Otherwise the Service stays a ClusterIP until a
+                          required login, `networkPolicy` or `loadBalancerSourceRanges` restricts it.
+                        default: false
                     x-kubernetes-validations:
                     - rule: '!has(self.externalTrafficPolicy) || self.type != ''ClusterIP'''
                       message: can be used only with type LoadBalancer or NodePort
@@ -963,6 +969,7 @@ spec:
                       annotations: {}
                       labels: {}
                       loadBalancerSourceRanges: []
+                      allowUnauthenticated: false
                   members:
                     type: object
                     description: 'Create a Service for each member, named after its pod.
@@ -1005,6 +1012,12 @@ spec:
                           type: string
                           maxLength: 43
                         default: []
+                      allowUnauthenticated:
+                        type: boolean
+                        description: Accept that anyone who reaches this NodePort or LoadBalancer Service
+                          can read and write the data. Otherwise the Service stays a ClusterIP until a
+                          required login, `networkPolicy` or `loadBalancerSourceRanges` restricts it.
+                        default: false
                     x-kubernetes-validations:
                     - rule: '!has(self.externalTrafficPolicy) || self.type != ''ClusterIP'''
                       message: can be used only with type LoadBalancer or NodePort
@@ -1054,6 +1067,7 @@ spec:
                     annotations: {}
                     labels: {}
                     loadBalancerSourceRanges: []
+                    allowUnauthenticated: false
                   advertise:
                     mode: Auto
               podTemplate:
@@ -1511,7 +1525,7 @@ spec:
                       Remove this field once the cluster is ready. Otherwise, applying the manifest without
                       the cluster''s volumes restores
 
-                      this backup again.'
+                      this backup again. Retained volumes are adopted only if they came from this backup.'
                     properties:
                       backupName:
                         type: string
@@ -2045,6 +2059,7 @@ spec:
                   annotations: {}
                   labels: {}
                   loadBalancerSourceRanges: []
+                  allowUnauthenticated: false
                 advertise:
                   mode: Auto
               podTemplate:

@@ -34,7 +34,7 @@ def test_digest_password_change_takes_effect_without_restarting_pods(
 def test_curator_session_survives_rollouts(
     ensemble: Ensemble, provider: Provider, api: Api
 ) -> None:
-    ensemble.apply(services={"client": {"type": "NodePort"}})
+    ensemble.apply(services={"client": {"type": "NodePort", "allowUnauthenticated": True}})
     ensemble.wait_settled(3)
     (port,) = api.get("services", ensemble.namespace, ensemble.name)["spec"]["ports"]
     entry = f"{ensemble.pods()[0]['status']['hostIP']}:{port['nodePort']}"
@@ -51,7 +51,7 @@ def test_curator_session_survives_rollouts(
     write = next_write()
     assert (write.session, write.servers) == (session, frozenset({entry}))
 
-    ensemble.change(services={"members": {"type": "NodePort"}})
+    ensemble.change(services={"members": {"type": "NodePort", "allowUnauthenticated": True}})
     ensemble.wait("Curator to adopt three addresses", lambda: len(client.last_write().servers) == 3)
     ensemble.restart()
     write = next_write()

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from e2e.framework.api import Object
-from e2e.framework.ensemble import SHARED_NODES, AvailabilityWatch, Ensemble, pod_uids
+from e2e.framework.ensemble import FIXED_NODES, SHARED_NODES, AvailabilityWatch, Ensemble, pod_uids
 from e2e.framework.images import NODE_IMAGE
 from e2e.framework.provider import Provider
 from e2e.framework.shell import CommandFailed
@@ -71,6 +71,25 @@ def test_new_selector_stops_no_member_and_following_the_status_completes_the_mov
     assert len(watch.most_unavailable) == 1, f"unavailable together: {watch.most_unavailable}"
     assert set(hosts(ensemble).values()) == {new_node}
     print(load.finish(ensemble.addresses()))
+
+
+def test_sole_voter_keeps_its_node_until_the_spec_states_that_nodes_stay(
+    ensemble: Ensemble,
+) -> None:
+    ensemble.apply(replicas=1)
+    ensemble.wait_settled(1)
+    ensemble.wait_for_message("DisruptionAllowed", "nodesAreNeverDeleted")
+    uids = pod_uids(ensemble)
+    assert not ensemble.api.evict(ensemble.pods()[0], dry_run=True)
+    ensemble.change(resources={"requests": {"cpu": "30m"}})
+    ensemble.wait_for_message("Upgraded", "a larger request for cpu")
+    assert pod_uids(ensemble) == uids
+
+    ensemble.change(disruption=FIXED_NODES)
+    ensemble.wait("the restart", lambda: pod_uids(ensemble) not in ({}, uids))
+    ensemble.wait_settled(1)
+    ensemble.wait("an open budget", lambda: ensemble.api.evict(ensemble.pods()[0], dry_run=True))
+    assert ensemble.condition("DisruptionAllowed")["status"] == "True"
 
 
 def test_recovery_is_refused_until_the_survivors_node_is_uncordoned(

@@ -83,7 +83,7 @@ async def test_advertised_addresses_change_without_restarting_pods(world: World)
     pods = pod_uids(world)
     assert advertised(world) == [f"zoo-{number}.{DOMAIN}:2181" for number in range(3)]
 
-    world.want(services={"members": {"type": "LoadBalancer"}})
+    world.want(services={"members": {"type": "LoadBalancer", "allowUnauthenticated": True}})
     await reconcile_until(world, "AddressPending")
     assert advertised(world) == ["", "", ""]
     for number in range(3):
@@ -93,7 +93,7 @@ async def test_advertised_addresses_change_without_restarting_pods(world: World)
     assert advertised(world) == [f"203.0.113.{number}:2181" for number in range(3)]
     assert world.cluster()["status"]["endpoints"]["advertised"] == advertised(world)
 
-    world.want(services={"client": {"type": "NodePort"}})
+    world.want(services={"client": {"type": "NodePort", "allowUnauthenticated": True}})
     await world.settle()
     assert advertised(world) == ["", "", ""]
     assert not world.controllers.of("services").keys() & pods.keys()

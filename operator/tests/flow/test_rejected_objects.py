@@ -26,10 +26,11 @@ async def test_rejected_policy_is_reported_until_it_is_applied(
     def reason(kind: str) -> str | None:
         return condition(world.cluster(), kind).get("reason")
 
-    world.want(replicas=1, services={"client": {"type": "NodePort"}})
     if before is not None:
-        world.want(networkPolicy=before)
+        accepting = {"client": {"type": "NodePort", "allowUnauthenticated": True}}
+        world.want(replicas=1, networkPolicy=before, services=accepting)
         await world.settle("")
+    world.want(replicas=1, services={"client": {"type": "NodePort"}})
     invalid = ApiError(422, "Invalid", "must specify a peer")
     world.api.faults.append(
         lambda method, path: invalid if method != "GET" and "networkpolicies" in path else None
@@ -44,6 +45,8 @@ async def test_rejected_policy_is_reported_until_it_is_applied(
 
     await world.start("")(KEY)  # a new operator has no backoff
     assert (reason("Stalled"), reason("SpecAccepted")) == ("ObjectNotApplied", accepted)
+    is_exposed = world.controllers.of("services")["zoo"]["spec"]["type"] == "NodePort"
+    assert is_exposed == (before is not None)
     message = condition(world.cluster(), "Stalled")["message"]
     assert message.startswith("NetworkPolicy zoo")
     assert "must specify a peer" in message

@@ -112,12 +112,17 @@ async def test_certificate_covers_assigned_addresses_and_extra_names(world: Worl
     extra = ["*.example.com", "2001:db8:0::1"]
     world.want(
         tls={"client": {"mode": "Required", "extraNames": extra}},
-        services={"client": {"type": "LoadBalancer"}},
+        services={"client": {"type": "LoadBalancer", "allowUnauthenticated": True}},
     )
     await world.settle("")
     services = world.controllers.of("services")
     services["zoo"]["status"] = {"loadBalancer": {"ingress": [{"hostname": "LB.example.org"}]}}
-    world.want(services={"client": {"type": "LoadBalancer"}, "members": {"type": "NodePort"}})
+    world.want(
+        services={
+            "client": {"type": "LoadBalancer", "allowUnauthenticated": True},
+            "members": {"type": "NodePort", "allowUnauthenticated": True},
+        }
+    )
     await world.run_until("has no node yet")
     for number in range(3):
         world.controllers.of("services")[f"zoo-{number}"]["spec"]["ports"][0]["nodePort"] = 30_000

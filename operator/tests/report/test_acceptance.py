@@ -7,6 +7,8 @@ import pytest
 from tests.decide.states import healthy_cluster
 from tests.manifests.clusters import make_cluster
 
+from raftkeeper_operator.api.serving import ServiceSpec
+from raftkeeper_operator.manifests.cluster_context import Exposure
 from raftkeeper_operator.manifests.pod_template import build_pod_template
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import Backoff, DriftedObject
@@ -170,10 +172,13 @@ SASL = {"sasl": {"digest": {"users": {"name": "users", "key": "users"}}}}
         ({"services": {"client": RESTRICTED}}, False),
     ],
 )
-def test_external_service_that_admits_anonymous_clients_is_reported(
+def test_existing_service_that_admits_anonymous_clients_is_reported(
     spec: dict[str, Any], is_open: bool
 ) -> None:
-    (verdict,) = with_acceptance_conditions([], observe_spec(spec), None)
+    found = observe_spec(spec)
+    existing = dict.fromkeys(found.cluster.pods, ServiceSpec(type="LoadBalancer"))
+    found = replace(found, cluster=replace(found.cluster, exposure=Exposure(existing)))
+    (verdict,) = with_acceptance_conditions([], found, None)
     assert verdict[1:3] == ("True", "OpenToExternalClients" if is_open else "SpecValid")
     assert ("but services.members can" in verdict[3]) == is_open
 

@@ -129,7 +129,7 @@ class BootstrapSpec(ApiModel):
     """Initialize the ensemble from a backup.
 
     Remove this field once the cluster is ready. Otherwise, applying the manifest without the cluster's volumes restores
-    this backup again.
+    this backup again. Retained volumes are adopted only if they came from this backup.
     """
     import_: Annotated[ImportSpec | None, Field(alias="import")] = None
     """Initialize the ensemble from ZooKeeper, ClickHouse Keeper or another RaftKeeper.

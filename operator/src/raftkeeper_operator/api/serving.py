@@ -76,6 +76,12 @@ class ServiceSpec(ApiModel):
         tuple[Annotated[str, Field(max_length=43)], ...], set_list(max_length=64)
     ] = ()
     """Networks (CIDR) from which the load balancer accepts connections."""
+    allow_unauthenticated: bool = False
+    """Accept that anyone who reaches this NodePort or LoadBalancer Service can read and write the data.
+
+    Otherwise the Service stays a ClusterIP until a required login, `networkPolicy` or
+    `loadBalancerSourceRanges` restricts it.
+    """
 
 
 POD_PLACEHOLDER = "{pod}"

@@ -14,6 +14,8 @@ JOIN: Final = "join"
 HOLD: Final = "hold"
 OPENED_MS: Final = "opened-ms"
 CLUSTER_ID: Final = "cluster-id"
+SOURCE: Final = "source"
+"""The key that records which backup the ensemble is restored from. Nodes do not read it."""
 RECOVERY: Final = "recovery"
 OUTDATED_PODS: Final = "recovery-outdated-pods"
 """The ConfigMap key that lists the UIDs of the pods that predate an isolation or a forced recovery."""
@@ -114,6 +116,10 @@ def _config_map(cluster: ClusterContext, data: dict[str, str]) -> Object:
     # The closed variants need this too, because a restarted member may be the one that writes the first entry.
     if cluster.importing:
         data = data | {HOLD: "true"}
+    source = cluster.wanted_source if data[BOOTSTRAP] == "true" else cluster.actual_source
+    # The source of an import can still be corrected, so only the claims record it.
+    if source and cluster.spec.bootstrap.import_ is None:
+        data = data | {SOURCE: source}
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",

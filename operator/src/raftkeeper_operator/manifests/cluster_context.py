@@ -2,7 +2,8 @@
 
 import hashlib
 import re
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
@@ -18,7 +19,7 @@ from raftkeeper_operator.api.names import (
     owned_labels,
 )
 from raftkeeper_operator.api.placement import members_per_zone
-from raftkeeper_operator.api.serving import POD_PLACEHOLDER
+from raftkeeper_operator.api.serving import POD_PLACEHOLDER, ServiceSpec
 
 Object = dict[str, Any]
 
@@ -54,6 +55,18 @@ class OperatorContext:
         return hashlib.sha256(settings.encode()).hexdigest()[:10]
 
 
+@dataclass(frozen=True, slots=True)
+class Exposure:
+    """What can reach the members now, and which restrictions of the spec are not in effect yet."""
+
+    services: Mapping[str, ServiceSpec] = field(default_factory=dict)
+    """The existing Services, by name."""
+    has_outdated_pods: bool = False
+    """Whether a pod has or would get an earlier template, which may not require a login."""
+    lacks_policy: bool = False
+    """Whether the NetworkPolicy has yet to be created."""
+
+
 @dataclass(frozen=True)
 class ClusterContext:
     """A cluster's identity and spec, with the operator settings and observed state that its manifests depend on."""
@@ -67,6 +80,10 @@ class ClusterContext:
     """Value of the restart annotation. It is part of the pod template, so changing it creates a new revision."""
     restore: BackupSource | None = None
     """The backup to restore, or None after bootstrap."""
+    wanted_source: str = ""
+    """The backup or import that the spec names, in the form of `observe/data_source.py`."""
+    actual_source: str = ""
+    """The backup or import from which the ensemble was filled, in the same form."""
     importing: bool = False
     """Whether an import has yet to complete. A new ensemble is then created held."""
     served: frozenset[int] = frozenset()
@@ -75,6 +92,7 @@ class ClusterContext:
     """Names of the member pods that exist, including those that are due for removal."""
     superuser_fingerprint: str = ""
     """A fingerprint of the superuser digest in the Secret named by spec.auth.superDigest, used to detect changes."""
+    exposure: Exposure = field(default_factory=Exposure)
     assigned_hosts: frozenset[str] = frozenset()
     """The hosts that members advertise or are about to, and those of the client Service's load balancer."""
     why_no_routes: str = ""

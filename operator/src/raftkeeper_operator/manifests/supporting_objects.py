@@ -19,6 +19,7 @@ from raftkeeper_operator.manifests.credentials import (
     has_client_certificate,
 )
 from raftkeeper_operator.manifests.discovery import build_discovery_config
+from raftkeeper_operator.manifests.exposure import permitted
 from raftkeeper_operator.manifests.import_job import import_selector
 from raftkeeper_operator.manifests.monitoring import build_prometheus_rule, build_service_monitor
 from raftkeeper_operator.manifests.node_config import build_node_config
@@ -105,7 +106,7 @@ def _rule(ports: list[int], sources: list[Object]) -> Object:
 
 def build_client_service(cluster: ClusterContext) -> Object:
     """Build the Service that routes clients to ready pods."""
-    service = cluster.spec.services.client
+    service = permitted(cluster, cluster.names.client_service, cluster.spec.services.client)
     metadata = cluster.metadata(
         cluster.names.client_service,
         component="client",
@@ -135,26 +136,25 @@ def build_pod_services(cluster: ClusterContext) -> tuple[Object, ...]:
     Every pod that exists or is required by the spec has a Service. The Service outlives its pod, so a load balancer
     keeps its address across restarts and hibernation.
     """
-    service = cluster.spec.services.members
-    if service is None:
+    wanted = cluster.spec.services.members
+    if wanted is None:
         return ()
     return tuple(
-        _client_facing_service(
-            cluster,
-            service,
-            cluster.metadata(
-                pod,
-                component=POD_SERVICE_COMPONENT,
-                annotations={
-                    key: value.replace(POD_PLACEHOLDER, pod)
-                    for key, value in service.annotations.items()
-                },
-                more_labels=service.labels,
-            ),
-            {**selector(cluster.name), POD_NAME_LABEL: pod},
-        )
-        for pod in cluster.pods
+        _pod_service(cluster, pod, permitted(cluster, pod, wanted)) for pod in cluster.pods
     )
+
+
+def _pod_service(cluster: ClusterContext, pod: str, service: ServiceSpec) -> Object:
+    metadata = cluster.metadata(
+        pod,
+        component=POD_SERVICE_COMPONENT,
+        annotations={
+            key: value.replace(POD_PLACEHOLDER, pod) for key, value in service.annotations.items()
+        },
+        more_labels=service.labels,
+    )
+    pods = {**selector(cluster.name), POD_NAME_LABEL: pod}
+    return _client_facing_service(cluster, service, metadata, pods)
 
 
 def _client_facing_service(

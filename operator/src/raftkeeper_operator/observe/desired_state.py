@@ -57,3 +57,5 @@ class DesiredState:
     restore: bool = False
     """Whether the cluster is restored from a backup, in which case a single pod bootstraps it."""
     import_request: ImportRequest | None = None
+    source: str = ""
+    """The backup or import that the spec names (`data_source.py`), or '' if there is none."""

@@ -193,6 +193,8 @@ class Volume:
     """UIDs of the claim's owners. Kubernetes garbage-collects the claim when its owners are deleted."""
     recovery: str = ""
     """The claim's record of the cluster's last forced recovery (`labels.RECOVERY`), or '' if it has none."""
+    source: str = ""
+    """The claim's record of the backup or import that filled its ensemble (`data_source.py`), or ''."""
 
     @property
     def local_node(self) -> str:
@@ -288,6 +290,8 @@ class BootstrapConfig:
     """Whether starting members accept neither clients nor peers."""
     request: str = ""
     """The request that led to the isolation or the recovery in progress, or '' if there was none."""
+    source: str = ""
+    """The backup that the ensemble is restored from (`data_source.py`), or '' if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -505,6 +509,8 @@ class ObservedState:
     foreign_claims: tuple[Volume, ...] = ()
     """Other claims that have the cluster's label, or a name that one of its pods needs."""
     bootstrap: BootstrapConfig | None = None
+    source: str = ""
+    """The backup or import from which the ensemble was filled (`data_source.py`), or '' if none is recorded."""
     revisions: Revisions = field(default_factory=Revisions)
     requests: Mapping[str, Requests] = field(default_factory=dict)
     """The requests of the spec's revision, and of every revision that is recorded or in use."""

@@ -31,8 +31,10 @@ from raftkeeper_operator.observe.admission import as_admitted, injected_tolerati
 from raftkeeper_operator.observe.claim_ownership import read_claims
 from raftkeeper_operator.observe.client_addresses import read_assigned_hosts, read_client_addresses
 from raftkeeper_operator.observe.credentials import read_credentials
+from raftkeeper_operator.observe.data_source import read_actual_source, read_wanted_source
 from raftkeeper_operator.observe.drift import Applied, find_drift, is_current
 from raftkeeper_operator.observe.ensemble import Ensemble
+from raftkeeper_operator.observe.exposure import read_exposure
 from raftkeeper_operator.observe.fields import (
     Object,
     annotation,
@@ -192,7 +194,8 @@ class Observer:
         restore, problem = await find_restore(self._kube, cluster, objects)
         if problem:
             raise InvalidSpec(problem)
-        cluster = replace(cluster, restore=restore)
+        source = await read_wanted_source(self._kube, cluster)
+        cluster = replace(cluster, restore=restore, wanted_source=source)
         pods = members_of(objects)
         credentials = await read_credentials(self._kube, cluster)
         cluster = replace(
@@ -226,6 +229,8 @@ class Observer:
         routes = () if cluster.serves_plain else cluster.names.route_hosts
         cluster = replace(
             cluster,
+            actual_source=read_actual_source(cluster, objects, bootstrap, responses),
+            exposure=read_exposure(cluster, objects, template.revision),
             assigned_hosts=read_assigned_hosts(cluster, objects, responses.ensemble),
             why_no_routes=credentials.why_no_routes or secrets.why_not_covered(cluster, routes),
         )
@@ -324,6 +329,7 @@ class Observer:
                 cluster.uid, parsed, _new_learners(ensemble, previous), now_ms
             ),
             bootstrap=read_bootstrap_config(objects.get(CONFIG_MAPS, names.bootstrap_config)),
+            source=cluster.actual_source,
             revisions=revisions,
             requests=_requests(observation, pods),
             budget=_budget(objects.get(BUDGETS, names.disruption_budget)),

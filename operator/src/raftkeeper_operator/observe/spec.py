@@ -77,6 +77,7 @@ def read_desired(cluster: ClusterContext, revision: str) -> DesiredState:
         rebalance_clients=disruption.rebalance_clients,
         replace_after_ms=disruption.replace_after_ms,
         restore=spec.bootstrap.restore is not None,
+        source=cluster.wanted_source,
         import_request=_read_import_request(spec.bootstrap.import_),
     )
 

@@ -17,6 +17,7 @@ from raftkeeper_operator.manifests.bootstrap_config import (
     OUTDATED_PODS,
     RECOVERY,
     REQUEST,
+    SOURCE,
     SUSPENDED_RECOVERY,
 )
 from raftkeeper_operator.manifests.overlay import node_container
@@ -50,6 +51,7 @@ def read_bootstrap_config(body: Mapping[str, Any] | None) -> BootstrapConfig | N
         outdated_pods=frozenset(str(data.get(OUTDATED_PODS) or "").split(",")) - {""},
         is_isolated=bool(data.get(LISTEN)),
         request=str(data.get(REQUEST) or ""),
+        source=str(data.get(SOURCE) or ""),
     )
 
 

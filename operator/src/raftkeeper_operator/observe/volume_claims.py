@@ -162,6 +162,7 @@ def read_volume(
         is_log=kind == LOG_CLAIM,
         owner_uids=frozenset(str(owner.get("uid") or "") for owner in stateful_set_owners(body)),
         recovery=label(body, labels.RECOVERY),
+        source=label(body, labels.SOURCE),
     )
 
 

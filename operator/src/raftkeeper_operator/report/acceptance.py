@@ -11,11 +11,18 @@ from raftkeeper_operator.api.names import CLIENT_TLS_PORT
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.lifecycle.apply_objects import plan_for_object
+from raftkeeper_operator.decide.lifecycle.bootstrap import explain_other_source
 from raftkeeper_operator.decide.storage.foreign_claims import conflicting_claims, describe_conflict
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.exposure import (
+    RESTRICTIONS,
+    open_services,
+    why_services_are_withheld,
+)
 from raftkeeper_operator.manifests.job_pod import ignored_job_overrides
 from raftkeeper_operator.manifests.node_config import overridden_settings
 from raftkeeper_operator.manifests.supporting_objects import wanted_objects
+from raftkeeper_operator.observe.data_source import is_same_source
 from raftkeeper_operator.observe.fields import get_field
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.action_report import Report
@@ -95,11 +102,13 @@ def _accepted(observation: Observation, report: Report | None, not_applied: str)
         foreign.append(describe_conflict(facts, claims))
     if foreign:
         return kind, "False", R.NAME_CONFLICT.value, "; ".join(dict.fromkeys(foreign))
-    if ignored := list(_ignored(observation)):
+    # A Service may be withheld because the NetworkPolicy is rejected, which is then the cause to report.
+    withheld = () if not_applied else why_services_are_withheld(observation.cluster)
+    if ignored := [*withheld, *_ignored(observation)]:
         return kind, "False", R.FIELDS_IGNORED.value, "; ".join(ignored)
-    is_restored = facts.desired.restore and bool(facts.cluster_id)
+    is_restored = _is_restored(facts)
     advice = f". {REMOVE_RESTORE}" if is_restored else ""
-    exposed = _unrestricted_services(observation.cluster)
+    exposed = open_services(observation.cluster)
     wants_policy = observation.cluster.spec.network_policy.enabled
     if exposed and wants_policy and _runs_without_policy(observation):
         message = (
@@ -110,8 +119,7 @@ def _accepted(observation: Observation, report: Report | None, not_applied: str)
     if exposed and not wants_policy:
         message = (
             f"the spec is valid, but {' and '.join(exposed)} can be reached from outside Kubernetes "
-            "without credentials; set auth.requireSasl, tls.client.clientAuth: Need, "
-            "loadBalancerSourceRanges or networkPolicy.clients"
+            f"without credentials; set {RESTRICTIONS}, or accept that with allowUnauthenticated"
         )
         return kind, "True", R.OPEN_TO_EXTERNAL_CLIENTS.value, message + advice
     if not_applied:
@@ -121,28 +129,18 @@ def _accepted(observation: Observation, report: Report | None, not_applied: str)
     return kind, "True", R.SPEC_VALID.value, "the spec is valid"
 
 
+def _is_restored(facts: Facts) -> bool:
+    """Return whether the ensemble is known to have been created from the spec's backup."""
+    source = facts.state.source
+    is_recorded = bool(source) and is_same_source(source, facts.desired.source)
+    return facts.desired.restore and bool(facts.cluster_id) and is_recorded
+
+
 def _runs_without_policy(observation: Observation) -> bool:
     """Return whether pods exist, but their NetworkPolicy does not. An outdated policy still restricts clients."""
     state = observation.state
     is_missing = any(one.kind == "NetworkPolicy" and one.missing for one in state.drifted)
     return is_missing and bool(state.pods)
-
-
-def _unrestricted_services(cluster: ClusterContext) -> list[str]:
-    """Return the spec fields of the external Services that admit any client, unless a NetworkPolicy prevents it."""
-    spec = cluster.spec
-    if (
-        spec.auth.require_sasl
-        or spec.tls.client.client_auth == "Need"
-        or spec.keeper.extra.get("auth.required_schemes")
-    ):
-        return []
-    services = {"services.client": spec.services.client, "services.members": spec.services.members}
-    return [
-        field
-        for field, service in services.items()
-        if service and service.type != "ClusterIP" and not service.load_balancer_source_ranges
-    ]
 
 
 def _ignored_storage_changes(observation: Observation) -> Iterator[str]:
@@ -178,6 +176,13 @@ def _ignored(observation: Observation) -> Iterator[str]:
         fields = ", ".join(ignored)
         yield f"jobPodTemplate: these fields are managed by the operator and are ignored: {fields}"
     yield from ignored_fields(observation.cluster)
+    facts = Facts(observation.state)
+    is_adopted = facts.cluster_id or explain_other_source(facts)
+    if facts.desired.restore and is_adopted and not _is_restored(facts):
+        yield (
+            "bootstrap.restore: the volumes already hold data, and nothing shows that it came from "
+            "this backup, so nothing is restored; remove the field to keep that data"
+        )
     yield from _ignored_storage_changes(observation)
     placement = observation.cluster.spec.placement
     named = placement.zones or placement.topology_key != DEFAULT_TOPOLOGY_KEY

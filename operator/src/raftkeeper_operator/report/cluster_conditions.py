@@ -49,6 +49,7 @@ from raftkeeper_operator.decide.availability.version_skew import reject_incompat
 from raftkeeper_operator.decide.facts import Facts, names, quorum
 from raftkeeper_operator.decide.forced_recovery.recovery import explain_stalled_recovery
 from raftkeeper_operator.decide.forced_recovery.restored_volumes import explain_restore
+from raftkeeper_operator.decide.lifecycle.bootstrap import explain_other_source
 from raftkeeper_operator.decide.plan import Plan
 from raftkeeper_operator.decide.rollouts.outage_advice import advice_on_change
 from raftkeeper_operator.decide.rollouts.rollback import (
@@ -528,7 +529,8 @@ def _recovery(facts: Facts) -> Verdict:
     lost = facts.state.ensemble is None and bool(facts.known_cluster_id) and majority_is_lost(facts)
     if lost and not facts.desired.hibernate:
         return yes(kind, R.PERMANENT_QUORUM_LOSS, "; ".join(evidence(facts)))
-    if facts.state.ensemble is None and facts.has_member_volumes and not facts.known_cluster_id:
+    is_unidentified = facts.has_member_volumes and not facts.known_cluster_id
+    if facts.state.ensemble is None and is_unidentified and not explain_other_source(facts):
         why = (
             "the retained volumes have not reported one ensemble. If they hold several, run "
             f"`kubectl raftkeeper recover {facts.state.name} --restored`; if all are lost, restore a backup"

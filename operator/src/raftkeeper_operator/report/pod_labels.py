@@ -55,7 +55,10 @@ def _claim_labels(facts: Facts, volume: Volume) -> dict[str, str | None]:
         # The member may report corruption because one of its volumes was replaced with an empty one. Do not
         # label its volumes with the member, or the new one would appear to hold the member's data.
         return wanted
-    return wanted | {labels.MEMBER: str(node.member_id), labels.ENSEMBLE: node.cluster_id}
+    wanted |= {labels.MEMBER: str(node.member_id), labels.ENSEMBLE: node.cluster_id}
+    if facts.state.source or volume.cluster_id != node.cluster_id:
+        wanted[labels.SOURCE] = facts.state.source or None
+    return wanted
 
 
 def _routing(facts: Facts, pod: Pod) -> dict[str, str | None]:

@@ -24,7 +24,7 @@ also queries its peers, and does not bootstrap if any of them is already a membe
 from collections.abc import Iterator
 from typing import Final
 
-from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS, REMOVE_RESTORE
+from raftkeeper_operator.api.conditions import RECOVER_APPLICATIONS, REMOVE_RESTORE, Reason
 from raftkeeper_operator.decide.availability.local_volumes import held_revision
 from raftkeeper_operator.decide.availability.sites import must_join, wait_for_sites
 from raftkeeper_operator.decide.facts import Facts, Slot
@@ -48,6 +48,7 @@ from raftkeeper_operator.decide.storage.foreign_claims import (
     refuse_new_pods,
 )
 from raftkeeper_operator.decide.storage.initial_members import initial_members
+from raftkeeper_operator.observe.data_source import is_same_source
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.observed_state import RecoveryOrder
 
@@ -63,6 +64,8 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
     # Whether a new ensemble is needed depends on what those claims hold, so decide nothing until they are settled.
     if is_new and (conflict := refuse_foreign_claims(facts, facts.wanted_slots)):
         return conflict
+    if waiting := explain_other_source(facts):
+        return waiting
     if bootstrap is None:
         return _create_bootstrap_config(facts)
     if ensemble is None:
@@ -79,6 +82,30 @@ def bootstrap_ensemble(facts: Facts) -> Plan | None:
             f"with empty disks wait to be added{advice}",
         )
     return None
+
+
+def explain_other_source(facts: Facts) -> Plan | None:
+    """Keep a new cluster from starting on retained volumes that its restore or import has not filled.
+
+    Their members would serve the old data, and the user would take it for the requested one.
+    """
+    state, source = facts.state, facts.desired.source
+    if not source or facts.cluster_id or state.bootstrap is not None:
+        return None
+    # A claim that is being deleted counts until it is gone, or the next pod would mount it.
+    kept = [volume for volume in state.volumes if volume.member_id and not volume.retired_ms]
+    if not kept or any(is_same_source(volume.source, source) for volume in kept):
+        return None
+    field = "restore" if facts.desired.restore else "import"
+    # The claim of a removed member would block the new ensemble next.
+    claims = " ".join(f"pvc/{volume.name}" for volume in state.volumes)
+    return wait(
+        Reason.VOLUME_RETAINED.value,
+        f"the {field} has not run, because the volumes of a previous cluster hold data that is not "
+        f"known to come from its source. To keep that data, remove spec.bootstrap.{field}. To "
+        f"{field}, use another cluster name, or discard that data with `kubectl delete {claims}`",
+        target=kept[0].name,
+    )
 
 
 def _explain_retired_volume(facts: Facts) -> Plan | None:

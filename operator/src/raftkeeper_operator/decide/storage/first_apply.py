@@ -21,6 +21,7 @@ from raftkeeper_operator.decide.plan import (
     wait,
 )
 from raftkeeper_operator.decide.storage.initial_members import (
+    backup_changed,
     initial_members,
     initial_members_changed,
 )
@@ -110,6 +111,8 @@ def _immutable_difference(facts: Facts) -> str:
             return f"claim {volume.name} differs from the spec"
     if initial_members_changed(facts):
         return "the initial members have changed"
+    if backup_changed(facts):
+        return "the backup to restore has changed"
     return ""
 
 
@@ -139,7 +142,7 @@ def _correct_bootstrap(facts: Facts, bootstrap: BootstrapConfig) -> Plan | None:
     If any volume may hold data, disable bootstrapping until all volumes have been inspected.
     """
     kept = [volume for volume in facts.state.volumes if not volume.unbound]
-    others = initial_members_changed(facts)
+    others = initial_members_changed(facts) or backup_changed(facts)
     if not bootstrap.open:
         return None
     if kept and (others or any(differs_from_spec(facts, volume) for volume in kept)):

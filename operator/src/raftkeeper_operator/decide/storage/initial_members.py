@@ -1,6 +1,7 @@
-"""The members with which the spec would bootstrap the ensemble."""
+"""The members and the backup with which the spec would bootstrap the ensemble."""
 
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.observe.data_source import is_same_source
 
 
 def initial_members(facts: Facts) -> tuple[tuple[int, str], ...]:
@@ -18,3 +19,10 @@ def initial_members_changed(facts: Facts) -> bool:
         return False
     listed = {entry.partition("=")[2] for entry in bootstrap.members.split(",")}
     return listed != {address for _, address in initial_members(facts)}
+
+
+def backup_changed(facts: Facts) -> bool:
+    """Return whether the bootstrap ConfigMap allows the restore of another backup than the spec names now."""
+    bootstrap = facts.state.bootstrap
+    wanted = facts.desired.source if facts.desired.restore else ""
+    return bootstrap is not None and bootstrap.open and not is_same_source(bootstrap.source, wanted)

@@ -1,0 +1,102 @@
+"""Keeps the operator from opening the data to anonymous clients outside Kubernetes.
+
+Invariant: a Service is not created as, or changed to, one that more outsiders can reach, unless a login, a
+NetworkPolicy or source ranges restrict it, or the spec accepts that by name. An existing Service keeps its reach,
+because clients depend on it. For the same reason this is no validation rule, which would block every edit of its spec.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from raftkeeper_operator.api.serving import ServiceSpec
+from raftkeeper_operator.manifests.cluster_context import ClusterContext
+
+SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"
+"""The annotation that Kubernetes reads if a Service has no `loadBalancerSourceRanges`."""
+RESTRICTIONS: Final = (
+    "auth.requireSasl, tls.client.clientAuth: Need, networkPolicy.clients or a load balancer's "
+    "loadBalancerSourceRanges"
+)
+
+
+def permitted(cluster: ClusterContext, name: str, wanted: ServiceSpec) -> ServiceSpec:
+    """Return the settings of the named Service: `wanted`, or else `wanted` with the reach that it has now."""
+    if _admits_nobody_new(cluster, name, wanted) or _is_restricted(cluster):
+        return wanted
+    existing = cluster.exposure.services.get(name, ServiceSpec())
+    ranges = {key: value for key, value in existing.annotations.items() if key == SOURCE_RANGES}
+    is_internal = existing.type == "ClusterIP"
+    reach = {
+        "type": existing.type,
+        "load_balancer_source_ranges": existing.load_balancer_source_ranges,
+        "annotations": wanted.annotations | ranges,
+        "external_traffic_policy": None if is_internal else wanted.external_traffic_policy,
+    }
+    return wanted.model_copy(update=reach)
+
+
+def why_services_are_withheld(cluster: ClusterContext) -> Iterator[str]:
+    """Yield a message for each field of `spec.services` whose Services do not get the reach that it asks for."""
+    for field, wanted, names in _services(cluster):
+        withheld = [name for name in names if permitted(cluster, name, wanted) is not wanted]
+        if not withheld:
+            continue
+        step = f"set {RESTRICTIONS}, or accept that with {field}.allowUnauthenticated"
+        if _requires_login(cluster):
+            step = "this ends once every pod runs the revision that requires a login"
+        elif cluster.spec.network_policy.enabled:
+            step = "this ends once the NetworkPolicy exists"
+        yield (
+            f"{field}: {', '.join(withheld)} is not exposed as an unrestricted {wanted.type}, "
+            f"because anyone who reached it could read and write the data; {step}"
+        )
+
+
+def open_services(cluster: ClusterContext) -> list[str]:
+    """Return the fields of `spec.services` that admit any client without the user's word, but for a NetworkPolicy."""
+    if _requires_login(cluster):
+        return []
+    return [
+        field
+        for field, wanted, names in _services(cluster)
+        if not wanted.allow_unauthenticated
+        and any(_is_open(permitted(cluster, name, wanted)) for name in names)
+    ]
+
+
+def _services(cluster: ClusterContext) -> Iterator[tuple[str, ServiceSpec, tuple[str, ...]]]:
+    """Yield each field of `spec.services`, its value, and the names of its Services."""
+    services = cluster.spec.services
+    yield "services.client", services.client, (cluster.names.client_service,)
+    if services.members is not None:
+        yield "services.members", services.members, cluster.pods
+
+
+def _admits_nobody_new(cluster: ClusterContext, name: str, wanted: ServiceSpec) -> bool:
+    """Return whether the Service's own settings keep strangers out, accept them, or already admit them."""
+    if wanted.allow_unauthenticated or not _is_open(wanted):
+        return True
+    existing = cluster.exposure.services.get(name, ServiceSpec())
+    # A load balancer has node ports too.
+    return _is_open(existing) and existing.type in {wanted.type, "LoadBalancer"}
+
+
+def _is_open(service: ServiceSpec) -> bool:
+    has_ranges = service.load_balancer_source_ranges or service.annotations.get(SOURCE_RANGES)
+    return service.type == "NodePort" or (service.type == "LoadBalancer" and not has_ranges)
+
+
+def _is_restricted(cluster: ClusterContext) -> bool:
+    """Return whether the members themselves turn strangers away now, and not only after a rollout."""
+    exposure = cluster.exposure
+    has_login = _requires_login(cluster) and not exposure.has_outdated_pods
+    return has_login or (cluster.spec.network_policy.enabled and not exposure.lacks_policy)
+
+
+def _requires_login(cluster: ClusterContext) -> bool:
+    spec = cluster.spec
+    return bool(
+        spec.auth.require_sasl
+        or spec.tls.client.client_auth == "Need"
+        or spec.keeper.extra.get("auth.required_schemes")
+    )

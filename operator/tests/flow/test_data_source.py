@@ -1,0 +1,158 @@
+"""Flow tests for a cluster with a restore or an import that is created on retained volumes."""
+
+from typing import Any
+
+import pytest
+from tests.flow.controllers import SPACE
+from tests.flow.test_flow import KEY, World, world
+
+from raftkeeper_operator.api import labels
+from raftkeeper_operator.observe.data_source import is_same_source
+from raftkeeper_operator.observe.fields import condition
+
+__all__ = ["world"]
+
+BACKUP = {"restore": {"backupName": "good"}}
+FILE = {"restore": {"source": {"volume": {"claimName": "backups"}, "file": "one.snap"}}}
+IMPORT = {"import": {"ensemble": {"servers": ["a:2181", "b:2181"]}}}
+
+
+@pytest.fixture(autouse=True)
+def _early_clock(request: pytest.FixtureRequest) -> None:
+    """Keep the simulated clock behind, or OpenSSL would reject the second cluster's certificate as not yet valid."""
+    if "world" in request.fixturenames:
+        request.getfixturevalue("world").controllers.now_ms -= 3 * 3_600_000
+
+
+def take_backup(world: World, sha256: str) -> None:
+    world.api.objects.by_key.pop(("raftkeeperbackups", SPACE, "good"), None)
+    spec = {"cluster": "other", "destination": {"volume": {"claimName": "backups"}}}
+    body = {"kind": "RaftKeeperBackup", "metadata": {"namespace": SPACE, "name": "good"}}
+    status = {"phase": "Succeeded", "file": "good.snap", "sha256": sha256 * 64}
+    world.api.put(body | {"spec": spec}, status=status)
+
+
+async def create_again(world: World, bootstrap: dict[str, Any]) -> None:
+    """Delete the cluster, which retains its claims, and apply it with this `bootstrap`."""
+    world.api.objects.delete(("raftkeeperclusters", *KEY), {})
+    await world.controllers.tick()
+    kind = {"apiVersion": labels.API_VERSION, "kind": "RaftKeeperCluster"}
+    spec = {"replicas": 1, "bootstrap": bootstrap}
+    world.api.put(kind | {"metadata": {"namespace": SPACE, "name": "zoo"}, "spec": spec})
+
+
+async def check_waits(world: World, field: str) -> None:
+    for _ in range(3):
+        await world.run_until(f"the {field} has not run")
+        await world.controllers.tick()
+    stalled = condition(world.cluster(), "Stalled")
+    assert stalled["reason"] == "VolumeRetained"
+    assert f"remove spec.bootstrap.{field}" in stalled["message"]
+    assert "kubectl delete pvc/data-zoo-0`" in stalled["message"]
+    assert not world.controllers.of("pods")
+    assert "Complete" not in repr(world.cluster()["status"])
+
+
+def accepted(world: World) -> str:
+    return str(condition(world.cluster(), "SpecAccepted")["reason"])
+
+
+@pytest.mark.parametrize("bootstrap", [FILE, IMPORT], ids=["restore", "import"])
+async def test_other_data_is_adopted_only_once_the_field_is_removed(
+    world: World, bootstrap: dict[str, Any]
+) -> None:
+    world.want(replicas=1)
+    await world.settle("")
+    await create_again(world, bootstrap)
+    await check_waits(world, next(iter(bootstrap)))
+    world.want(bootstrap={})
+    await world.settle("")
+    assert world.keepers.bootstrapped == 1
+
+
+async def test_restore_runs_once_the_claims_are_deleted(world: World) -> None:
+    world.want(replicas=1)
+    await world.settle("")
+    await create_again(world, FILE)
+    await check_waits(world, "restore")
+    world.api.objects.delete(("persistentvolumeclaims", SPACE, "data-zoo-0"), {})
+    await world.run_until("the restore has not run")  # until the claim is gone
+    await world.controllers.tick()
+    world.keepers.rows, world.keepers.bootstrapped = [], 0
+    await world.settle()
+    assert accepted(world) == "RestoreComplete"
+    assert "initContainers" in world.controllers.created_pods[1]["spec"]
+
+
+async def test_volumes_from_the_same_backup_are_adopted_even_if_it_has_expired(
+    world: World,
+) -> None:
+    take_backup(world, "a")
+    world.want(replicas=1, bootstrap=BACKUP)
+    await world.settle()
+    assert accepted(world) == "RestoreComplete"
+
+    take_backup(world, "b")
+    await create_again(world, BACKUP)
+    await check_waits(world, "restore")
+
+    world.api.objects.by_key.pop(("raftkeeperbackups", SPACE, "good"))
+    await world.settle()
+    assert (accepted(world), world.keepers.bootstrapped) == ("RestoreComplete", 1)
+
+
+async def test_running_cluster_without_a_record_is_reconciled_but_not_called_restored(
+    world: World,
+) -> None:
+    world.want(replicas=1)
+    await world.settle("")
+    world.want(bootstrap=FILE)
+    await world.settle("")
+    assert accepted(world) == "FieldsIgnored"
+
+
+async def test_backup_that_is_corrected_before_the_bootstrap_is_the_one_recorded(
+    world: World,
+) -> None:
+    take_backup(world, "a")
+    world.controllers.admission_error = "not yet"
+    world.want(replicas=1, bootstrap=BACKUP)
+    await world.run_until("not yet")
+    world.controllers.admission_error = ""
+    world.want(bootstrap=FILE)
+    await world.settle("")
+    assert accepted(world) == "RestoreComplete"
+
+
+async def test_imported_volumes_are_adopted_only_by_an_import_from_their_source(
+    world: World,
+) -> None:
+    world.want(replicas=1, bootstrap={"import": {"ensemble": {"servers": ["typo:2181"]}}})
+    await world.run_until("Job zoo-import")
+    world.want(bootstrap=IMPORT)
+    await world.run_until("Job zoo-import")
+    record = {"importer": "pod/1", "phase": "complete", "znodes": 5, "message": ""}
+    world.keepers.held, world.keepers.import_record = False, record
+    await world.settle("")
+
+    await create_again(world, {"import": {"ensemble": {"servers": ["other:2181"]}}})
+    await check_waits(world, "import")
+    world.want(
+        bootstrap={"import": {"ensemble": {"servers": ["b:2181", "a:2181"]}, "cutover": True}}
+    )
+    await world.settle("")
+    assert world.cluster()["status"]["import"]["phase"] == "Completed"
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "is_same"),
+    [
+        ("a.1", "b.1", True),
+        ("a.1", "a.2", False),
+        ("a.1", "a", True),
+        ("a", "b", False),
+        ("a", "", False),
+    ],
+)
+def test_checksums_decide_if_both_are_known(one: str, other: str, is_same: bool) -> None:
+    assert is_same_source(one, other) == is_same
