@@ -7,8 +7,8 @@ from tests.flow.controllers import SPACE
 from tests.flow.test_flow import KEY, World, world
 
 from raftkeeper_operator.api import labels
-from raftkeeper_operator.observe.data_source import is_same_source
 from raftkeeper_operator.observe.fields import condition
+from raftkeeper_operator.observe.observed_state import is_same_source
 
 __all__ = ["world"]
 

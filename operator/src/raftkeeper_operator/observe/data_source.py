@@ -29,15 +29,6 @@ from raftkeeper_operator.observe.observed_state import BootstrapConfig
 DIGEST_CHARACTERS = 16
 
 
-def is_same_source(one: str, other: str) -> bool:
-    """Return whether two sources are the same. Checksums decide if both have one, because a name can be reused."""
-    (place, _, checksum), (other_place, _, other_checksum) = (
-        one.partition("."),
-        other.partition("."),
-    )
-    return checksum == other_checksum if checksum and other_checksum else place == other_place
-
-
 async def read_wanted_source(kube: Kube, cluster: ClusterContext) -> str:
     """Return the source that the spec names, or '' if it has neither a restore nor an import."""
     bootstrap = cluster.spec.bootstrap

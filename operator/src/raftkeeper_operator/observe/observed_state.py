@@ -454,6 +454,15 @@ class PreviousStatus:
     """The error of the last failed import Job, which may have been deleted since."""
 
 
+def is_same_source(one: str, other: str) -> bool:
+    """Return whether two sources (`data_source.py`) are the same. Checksums decide, because a name can be reused."""
+    (place, _, checksum), (other_place, _, other_checksum) = (
+        one.partition("."),
+        other.partition("."),
+    )
+    return checksum == other_checksum if checksum and other_checksum else place == other_place
+
+
 def is_import_complete(ensemble: Ensemble | None, previous: PreviousStatus) -> bool:
     """Return whether the import is complete, according to the current leader or the previous cluster status."""
     ours = ensemble is not None and previous.cluster_id in {"", ensemble.cluster_id}

@@ -22,8 +22,8 @@ from raftkeeper_operator.manifests.exposure import (
 from raftkeeper_operator.manifests.job_pod import ignored_job_overrides
 from raftkeeper_operator.manifests.node_config import overridden_settings
 from raftkeeper_operator.manifests.supporting_objects import wanted_objects
-from raftkeeper_operator.observe.data_source import is_same_source
 from raftkeeper_operator.observe.fields import get_field
+from raftkeeper_operator.observe.observed_state import is_same_source
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.action_report import Report
 from raftkeeper_operator.report.verdict import STALLING, Verdict, no

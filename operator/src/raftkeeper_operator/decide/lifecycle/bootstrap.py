@@ -48,9 +48,8 @@ from raftkeeper_operator.decide.storage.foreign_claims import (
     refuse_new_pods,
 )
 from raftkeeper_operator.decide.storage.initial_members import initial_members
-from raftkeeper_operator.observe.data_source import is_same_source
 from raftkeeper_operator.observe.ensemble import Ensemble
-from raftkeeper_operator.observe.observed_state import RecoveryOrder
+from raftkeeper_operator.observe.observed_state import RecoveryOrder, is_same_source
 
 MONITORING: Final = frozenset({"ServiceMonitor", "PrometheusRule"})
 """Kinds that are used only for monitoring and are not needed by pods."""

@@ -1,7 +1,7 @@
 """The members and the backup with which the spec would bootstrap the ensemble."""
 
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.observe.data_source import is_same_source
+from raftkeeper_operator.observe.observed_state import is_same_source
 
 
 def initial_members(facts: Facts) -> tuple[tuple[int, str], ...]:
