@@ -7,12 +7,13 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 import pytest
 from tests.integration.test_backup import run
 
 from harness.cluster.admin import AdminEnsemble
-from harness.cluster.node import TOKEN
+from harness.cluster.node import TOKEN, Node
 from harness.cluster.ports import HOST
 from harness.command import run_command
 from harness.kazoo_client import kazoo_client
@@ -129,6 +130,22 @@ def test_backup_needs_a_quorum_unless_it_is_a_rescue(tmp_path: Path) -> None:
     assert "ordinary: " not in listed
     restored, _ = run("restore", "/", "--from-backup", backups, "--to-data-dir", tmp_path / "new")
     assert (restored["name"], restored["without_quorum"]) == ("rescue", True)
+
+
+def test_older_snapshot_and_member_of_another_ensemble_are_rejected(tmp_path: Path) -> None:
+    class RestartingMembers(AdminClient):
+        def take_snapshot(self, endpoint: str, *_: Any) -> models.TakenSnapshot:
+            return {**super().take_snapshot(endpoint), "index": 1}
+
+    repository, _ = open_repository(str(tmp_path / "backups"))
+    with Node(tmp_path / "a", admin=True) as one, Node(tmp_path / "b", admin=True) as other:
+        endpoints = tuple(f"{HOST}:{node.admin_port}" for node in (one, other))
+        client = RestartingMembers(Access(endpoints, TOKEN, timeout_s=600))
+        # The first warning has the reasons, and ends the retries.
+        with pytest.raises(pytest.fail.Exception) as raised:
+            create_backup(client, repository, warn=pytest.fail)
+    assert "up to entry 1, but entry" in str(raised.value)
+    assert "it is in ensemble" in str(raised.value)
 
 
 def test_follower_and_observer_are_backed_up_without_the_leaders_admin_port(tmp_path: Path) -> None:

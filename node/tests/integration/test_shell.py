@@ -148,8 +148,8 @@ def in_terminal(*words: str, history: Path) -> Iterator[tuple[Terminal, "subproc
 
 
 def test_script_commands_share_one_session_and_working_directory(root: str) -> None:
-    lines = """
-        # a comment
+    lines = """\ufeff
+        # a comment after a byte order mark
         create -p /a/b {"n":1}
         cd a/b
         pwd
