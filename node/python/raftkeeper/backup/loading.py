@@ -15,6 +15,7 @@ from raftkeeper.backup.verification import (
     check_header,
     open_snapshot,
 )
+from raftkeeper.headroom.memory_guard import guard_memory
 from raftkeeper.headroom.resource_checks import check_memory, check_work_directory
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.server.state.recovered_state import load_state
@@ -70,6 +71,7 @@ def fetch_backup(
     return snapshot
 
 
+@guard_memory()
 def read_snapshot(file: Path, progress: Progress = no_progress) -> LoadedSnapshot:
     """Verify a snapshot's checksums and load it into an engine, as a node would.
 

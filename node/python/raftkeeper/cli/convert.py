@@ -16,7 +16,7 @@ from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.directory_owner import check_new_directory, explain_root_files
 from raftkeeper.cli.node_options import check_address
 from raftkeeper.cli.output import print_result, progress_bar
-from raftkeeper.headroom.memory_guard import MemoryGuard
+from raftkeeper.headroom.memory_guard import guard_memory
 from raftkeeper.headroom.resource_checks import check_disk, check_memory, fits_in_memory
 from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.migration.conversion.detection import (
@@ -254,18 +254,17 @@ def _check_memory_for(source: Source, progress: Progress) -> None:
     check_memory(source.measure_tree(advance))
 
 
+@guard_memory()
 def _read_members(
     members: list[tuple[Path, Source]], progress: Progress, *, verify_digest: bool, dry_run: bool
 ) -> tuple[Report, Loaded]:
     if len({source.server for _, source in members}) > 1:
         kinds = ", ".join(f"{directory} is {source.server}" for directory, source in members)
         raise ConversionError(f"the directories are not from the same ensemble: {kinds}")
-    memory = MemoryGuard()
     done, total = 0, sum(source.size for _, source in members)
 
     def advance(count: int) -> None:
         nonlocal done
-        memory.add(count)
         done += count
         progress("Reading", done, total)
 

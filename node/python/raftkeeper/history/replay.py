@@ -13,7 +13,7 @@ from raftkeeper.backup.inspection import ReadOnlyFiles
 from raftkeeper.backup.subtree import write_snapshot
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import ACCESS_DENIED
-from raftkeeper.headroom.memory_guard import MemoryGuard
+from raftkeeper.headroom.memory_guard import guard_memory
 from raftkeeper.headroom.resource_checks import check_memory
 from raftkeeper.history.model import HistoryError, OutsideWindow, Point, Window
 from raftkeeper.history.sources import MemberHistory, Source
@@ -55,7 +55,6 @@ class Replayer:
         self, member: MemberHistory, base: Base, directory: Path, progress: Progress
     ) -> None:
         """Load the snapshot `base`, downloading it into `directory` if necessary."""
-        self._memory = MemoryGuard()
         self.state = Replay(seed=secrets.randbits(64))
         self.meta = SnapshotMeta(0, 0, 0, b"", member.cluster_id)
         """The metadata of the base snapshot. Its term and membership are updated as entries are replayed."""
@@ -77,7 +76,6 @@ class Replayer:
         while record := self._unfinished or next(self._entries, None):
             index, term, kind, payload = record
             batch = payload if kind == EntryKind.BATCH else b""
-            self._memory.add(len(batch))
             self._unfinished = None if self.state.apply(index, batch, zxid, time_ms) else record
             if self.state.index == index and term != self.meta.term:
                 self.meta = replace(self.meta, term=term)
@@ -101,7 +99,6 @@ class Replayer:
             check_memory(read_raw_bytes(files, fd))
             meta, chunks = read_contents(files, fd, file, progress)
             for chunk in chunks:
-                self._memory.add(len(chunk))
                 self.state.restore_chunk(chunk)
         self.state.restore_end()
         self.meta = replace(meta, installed=False)
@@ -156,6 +153,7 @@ def bases_until(member: MemberHistory, point: Point) -> list[Base]:
     return [base for base in member.bases if base.time_ms <= (point.time_ms or 0)]
 
 
+@guard_memory()
 def try_members(
     source: Source,
     select: Callable[[list[MemberHistory]], list[MemberHistory]],

@@ -12,6 +12,7 @@ from raftkeeper.backup.repository import BackupError, check_name, open_repositor
 from raftkeeper.backup.restoring import RestoreTarget, check_unused, create_member
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import Server, Session
+from raftkeeper.headroom.memory_guard import guard_memory
 from raftkeeper.history.earlier import Earlier
 from raftkeeper.history.model import HistoryError, Point, check_path
 from raftkeeper.history.replay import RebuiltState, rebuild, work_directory
@@ -83,7 +84,8 @@ class Restore:
             await merge.compare(TreeReader(session, Dialect(reveals_types=True)))
             return target
 
-        target = _run(find_target(f"preview {earlier.path}"), compare)
+        with guard_memory():
+            target = _run(find_target(f"preview {earlier.path}"), compare)
         title = f"Restore {earlier.path} {earlier.description}{', with former ACLs' if former_acls else ''}"
         foreign = (
             () if origin.cluster_id == target.cluster_id else ("The source is another ensemble.",)

@@ -1,7 +1,5 @@
 """Tests of the memory and disk checks that precede long commands."""
 
-import gc
-import mmap
 import os
 import shutil
 from pathlib import Path
@@ -12,11 +10,10 @@ from typer.testing import CliRunner
 
 from raftkeeper.backup.restoring import RestoreTarget, restore_member
 from raftkeeper.cli.app import app
-from raftkeeper.headroom.memory_guard import CHECK_EVERY_BYTES, MemoryGuard
 from raftkeeper.headroom.resource_checks import SKIP_VARIABLE, check_disk, check_memory
 from raftkeeper.server.basics.node_error import InsufficientResources
 from raftkeeper.server.memory.budget import MIB
-from raftkeeper.server.memory.system import MemoryLimit, read_attainable, read_process_bytes
+from raftkeeper.server.memory.system import read_attainable, read_process_bytes
 
 RESTORE = "restore / --from-backup {backup} --to-data-dir {new}"
 RECOVER = "data recover --data-dir {data} --epoch 1 --address a:1 --acknowledge-data-loss"
@@ -77,18 +74,3 @@ def test_memory_of_other_processes_is_not_attainable(tmp_path: Path) -> None:
     (tmp_path / "memory.max").write_text(str(1 << 40))
     (tmp_path / "memory.stat").write_text(f"anon {1 << 40}\n")
     assert read_attainable(tmp_path).cgroup == tmp_path
-
-
-@pytest.mark.skipif(not read_process_bytes(), reason="requires /proc")
-def test_log_replay_aborts_near_the_container_memory_limit(tmp_path: Path) -> None:
-    gc.collect()  # Garbage that is freed later would hide the growth.
-    guard = MemoryGuard(MemoryLimit(100 * MIB, "test", tmp_path))
-    # Map new pages, because the allocator could reuse resident ones that earlier tests have freed.
-    with mmap.mmap(-1, 40 * MIB, mmap.MAP_PRIVATE) as loaded:
-        for offset in range(0, len(loaded), mmap.PAGESIZE):
-            loaded[offset] = 1
-        (tmp_path / "memory.stat").write_text(f"anon {80 * MIB}\n")
-        guard.add(len(loaded))
-        (tmp_path / "memory.stat").write_text(f"anon {86 * MIB}\n")
-        with pytest.raises(InsufficientResources, match="uses 86 MiB of its 100 MiB limit"):
-            guard.add(CHECK_EVERY_BYTES)

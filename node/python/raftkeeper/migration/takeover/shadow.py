@@ -60,7 +60,7 @@ class Shadow:
     def feed(self, chunk: bytes) -> bytes | None:
         """Read part of the snapshot. Return the bytes that follow its end, or None if it has not ended."""
         with self._explaining("its snapshot"):
-            self._memory.add(len(chunk))
+            self._memory.check()
             self.state.feed(chunk)
         return self.state.rest()
 
