@@ -3,6 +3,8 @@
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 from pathlib import Path
 
+from raftkeeper.local_input import read_file
+
 
 def credential_lines(content: bytes) -> dict[int, bytes]:
     """Return the credentials in a token, secret or user file, by line number.
@@ -24,11 +26,11 @@ def credential_lines(content: bytes) -> dict[int, bytes]:
 def read_credentials(file: Path) -> dict[int, bytes]:
     """Return the `credential_lines` of a file. Raise OSError, or a ValueError that names the file."""
     try:
-        return credential_lines(file.read_bytes())
+        return credential_lines(read_file(file))
     except ValueError as error:
         raise ValueError(f"{file}: {error}") from error
 
 
 def read_pem(file: Path) -> bytes:
     """Return a PEM file without byte order marks. Unlike OpenSSL, rustls silently skips the block after one."""
-    return file.read_bytes().replace(BOM_UTF8, b"")
+    return read_file(file).replace(BOM_UTF8, b"")

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import Commands, JsonOption
-from raftkeeper.cli.output import fail, print_result
+from raftkeeper.cli.output import fail, print_json, print_result, print_verbatim
 from raftkeeper.cli.settings_help import build_reference, describe_settings
 from raftkeeper.server.settings.sources import ConfigError, load_config, misspelled_variables
 
@@ -60,7 +60,10 @@ def translate(
     from raftkeeper.migration.config import translate_config
 
     toml = translate_config(file, os.environ, files_only=files_only)
-    print_result({"file": str(file), "toml": toml}, toml.removesuffix("\n"), as_json=as_json)
+    if as_json:
+        print_json({"file": str(file), "toml": toml})
+    else:
+        print_verbatim(toml.removesuffix("\n"), multiline=True)
 
 
 @commands.add("config reference", "")

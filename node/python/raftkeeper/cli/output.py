@@ -23,6 +23,9 @@ WIDTH_MAX = 100
 
 NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
+COLUMN_WIDTH_MAX = 200
+"""Maximum width to which a column is padded. Otherwise one long name would lengthen every row."""
+
 PROGRESS_INTERVAL_S = 30.0
 """Interval between progress lines when standard error is not a terminal."""
 
@@ -49,9 +52,13 @@ def terminal_safe(text: str, *, multiline: bool = False, markup: bool = False) -
 
 
 def print_text(text: str, *, file: TextIO | None = None, multiline: bool = True) -> None:
-    """Print untrusted text: escaped on a terminal, and unmodified in a pipe or file."""
-    file = file or sys.stdout
-    print(terminal_safe(text, multiline=multiline) if file.isatty() else text, file=file)
+    """Print a report that may contain untrusted text. It is escaped in a pipe too, which may end on a terminal."""
+    print(terminal_safe(text, multiline=multiline), file=file or sys.stdout)
+
+
+def print_verbatim(text: str, *, multiline: bool = False) -> None:
+    """Print text that a program may read back, such as a bare name: escaped on a terminal, and otherwise unmodified."""
+    print(terminal_safe(text, multiline=multiline) if sys.stdout.isatty() else text)
 
 
 def fit_terminal(text: str, file: TextIO) -> str:
@@ -130,7 +137,10 @@ def _wrap(text: str, prefix: str = "") -> str:
 def format_table(rows: Iterable[Sequence[object]]) -> str:
     """Align rows in columns. Cells are escaped but never wrapped or truncated, so each row is one line."""
     cells = [[format_value(value) for value in row] for row in rows]
-    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    widths = [
+        max((len(cell) for cell in column if len(cell) <= COLUMN_WIDTH_MAX), default=0)
+        for column in zip(*cells, strict=True)
+    ]
     return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in cells)
 
 

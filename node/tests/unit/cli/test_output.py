@@ -41,11 +41,11 @@ def test_newline_in_a_table_cell_is_escaped() -> None:
     assert format_table([("a\nb", 1)]) == r"a\nb  1"
 
 
-@pytest.mark.parametrize(("file", "expected"), [(Terminal, "\\x1bc\n"), (io.StringIO, "\x1bc\n")])
-def test_text_is_escaped_only_on_a_terminal(file: type[io.StringIO], expected: str) -> None:
-    output = file()
+@pytest.mark.parametrize("kind", [Terminal, io.StringIO])
+def test_text_is_escaped_on_a_terminal_and_in_a_pipe(kind: type[io.StringIO]) -> None:
+    output = kind()
     print_text("\x1bc", file=output)
-    assert output.getvalue() == expected
+    assert output.getvalue() == "\\x1bc\n"
 
 
 def test_table_lists_the_items_of_a_sequence() -> None:

@@ -12,8 +12,10 @@ import typer
 
 from raftkeeper.cli.connection import Connection
 from raftkeeper.cli.shell.interpreter import Interpreter
-from raftkeeper.cli.znodes.context import Context, FrontEnd
+from raftkeeper.cli.znodes.context import INPUT_BYTES_MAX, Context, FrontEnd
 from raftkeeper.cli.znodes.table import ZnodeCommands
+from raftkeeper.client.errors import ClientError
+from raftkeeper.local_input import read_lines
 
 SESSION_TIMEOUT_MS: Final = 30_000
 
@@ -61,4 +63,8 @@ def shell(
 
 def read_script() -> Iterator[str]:
     """Yield the lines of standard input, preserving bytes that are not valid text."""
-    return (os.fsdecode(line.removeprefix(BOM_UTF8)) for line in sys.stdin.buffer)
+    try:
+        for line in read_lines(sys.stdin.buffer, "standard input", INPUT_BYTES_MAX):
+            yield os.fsdecode(line.removeprefix(BOM_UTF8))
+    except OSError as error:
+        raise ClientError(f"cannot read standard input: {error.strerror}") from error

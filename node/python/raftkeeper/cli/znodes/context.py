@@ -9,7 +9,13 @@ from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from typing import Any
 
-from raftkeeper.cli.output import print_json, print_message, print_text, terminal_safe
+from raftkeeper.cli.output import (
+    print_json,
+    print_message,
+    print_text,
+    print_verbatim,
+    terminal_safe,
+)
 from raftkeeper.cli.znodes import formats, zkcli_formats
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError, ListError, ZnodeError
@@ -18,6 +24,9 @@ from raftkeeper.client.znodes.client import Client, Event
 from raftkeeper.client.znodes.session import State
 from raftkeeper.protocol import wire
 from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK
+
+INPUT_BYTES_MAX = 256 << 20
+"""The limit for a value or a line on standard input. No member accepts a larger request."""
 
 
 class FrontEnd(Enum):
@@ -109,6 +118,11 @@ class Context:
         """Print one line that may contain untrusted text."""
         with self._output_lock:
             print_text(line, multiline=False)
+
+    def print_name(self, name: str) -> None:
+        """Print a znode's name or path on a line of its own, unescaped in a pipe, so that a script can use it."""
+        with self._output_lock:
+            print_verbatim(name)
 
     def print_data(self, data: bytes, end: bytes = b"\n") -> None:
         """Print znode data. Escape it on a terminal; otherwise write the raw bytes followed by `end`."""

@@ -10,6 +10,7 @@ import typer
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.table import StatOption, WatchOption, ZnodeCommands
 from raftkeeper.client.errors import ClientError
+from raftkeeper.local_input import read_file
 
 commands = ZnodeCommands()
 
@@ -90,7 +91,7 @@ def _read_members(file: Path) -> str:
     import javaproperties
 
     try:
-        properties = javaproperties.loads(file.read_bytes().removeprefix(BOM_UTF8))
+        properties = javaproperties.loads(read_file(file).removeprefix(BOM_UTF8))
     except (OSError, ValueError) as error:
         raise ClientError(f"cannot read {file}: {error}") from error
     members = [f"{key}={value}" for key, value in properties.items() if key.startswith("server.")]

@@ -50,7 +50,7 @@ def list_children(
         print_json(names)
         return
     for line in [format_list(names)] if context.in_shell else names:
-        context.print_line(line)
+        context.print_name(line)
     if with_stat:
         context.print_stat(stat)
 
@@ -63,14 +63,14 @@ def _list_descendants(context: Context, path: str, *, watch: bool, as_json: bool
     for znode in znodes:
         if not context.in_shell:
             if znode.depth:
-                context.print_line(znode.path)
+                context.print_name(znode.path)
             continue
         # Match the output order of ZooKeeper's shell: the root first, and a znode's children before its
         # grandchildren.
         if not znode.depth:
-            context.print_line(path)
+            context.print_name(path)
         for name in znode.children:
-            context.print_line(child_path(znode.path, name))
+            context.print_name(child_path(znode.path, name))
 
 
 @commands.define(

@@ -1,5 +1,6 @@
 """Commands that walk a subtree. They print results incrementally, and skip znodes that the session may not read."""
 
+import json
 import os
 import re
 from dataclasses import dataclass
@@ -100,7 +101,7 @@ def find(
         values = read_data(context.client, matches, context.report)
         matches = (found for found, value in values if pattern.search(value))
     for found in matches:
-        context.print_record({"path": found}, found, as_json=as_json)
+        context.print_name(json.dumps({"path": found}) if as_json else found)
 
 
 @dataclass(slots=True)

@@ -10,14 +10,15 @@ import typer
 
 from raftkeeper.cli.commands import JsonOption
 from raftkeeper.cli.durations import parse_duration_ms
-from raftkeeper.cli.output import progress_bar
+from raftkeeper.cli.output import print_json, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, ask, format_plan
-from raftkeeper.cli.znodes.context import Context, FrontEnd
+from raftkeeper.cli.znodes.context import INPUT_BYTES_MAX, Context, FrontEnd
 from raftkeeper.cli.znodes.formats import parse_acl
 from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption, ZnodeCommands
 from raftkeeper.client.errors import ClientError, ListError, ZnodeError
 from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import ANY_VERSION, OPEN_ACL, CreateMode
+from raftkeeper.local_input import read_stream
 from raftkeeper.progress import Progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import describe_missing_parent, parent_of
@@ -102,8 +103,10 @@ def create(
         ) from error
 
     def print_path() -> None:
-        result = {"path": created}
-        context.print_result(result, as_json=as_json, plain=created, in_shell=f"Created {created}")
+        if as_json:
+            print_json({"path": created})
+        else:
+            context.print_name(f"Created {created}" if context.in_shell else created)
 
     if context.in_shell or not ephemeral:
         print_path()
@@ -333,5 +336,8 @@ def _counted(znodes: Iterable[T], progress: Progress, stage: str, total: int = 0
 
 def _read_data(context: Context, argument: str) -> bytes:
     if argument == "-" and not context.in_shell:
-        return sys.stdin.buffer.read()
+        try:
+            return read_stream(sys.stdin.buffer, "standard input", INPUT_BYTES_MAX)
+        except OSError as error:
+            raise ClientError(f"cannot read standard input: {error.strerror}") from error
     return argument.encode(errors="surrogateescape")

@@ -4,6 +4,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
+from raftkeeper.local_input import read_file
 from raftkeeper.migration.config.clickhouse import translate_clickhouse
 from raftkeeper.migration.config.keeper_xml import NO_YAML, read_keeper_xml
 from raftkeeper.migration.config.raftkeeper_cpp import translate_raftkeeper
@@ -11,7 +12,9 @@ from raftkeeper.migration.config.translation import Task, Translation
 from raftkeeper.migration.config.zookeeper import translate_zookeeper
 from raftkeeper.server.settings.sources import ConfigError
 
-_ZOOKEEPER = re.compile(r"^\s*(tickTime|clientPort|dataDir|server\.\d+)\s*[=: ]", re.MULTILINE)
+_ZOOKEEPER = re.compile(
+    r"(?:^|\r)[ \t\f]*(tickTime|clientPort|dataDir|server\.\d+)\s*[=: ]", re.MULTILINE
+)
 _YAML = re.compile(r"^(keeper_server|keeper)\s*:", re.MULTILINE)
 
 
@@ -33,7 +36,7 @@ def read_translation(
 ) -> Translation:
     """Translate a file like `translate_config`, but without validating or rendering the result."""
     try:
-        text = file.read_text(encoding="utf-8-sig", errors="replace")
+        text = read_file(file).decode("utf-8-sig", errors="replace")
     except OSError as error:
         raise ConfigError([f"cannot read {file}: {error.strerror}"]) from error
     # This text only selects the reader. Each one decodes the file as its server does.
@@ -41,7 +44,7 @@ def read_translation(
         return _translate_xml(file, environment)
     if _YAML.search(text):
         raise ConfigError([f"{file}: {NO_YAML}"])
-    if _ZOOKEEPER.search(text) and not re.search(r"^\s*\[\w+\]", text, re.MULTILINE):
+    if _ZOOKEEPER.search(text) and not re.search(r"^[ \t]*\[\w+\]", text, re.MULTILINE):
         return translate_zookeeper(file, files_only=files_only)
     if "\0" in text:
         raise ConfigError([f"{file} contains NUL bytes, as UTF-16 does; save it as ASCII or UTF-8"])

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
+from raftkeeper.local_input import read_file
 from raftkeeper.server.settings.sources import ConfigError
 
 _FLAGS = {"required", "requisite", "sufficient", "optional"}
@@ -49,7 +50,7 @@ def read_jaas(file: Path) -> dict[str, list[LoginModule]]:
         ConfigError: Java would reject the file, or misread the name of its first section.
         OSError: The file is unreadable.
     """
-    text = file.read_bytes().decode(errors="replace")
+    text = read_file(file).decode(errors="replace")
     if text.startswith("\N{BYTE ORDER MARK}"):
         problem = "starts with a byte order mark, which Java takes for part of a section's name"
         raise ConfigError([f"the JAAS file {file} {problem}. Save it without the mark"])

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import javaproperties
 
+from raftkeeper.local_input import read_file
 from raftkeeper.server.settings.sources import ConfigError
 
 _TRIMMED = "".join(map(chr, range(ord(" ") + 1)))
@@ -18,7 +19,7 @@ def read_properties(file: Path) -> dict[str, str]:
         ConfigError: The file is malformed, or a byte order mark hides its first setting.
         OSError: The file is unreadable.
     """
-    properties = parse_properties(file.read_text(encoding="latin-1"))
+    properties = parse_properties(read_file(file).decode("latin-1"))
     first = next(iter(properties), "")
     if first.startswith(_BYTE_ORDER_MARK):
         # The mark may be newer than the server's start, so it is unknown whether the setting is in effect.

@@ -9,16 +9,17 @@ declarations are rejected to prevent entity expansion attacks.
 
 import copy
 import re
+from collections import defaultdict, deque
 from collections.abc import Mapping
 from pathlib import Path
 from xml.etree.ElementTree import Element, ParseError, XMLParser
 from xml.parsers import expat
 
-from raftkeeper.server.settings.section import MIB
+from raftkeeper.local_input import read_file
 from raftkeeper.server.settings.sources import ConfigError
 
-FILE_BYTES_MAX = 4 * MIB
-"""Maximum size of a configuration file. This guards against loading a large file that was passed by mistake."""
+DEPTH_MAX = 100
+"""The maximum nesting of elements in a file. ClickHouse's settings need fewer than ten levels."""
 
 INCLUDES_MAX = 100
 """The maximum number of XML substitutions. The limit stops circular includes."""
@@ -49,9 +50,11 @@ def parse_xml(text: str | bytes, name: str) -> Element:
     try:
         guard.Parse(text, True)
         parser.feed(text)
-        return parser.close()
+        root = parser.close()
+        _check_depth(root)
     except (ParseError, expat.ExpatError, ValueError) as error:
         raise ConfigError([f"{name}: invalid XML: {error}"]) from error
+    return root
 
 
 def read_keeper_xml(
@@ -96,13 +99,17 @@ def _reject_doctype(*_: object) -> None:
 
 def _read(file: Path) -> bytes:
     try:
-        with file.open("rb") as opened:
-            data = opened.read(FILE_BYTES_MAX + 1)
+        return read_file(file)
     except OSError as error:
         raise ConfigError([f"{file}: cannot read the file: {error.strerror}"]) from error
-    if len(data) > FILE_BYTES_MAX:
-        raise ConfigError([f"{file}: the file exceeds the limit of {FILE_BYTES_MAX} bytes"])
-    return data
+
+
+def _check_depth(root: Element) -> None:
+    level = [root]
+    for _ in range(DEPTH_MAX):
+        level = [child for element in level for child in element]
+    if level:
+        raise ValueError(f"elements are nested too deeply; the limit is {DEPTH_MAX} levels")
 
 
 def _identity(element: Element) -> tuple[str, tuple[tuple[str, str], ...]]:
@@ -113,22 +120,25 @@ def _identity(element: Element) -> tuple[str, tuple[tuple[str, str], ...]]:
 
 def _merge(into: Element, part: Element) -> None:
     """Merge the children of `part` into `into`. Each child overrides at most one element with the same identity."""
-    free = list(into)
+    children: list[Element | None] = list(into)
+    free: defaultdict[object, deque[int]] = defaultdict(deque)
+    for position, child in enumerate(into):
+        free[_identity(child)].append(position)
     for element in part:
-        same = next((other for other in free if _identity(other) == _identity(element)), None)
-        if same is not None:
-            free.remove(same)
-        if "remove" in element.attrib:
-            if same is not None:
-                into.remove(same)
-        elif same is None:
-            into.append(element)
+        positions = free[_identity(element)]
+        if not positions:
+            if "remove" not in element.attrib:
+                children.append(element)
+        elif "remove" in element.attrib:
+            children[positions.popleft()] = None
         elif "replace" in element.attrib:
-            into[list(into).index(same)] = element
+            children[positions.popleft()] = element
         else:
+            same = into[positions.popleft()]
             same.attrib.update(element.attrib)
             same.text = element.text
             _merge(same, element)
+    into[:] = [child for child in children if child is not None]
 
 
 def _flatten(element: Element, path: str, values: dict[str, str]) -> None:

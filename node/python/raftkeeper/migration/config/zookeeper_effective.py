@@ -9,6 +9,7 @@ import re
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from raftkeeper.local_input import read_file
 from raftkeeper.migration.config.translation import FALSE, TRUE, Translation
 from raftkeeper.migration.config.zookeeper_environment import Environment
 
@@ -92,7 +93,7 @@ def read_java_properties(file: Path, translation: Translation) -> dict[str, str]
     """Return the Java properties that are set by the environment scripts in the same directory as a zoo.cfg."""
     environment = Environment({"ZOOCFGDIR": str(file.absolute().parent)})
     for script in filter(Path.is_file, map(file.with_name, ENVIRONMENT_FILES)):
-        environment.read(script.read_text(encoding="utf-8", errors="replace"))
+        environment.read(read_file(script).decode(errors="replace").replace("\r\n", "\n"))
         translation.source += f" with the Java properties of {script}"
     properties = environment.properties()
     for name in (name for name, value in properties.items() if value is None):

@@ -4,6 +4,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
+from raftkeeper.local_input import read_file
 from raftkeeper.migration.container.variants import Variables, write_file
 from raftkeeper.server.clients.sasl.digest_md5 import read_users
 from raftkeeper.server.peers.authentication import LENGTH_MIN, parse_secrets
@@ -64,7 +65,7 @@ def convert_store(settings: dict[str, str], store: str, directory: Path) -> Path
     location = settings.get(f"{store}.location")
     if not location:
         raise ConfigError([f"TLS is enabled, but {store}.location is not set"])
-    content = Path(location).read_bytes()
+    content = read_file(Path(location))
     if b"-----BEGIN " in content:
         return Path(location).absolute()
     if content.startswith(_JKS_MAGIC):
@@ -75,7 +76,7 @@ def convert_store(settings: dict[str, str], store: str, directory: Path) -> Path
         raise ConfigError([problem])
     password = settings.get(f"{store}.password", "")
     if password_file := settings.get(f"{store}.passwordPath"):
-        password = Path(password_file).read_text().rstrip("\r\n")
+        password = read_file(Path(password_file)).decode().rstrip("\r\n")
     selection = "-nodes" if store.endswith("keyStore") else "-nokeys"
     failures = []
     # Old Java versions encrypt key stores with RC2, which OpenSSL 3 reads only with -legacy. Retry with that option

@@ -60,7 +60,7 @@ def unsupported_scheme_warnings(schemes: Iterable[str]) -> list[str]:
     ACLs with such a scheme are preserved, but no client can authenticate with it.
     """
     return [
-        f"some ACLs use the unsupported scheme {scheme}; only a superuser (auth.super_digest) "
+        f"some ACLs use the unsupported scheme {scheme!r}; only a superuser (auth.super_digest) "
         "can access those znodes or change their ACLs"
         for scheme in schemes
         if scheme not in SCHEMES

@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from raftkeeper.credential_files import credential_lines
+from raftkeeper.local_input import read_file
 from raftkeeper.private_files import create_private
 from raftkeeper.protocol.sasl import AuthenticationFailed
 from raftkeeper.server.basics.node_error import NodeError
@@ -147,7 +148,7 @@ class SecretFile:
 
     def _load(self) -> tuple[bytes, ...]:
         try:
-            return parse_secrets(self._path.read_bytes())
+            return parse_secrets(read_file(self._path))
         except ValueError as error:
             raise ValueError(f"{self._path}: {error}") from error
 

@@ -20,6 +20,7 @@ from typing import Any, Generic, TypeVar
 
 from raftkeeper._engine import TlsConfig, certificate_dates
 from raftkeeper.credential_files import read_pem
+from raftkeeper.local_input import read_file
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.server.basics.node_error import NodeError
@@ -394,5 +395,5 @@ def _dates_in(file: Path) -> tuple[datetime, datetime]:
 
 def certificates_in(file: Path) -> tuple[bytes, ...]:
     """Return the DER certificates in a PEM file."""
-    text = file.read_text(encoding="ascii", errors="replace")
+    text = read_file(file).decode("ascii", errors="replace")
     return tuple(map(ssl.PEM_cert_to_DER_cert, _CERTIFICATE.findall(text)))

@@ -14,6 +14,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from raftkeeper.local_input import read_file
 from raftkeeper.server.settings.config import Config, section_models
 from raftkeeper.server.settings.section import describe_value, message_of
 
@@ -27,6 +28,10 @@ _KEY = re.compile(r"^\s*([A-Za-z0-9_\-.\" ]+?)\s*=")
 _UNQUOTED_UNIT = re.compile(r"[^=]*(?:_ms|bytes\w*)\s*=\s*([0-9.]+[A-Za-z][\w.]*)")
 
 _AT_LINE = re.compile(r"\(at line (\d+), column \d+\)$")
+
+TOML_BYTES_MAX = 256 * 1024
+LINE_DOTS_MAX = 256
+"""Bounds the depth of a dotted key, for which the TOML parser needs quadratic memory."""
 
 
 class ConfigError(Exception):
@@ -140,9 +145,17 @@ def settings_by_flag() -> dict[str, tuple[str, str]]:
 # Reading settings from files, the environment and flags
 
 
+def _check_dots(file: Path, text: str) -> None:
+    for number, line in enumerate(text.split("\n"), 1):
+        if (dots := line.count(".")) > LINE_DOTS_MAX:
+            problem = f"the line has {dots} dots, but the limit is {LINE_DOTS_MAX}; put a long list on several lines"
+            raise ConfigError([f"{file}:{number}: {problem}"])
+
+
 def _from_file(file: Path, problems: list[str]) -> list[Setting]:
     try:
-        text = file.read_text(encoding="utf-8-sig")
+        text = read_file(file, TOML_BYTES_MAX).decode("utf-8-sig")
+        _check_dots(file, text)
         document = tomllib.loads(text)
     except OSError as error:
         raise ConfigError(
@@ -151,7 +164,7 @@ def _from_file(file: Path, problems: list[str]) -> list[Setting]:
     except UnicodeDecodeError as error:
         raise ConfigError([f"the configuration file {file} is not valid UTF-8"]) from error
     except tomllib.TOMLDecodeError as error:
-        if re.search(r"^\s*(tickTime|clientPort|dataDir)\s*=|^\s*<", text, re.MULTILINE):
+        if re.search(r"^[ \t]*((tickTime|clientPort|dataDir)[ \t]*=|<)", text, re.MULTILINE):
             reason = (
                 "this looks like a ZooKeeper or Keeper configuration; convert it to TOML with "
                 f"`raftkeeper config translate {file}`"
@@ -162,6 +175,12 @@ def _from_file(file: Path, problems: list[str]) -> list[Setting]:
         unquoted = line and _UNQUOTED_UNIT.match(text.split("\n")[int(line[1]) - 1])
         hint = f'; quote a value that has a unit: "{unquoted[1]}"' if unquoted else ""
         raise ConfigError([f"{origin}: invalid TOML: {error}{hint}"]) from error
+    except RecursionError as error:
+        raise ConfigError(
+            [f"{file}: invalid TOML: arrays or tables are nested too deeply"]
+        ) from error
+    except ValueError as error:  # an integer with thousands of digits
+        raise ConfigError([f"{file}: invalid TOML: a number is too long"]) from error
     lines = _line_numbers(text)
     models = section_models()
     settings: list[Setting] = []

@@ -95,7 +95,7 @@ def test_conversion_leaves_epochs_to_a_source_that_is_near_or_ahead_of_the_clock
 
 def test_unsupported_acl_scheme_produces_warning() -> None:
     (warning,) = unsupported_scheme_warnings(["world", "sasl", "ours"])
-    assert "unsupported scheme ours" in warning
+    assert "unsupported scheme 'ours'" in warning
 
 
 def test_dry_run_writes_nothing(
