@@ -51,13 +51,6 @@ def clickhouse_session_timeout_ms() -> int:
     return int(timeout_ms)
 
 
-def takeover_stop_command() -> str:
-    """Return the stop command of the takeover guide, as `raftkeeper migrate` receives it."""
-    blocks = "".join(shell_blocks("migrating/takeover.md", "Migrate"))
-    (command,) = re.findall(r"--stop-command '([^']*)'", blocks)
-    return str(command)
-
-
 def run_script(
     script: str, directory: Path, commands: Mapping[str, Callable[..., str | None]]
 ) -> str:

@@ -168,6 +168,8 @@ def main(directory: Path, setup: Setup) -> None:
             for block in blocks:
                 workstation.follow(block)
             check(setup, directory, writers, is_raftkeeper=is_raftkeeper)
+            if is_raftkeeper:
+                workstation.follow(f"curl -fs -o /dev/null --noproxy '*' {NAMES[1]}:8090/metrics\n")
         output = workstation.log_path.read_text()
         assert "4 of 4 sessions resumed" in output
         # The terminal wraps the list, so read up to the next step.

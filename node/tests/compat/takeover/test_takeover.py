@@ -22,19 +22,18 @@ from tests.compat.java import curator_client
 from tests.compat.takeover.deployment import Deployment, Voter
 from tests.compat.tls import c_client
 from tests.integration.migration_process import MigrationProcess
-from tests.unit.migration.takeover.test_stop_command import run_stop_command
 
 from harness.cluster.certificates import CertificateAuthority, openssl
 from harness.cluster.process import InteractiveProcess
 from harness.cluster.zookeeper import NEWEST, REFERENCE
-from harness.guides import takeover_stop_command
 from harness.polling import wait_until
-from raftkeeper.client.errors import ClientError
 
 # Use a long timeout, because the first run downloads the ZooKeeper releases.
 pytestmark = [pytest.mark.compat, pytest.mark.timeout(900)]
 
 WRITERS = 3
+TRUSTING = "--accept=stop"
+"""Turns off the probe of the election ports, so that a test reaches the fence's own checks."""
 
 
 class CHolder(InteractiveProcess):
@@ -235,7 +234,7 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
         (3, lie, "connection to close took more than"),
     ]
     with Deployment(tmp_path, release) as site:
-        tool = site.migrate().follow()
+        tool = site.migrate(TRUSTING).follow()
         with application(site.address) as app:
             for position, fault, message in faults:
                 site.on_command = at_command(position, partial(fault, tool))
@@ -245,7 +244,7 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
                     assert re.search(f"{message}.*The source serves again", tool.stderr())
                     app.check()
                 site.on_command = lambda *_: None
-                tool = site.migrate("--resume").follow()
+                tool = site.migrate("--resume", TRUSTING).follow()
                 assert not any(member.mode() for member in site.target.members)
             site.release(tool)
             app.check()
@@ -270,7 +269,7 @@ def test_follower_that_is_stalled_instead_of_stopped(tmp_path: Path, *, resumes:
         return None
 
     with Deployment(tmp_path, REFERENCE) as site:
-        tool = site.migrate().follow()
+        tool = site.migrate(TRUSTING).follow()
         with application(site.address) as app:
             site.on_command = on_command
             if resumes:
@@ -283,10 +282,9 @@ def test_follower_that_is_stalled_instead_of_stopped(tmp_path: Path, *, resumes:
             app.check()
 
 
-def test_guides_stop_command_aborts_if_it_misses_a_frozen_follower(tmp_path: Path) -> None:
+def test_cutover_aborts_if_the_stop_command_misses_a_frozen_follower(tmp_path: Path) -> None:
     """The fence alone would take that follower for stopped, as in the test above."""
     stops: list[Voter] = []
-    errors: list[str] = []
 
     def on_command(verb: str, argument: str) -> bool | None:
         if verb != "stop":
@@ -298,13 +296,6 @@ def test_guides_stop_command_aborts_if_it_misses_a_frozen_follower(tmp_path: Pat
             server.freeze()
         else:
             server.kill()
-        zoo_cfg = (server.directory / "zoo.cfg").read_text()
-        (port,) = re.findall(rf"(?m)^server\.{argument}=[^:]+:\d+:(\d+)", zoo_cfg)
-        try:
-            run_stop_command(takeover_stop_command(), server.directory, int(port))
-        except ClientError as error:
-            errors.append(str(error))
-            return False
         return True
 
     with Deployment(tmp_path, REFERENCE) as site:
@@ -313,8 +304,7 @@ def test_guides_stop_command_aborts_if_it_misses_a_frozen_follower(tmp_path: Pat
             site.on_command = on_command
             tool.process.send_signal(tool.CUTOVER)
             wait_until(lambda: "aborting the cutover" in tool.stderr() or tool.check_running())
-            (error,) = errors
-            assert "not known to be stopped: LISTEN" in error
+            assert re.search(r"election port \S+ was still running", tool.stderr())
             assert len(stops) == 2
 
             # Follow the guide: end the process, let the supervisor start the server, and resume.
@@ -324,7 +314,6 @@ def test_guides_stop_command_aborts_if_it_misses_a_frozen_follower(tmp_path: Pat
             app.check()
             site.release(site.migrate("--resume").follow())
             app.check()
-            assert errors == [error]
 
 
 def test_source_that_comes_back_is_reported(tmp_path: Path) -> None:

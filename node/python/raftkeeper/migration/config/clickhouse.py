@@ -27,7 +27,7 @@ disk space, because each log segment must hold four maximum-size requests.
 
 FRAME_LIMIT = f"requests are now limited to {FRAME_BYTES_MAX // MIB} MiB: raise client.frame_bytes_max if needed"
 
-DATA_ADVICE = "enable it to start the empty target of a znode copy (`raftkeeper migrate`)"
+DATA_ADVICE = "found the empty target of a znode copy with `raftkeeper data init`"
 """How an ensemble that replaces Keeper gets its data. Keeper's files cannot be converted."""
 
 LEVELS = {

@@ -20,6 +20,8 @@ class Member(NamedTuple):
     """The host name or address, without IPv6 brackets."""
     port: int
     votes: bool = True
+    election_port: int = 0
+    """The second port of a ZooKeeper server, or 0."""
 
     @property
     def address(self) -> str:
@@ -33,7 +35,7 @@ def put_members(
     origin: str,
     *,
     authenticates: bool = False,
-    data_advice: str = "create the data with `raftkeeper data convert`",
+    data_advice: str = "use `raftkeeper data convert`, or `raftkeeper data init` for an empty ensemble",
 ) -> None:
     """Write the [ensemble] and [peer] sections, unless the source server was standalone.
 
@@ -109,16 +111,13 @@ def _put_peer(
     translation.put("peer.port", own.port, origin)
     translation.put("admin.token_file", TOKEN_FILE, "enables the admin API")
     files = [TOKEN_FILE]
-    is_unprotected = not is_local and not translation.get("peer.tls_ca")
-    # TLS does not replace the source's password: its CA may also sign the certificates of clients.
-    if authenticates or is_unprotected:
+    # TLS alone would admit any certificate of its CA, which may also sign those of clients.
+    needs_secret = (
+        not translation.get("peer.tls_names") if translation.get("peer.tls_ca") else not is_local
+    )
+    if authenticates or needs_secret:
         translation.put("peer.secret_file", SECRET_FILE, "authenticates members to each other")
         files.append(SECRET_FILE)
-    elif not is_local and not translation.get("peer.tls_names"):
-        translation.changes.append(
-            "the peer port listens on all addresses, and any certificate that peer.tls_ca has signed can act as a "
-            "member. If that CA also signs other certificates, set peer.secret_file"
-        )
     for file in files:
         translation.add_task(
             f"create {file} with `raftkeeper secret create`, and copy it to all members",

@@ -112,9 +112,8 @@ def _parse_server(
         translation.changes.append(f"{name}: only {first} is used; ignored {others}")
     host = server[1].strip("[]")
     is_observer = (server[4] or "").lower() == "observer"
-    return ServerLine(
-        Member(int(number), host, int(server[2]), votes=not is_observer), *plain, *tls
-    )
+    member = Member(int(number), host, int(server[2]), not is_observer, int(server[3] or 0))
+    return ServerLine(member, *plain, *tls)
 
 
 def _parse_client(text: str) -> tuple[str, int] | None:

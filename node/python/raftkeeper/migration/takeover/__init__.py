@@ -9,6 +9,7 @@
 | `source_ensemble.py` | The source's members: finding the leader, checking them and restoring them |
 | `control.py` | Stopping and starting source servers, and switching the clients' address |
 | `stateful_set.py` | The same for a StatefulSet and its client Service |
+| `election_ports.py` | Whether a server on a host has really stopped |
 | `routes.py` | Whether the switch has directed the clients' addresses to the target |
 | `clients.py` | The number of clients, their addresses and their timeouts during a cutover |
 | `fence.py` | The cutover |

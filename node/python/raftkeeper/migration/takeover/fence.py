@@ -247,7 +247,7 @@ class Fence:
             self._observer.check()
             for link in self._witnesses:
                 link.check()
-            await self._source.control.stop(members)
+            await self._source.stop(members)
 
     async def _abort(self, reason: str) -> ClientError | None:
         """Restore the source if that is safe. Return the error to report, or None if the release took effect."""

@@ -242,6 +242,8 @@ class Takeover:
             if tries_commands:  # an abort needs them, and their credentials may have expired
                 await self.source.restore()
             warnings = await self._check_control()
+            if self.source.election_ports is not None:
+                objections += await self.source.election_ports.check_open(self.source.members)
             objections += (await self._survey(link)).objections()
         except ClientError as error:
             return [Objection(str(error)), *objections]

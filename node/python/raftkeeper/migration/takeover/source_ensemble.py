@@ -21,6 +21,7 @@ from raftkeeper.migration.config.zookeeper_members import parse_server_lines, re
 from raftkeeper.migration.supervision.client_settings import SourceSettings
 from raftkeeper.migration.supervision.server_status import PROBE_S, ask_server, zookeeper_modes
 from raftkeeper.migration.takeover.control import SourceControl
+from raftkeeper.migration.takeover.election_ports import ElectionPorts
 from raftkeeper.migration.takeover.link import LeaderLink
 from raftkeeper.migration.takeover.quorum_protocol import QuorumObserver
 from raftkeeper.migration.takeover.routes import ClientRoute
@@ -100,10 +101,18 @@ class ZooKeeperEnsemble:
     credential: str = ""
     """`user:password` for DIGEST-MD5 on the quorum port."""
     watch_s: float = WATCH_S
+    election_ports: ElectionPorts | None = None
+    """Verifies each stop, unless `control` does that itself or the user trusts it."""
 
     @property
     def voters(self) -> list[Member]:
         return [member for member in self.members if member.votes]
+
+    async def stop(self, members: Sequence[Member]) -> None:
+        """Stop servers, and raise ClientError unless they are known to be dead."""
+        await self.control.stop(members)
+        if self.election_ports is not None:
+            await self.election_ports.check_closed(members)
 
     async def dial(self, member: Member) -> socket.socket:
         """Connect to a member's quorum port, on which only a leader listens."""

@@ -489,7 +489,7 @@ def test_relative_keytab_path_produces_a_warning(server: ServerFiles) -> None:
     [
         (
             "server.1=a:2888:2 server.2=b:2888:2 sslQuorum=true ssl.quorum.hostnameVerification=false",
-            "can act as a member",
+            "create /etc/raftkeeper/secret",
         ),
         (
             "admin.enableServer=false metricsProvider.className=PrometheusMetricsProvider",

@@ -54,7 +54,9 @@ class QuietLink:
         pass
 
 
-def serving_ensemble(server: FakeServer, link: QuietLink, start: str = "true") -> ZooKeeperEnsemble:
+def serving_ensemble(
+    server: FakeServer, link: QuietLink, start: str = "true", **more: Any
+) -> ZooKeeperEnsemble:
     """Return three voters that always serve."""
 
     class Serving(ZooKeeperEnsemble):
@@ -64,7 +66,7 @@ def serving_ensemble(server: FakeServer, link: QuietLink, start: str = "true") -
         async def observe(self, *_: object) -> Any:
             return link
 
-    return Serving(server.server, VOTERS, ShellControl("true", start))
+    return Serving(server.server, VOTERS, ShellControl("true", start), **more)
 
 
 class FenceReached(Exception):

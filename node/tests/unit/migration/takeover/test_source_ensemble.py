@@ -39,7 +39,8 @@ def test_unsupported_member_list_is_refused(
 def test_member_list_includes_observers(tmp_path: Path) -> None:
     (tmp_path / "zoo.cfg").write_text(THREE + "server.4=[::1]:2888:3888:observer")
     observer = Member(4, "::1", 2888, votes=False)
-    assert read_source_config(tmp_path / "zoo.cfg") == [*MEMBERS, observer]
+    expected = [member._replace(election_port=3888) for member in (*MEMBERS, observer)]
+    assert read_source_config(tmp_path / "zoo.cfg") == expected
 
 
 async def test_failed_command_is_reported_after_the_others_have_ended(tmp_path: Path) -> None:
