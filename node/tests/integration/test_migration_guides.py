@@ -37,6 +37,7 @@ raftkeeper() {{
     setsid {sys.executable} -m raftkeeper "$@" >> "$MACHINE/node.log" 2>&1 & echo $! > "$MACHINE/pid"
   else {sys.executable} -m raftkeeper "$@"; fi
 }}
+ssh() {{ eval "$(echo "${{@:2}}" | sed "s|$MACHINE/|${{MACHINE%/*}}/${{1##*-}}/|")"; }}
 chown() {{ test -e "${{@: -1}}"; }}  # the service's user does not exist here
 set -e
 """
@@ -62,6 +63,7 @@ class Machines:
             directory = self.directory(number)
             environment = {
                 "MACHINE": str(directory),
+                "TMPDIR": str(self.root),
                 "RAFTKEEPER__ADMIN__PORT": str(self.admins[number]),
                 "RAFTKEEPER__HTTP__PORT": str(self.https[number]),
                 "RAFTKEEPER_ADMIN_ENDPOINTS": f"127.0.0.1:{self.admins[number]}",
@@ -98,6 +100,7 @@ def zookeeper(machines: Machines, number: int) -> str:
     data = machines.directory(number) / "old"
     (data / "version-2").mkdir(parents=True)
     (data / "myid").write_text(f"{number}\n")
+    (data / "version-2/currentEpoch").write_text("1")
     server = Server()
     server.begin()
     server.record(*server.create("/queue", b"data"))
@@ -143,7 +146,8 @@ def steps(source: str) -> Iterator[str]:
 @pytest.mark.parametrize("source", SOURCES)
 def test_migration_guide_produces_a_working_ensemble(tmp_path: Path, source: str) -> None:
     substitutions = {
-        "/etc/zookeeper/zoo.cfg": "{directory}/old.config",
+        # No old server runs here.
+        "/etc/zookeeper/zoo.cfg": "{directory}/old.config --files-only",
         "/var/lib/zookeeper": "{directory}/old",
         "/var/lib/raftkeeper": "{directory}/new",
         "/etc/raftkeeper/node.toml": "{directory}/node.toml",
@@ -171,6 +175,7 @@ def test_migration_guide_produces_a_working_ensemble(tmp_path: Path, source: str
         for number in MACHINES:
             with kazoo_client(f"127.0.0.1:{machines.clients[number]}") as client:
                 assert client.get("/queue")[0] == b"data"
+            assert not (machines.directory(number) / "old").exists()
         voters = client_config(machines)
         assert voters.count(":participant") == len(MACHINES)
 
@@ -179,7 +184,7 @@ def test_converted_snapshot_is_restored_into_a_running_node(tmp_path: Path) -> N
     old, new = tmp_path / "old", tmp_path / "new"
     old.mkdir()
     write_raftkeeper(old)
-    assert main(["data", "convert", str(old), "--to", str(new)]) == 0
+    assert main(["data", "convert", str(old), "--to", str(new), "--voters=1"]) == 0
     (snapshot,) = new.glob("snapshots/*.snap")
     with Node(tmp_path, auth_skip_acl="true") as node:
         address = f"127.0.0.1:{node.port}"

@@ -210,6 +210,37 @@ async def test_import_from_volumes_asks_for_the_outage_only_after_a_rehearsal(wo
     await reach(world, "ReadyForCutover")
 
 
+@pytest.mark.parametrize(
+    "results",
+    [
+        [{"member": 1, "needed": 3}, {"member": 2, "needed": 3}],
+        [{"member": 1, "needed": 2}, {"member": 4, "needed": 2, "votes": False}],
+        [{"member": 1, "needed": 2}, {"member": 1, "needed": 2}],
+    ],
+    ids=["two of five", "observer", "one member twice"],
+)
+async def test_rehearsal_refuses_less_than_a_majority(world: World, results: list[Object]) -> None:
+    volumes = {"volumes": {"members": VOLUMES["volumes"]["members"][:2]}}
+    for accept, phase in (([], "Failed"), (["voters"], "ReadyForCutover")):
+        world.want(bootstrap={"import": volumes | {"accept": accept}})
+        await reach(world, "Pending", "waiting for Jobs")
+        for member, result in enumerate(results):
+            finish(world, start_pod(world, f"zoo-import-{member}"), 0, result)
+        await reach(world, phase, "" if accept else "add `voters` to")
+
+
+@pytest.mark.parametrize(("epoch", "phase"), [(0, "Pending"), (1, "Failed")])
+async def test_one_volume_from_an_older_image_must_be_standalone(
+    world: World, epoch: int, phase: str
+) -> None:
+    volumes = {"volumes": {"members": VOLUMES["volumes"]["members"][:1]}}
+    world.want(bootstrap={"import": volumes | {"cutover": True}})
+    await reach(world, "CuttingOver", "waiting for Jobs")
+    result = {"server": "ZooKeeper", "position": [epoch, 5]}
+    finish(world, start_pod(world, "zoo-import-0"), 0, result)
+    await reach(world, phase, "add `voters` to" if epoch else "Job zoo-import is starting")
+
+
 async def test_import_uses_the_source_volume_with_the_most_recent_data(world: World) -> None:
     mounts = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "zk-2"}}]}
     body = {"kind": "Pod", "metadata": {"namespace": SPACE, "name": "old-2"}, "spec": mounts}

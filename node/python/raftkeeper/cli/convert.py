@@ -24,6 +24,11 @@ from raftkeeper.migration.conversion.detection import (
     detect_source,
     select_most_recent,
 )
+from raftkeeper.migration.conversion.majority import (
+    ASSUMED_VOTERS,
+    Standing,
+    explain_missing_majority,
+)
 from raftkeeper.migration.conversion.report import Outage, Report, describe_positions
 from raftkeeper.migration.conversion.source import Loaded, Position, Source
 from raftkeeper.migration.conversion.targets import write_first_member, write_zookeeper
@@ -32,6 +37,14 @@ from raftkeeper.progress import Progress
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage import StorageError, StorageOptions
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
+
+AcknowledgeOption = Annotated[
+    bool,
+    typer.Option(
+        "--acknowledge-data-loss",
+        help="Accept the loss of writes that were committed without these members.",
+    ),
+]
 
 commands = Commands(
     errors=(ConversionError, BackupError, InspectionError, StorageError, OSError),
@@ -79,6 +92,16 @@ def convert(
             help="Convert the data even if it does not match the digest that the source recorded.",
         ),
     ] = False,
+    voters: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            metavar="N",
+            help="Number of the source's voters. Defaults to that in its files. Those of ZooKeeper 3.4 and "
+            f"RaftKeeper 2.x have none, so {ASSUMED_VOTERS} are assumed.",
+        ),
+    ] = None,
+    acknowledge_data_loss: AcknowledgeOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Convert another server's data to bootstrap a new ensemble.
@@ -87,8 +110,8 @@ def convert(
     and the source is not modified. Reading RaftKeeper 2.x's snapshot versions 0, 1 and 3 is
     experimental. For ClickHouse Keeper, make a znode copy with `raftkeeper migrate`.
 
-    Stop all members and pass all their directories. The most recent one is selected by term and log
-    index (epoch and zxid for ZooKeeper).
+    Stop all members, then copy their directories to one machine. A majority of the voters is
+    required. The most recent one is selected by term and log index (epoch and zxid for ZooKeeper).
     """
     if to is None and not dry_run:
         raise ConfigError(["missing --to: pass the new data directory, or use --dry-run"])
@@ -111,9 +134,16 @@ def convert(
         _check_memory_for(
             max((source for _, source in members), key=lambda one: one.size), progress
         )
-        report, loaded = _read_members(
+        report, loaded, standings = _read_members(
             members, progress, verify_digest=not ignore_digest, dry_run=dry_run
         )
+        if not dry_run and (risk := explain_missing_majority(standings, voters)):
+            if not acknowledge_data_loss:
+                raise ConversionError(
+                    f"{risk}. Stop all members, and pass copies of their directories. If the source has fewer voters,"
+                    " pass their number with --voters. If the directories are lost, add --acknowledge-data-loss"
+                )
+            report.warnings.append(f"WARNING: {risk}")
         result: dict[str, Any] = {"converted": False, **report.as_json()}
         if to is None or dry_run:
             outage = Outage.of(loaded, time.monotonic() - started_s)
@@ -139,13 +169,7 @@ def export(
     ],
     *,
     to: Annotated[Path, typer.Option(help="Empty directory to use as ZooKeeper's dataDir.")],
-    acknowledge_data_loss: Annotated[
-        bool,
-        typer.Option(
-            "--acknowledge-data-loss",
-            help="Accept the loss of writes that were committed without these members.",
-        ),
-    ] = False,
+    acknowledge_data_loss: AcknowledgeOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Export an ensemble's data as a ZooKeeper 3.9 snapshot.
@@ -257,10 +281,11 @@ def _check_memory_for(source: Source, progress: Progress) -> None:
 @guard_memory()
 def _read_members(
     members: list[tuple[Path, Source]], progress: Progress, *, verify_digest: bool, dry_run: bool
-) -> tuple[Report, Loaded]:
+) -> tuple[Report, Loaded, list[Standing]]:
     if len({source.server for _, source in members}) > 1:
         kinds = ", ".join(f"{directory} is {source.server}" for directory, source in members)
         raise ConversionError(f"the directories are not from the same ensemble: {kinds}")
+    standings: list[Standing] = []
     done, total = 0, sum(source.size for _, source in members)
 
     def advance(count: int) -> None:
@@ -271,12 +296,9 @@ def _read_members(
     def read(directory: Path) -> tuple[Position, Loaded]:
         source = dict(members)[directory]
         loaded = source.load(advance, verify_digest=verify_digest, dry_run=dry_run)
+        standings.append(loaded.standing)
         return loaded.position, loaded
 
     selected, loaded, positions = select_most_recent([path for path, _ in members], read)
-    if len(members) == 1 and loaded.position.order[0]:  # a standalone ZooKeeper has epoch 0
-        loaded.warnings.append(
-            "Only one member was read. If another one stopped at a higher position, convert that one instead."
-        )
     report = Report.of(members[0][1].server, loaded)
-    return replace(report, members=positions, selected=str(selected)), loaded
+    return replace(report, members=positions, selected=str(selected)), loaded, standings

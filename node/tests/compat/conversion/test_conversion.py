@@ -136,6 +136,9 @@ def test_dry_run_reports_the_same_zxid_and_size_for_every_member(tmp_path: Path)
         )
         old.stop()
         reports = [run("convert", one.data_directory, "--dry-run") for one in old.members]
+        # The files list three voters. Otherwise, five would be assumed.
+        first, second, _ = (one.data_directory for one in old.members)
+        assert run("convert", first, second, "--to", tmp_path / "new")["converted"]
     same = [[report[name] for name in ("zxid", "znodes", "data_bytes")] for report in reports]
     assert same == [same[0]] * 3
     assert int(str(same[0][0]), 16) >> 32 > 1, "there was a second leader"

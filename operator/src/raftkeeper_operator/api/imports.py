@@ -92,7 +92,7 @@ class SourceEnsemble(ApiModel):
     """
     takeover: Takeover | None = None
     znode_copy: bool = False
-    """Make a znode copy instead of a takeover. Writers must stop; sessions, ephemeral znodes and quotas are lost."""
+    """Make a znode copy instead of a takeover. Clients must stop; sessions and ephemeral znodes are lost."""
     credentials: SecretReference | None = None
     """Secret key with an identity that can read every znode, such as `digest:super:PASSWORD`.
 
@@ -128,7 +128,7 @@ class SourceVolumes(ApiModel):
     """The volumes of a stopped ensemble. The data of the most up-to-date member is imported."""
 
     members: Annotated[tuple[SourceMember, ...], atomic_list(min_length=1, max_length=SOURCES_MAX)]
-    """All voters of the ensemble. With fewer than a majority, committed writes may be missing."""
+    """All voters of the ensemble. The import needs a majority of them, unless `accept` has `voters`."""
     supplemental_groups: (
         Annotated[tuple[Annotated[int, Field(ge=0, le=2**31 - 1)], ...], set_list(max_length=16)]
         | None
@@ -171,7 +171,8 @@ class ImportSpec(ApiModel):
     ] = ()
     """Names of failed checks to accept, as status.import.message reports them.
 
-    `clients` completes a takeover although sessions have not resumed, which those of ClickHouse never do.
+    `clients` completes a takeover although sessions have not resumed, which those of ClickHouse never do. It
+    also cuts a znode copy over although the source has clients. `voters` imports the volumes of less than a majority.
     """
     cutover: bool = False
     """Finish the import and admit clients. Except in a takeover, stop all writers of the source first.

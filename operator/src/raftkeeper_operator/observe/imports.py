@@ -83,6 +83,10 @@ async def _read_job(kube: Kube, body: Object, wanted: str) -> ImportJob:
         cutover_failed=bool(result.get("cutover_failed")),
         position=position,
         server=str(result.get("server") or ""),
+        source_id=result.get("member"),
+        votes=bool(result.get("votes", True)),
+        # An older image reports only the position. Its epoch or term is 0 only on a standalone ZooKeeper.
+        voters_needed=int(result.get("needed") or (2 if position and position[0] else 1)),
     )
 
 

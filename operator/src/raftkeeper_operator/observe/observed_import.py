@@ -19,6 +19,7 @@ class ImportRequest:
     takeover: bool = False
     """Whether the importer takes over the source, which it stops at the cutover."""
     accepts_missing_clients: bool = False
+    accepts_missing_voters: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +64,12 @@ class ImportJob:
     """The log position of the inspected source member. A greater value means more recent data."""
     server: str = ""
     """The kind of server that wrote the inspected data, such as ZooKeeper."""
+    source_id: int | None = None
+    """The ID of the inspected source member, or None if it is unknown."""
+    votes: bool = True
+    """False if that member is, or may be, an observer."""
+    voters_needed: int = 1
+    """The number of source voters that have every acknowledged write between them, according to that member."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -87,7 +87,9 @@ def _read_import_request(spec: ImportSpec | None) -> ImportRequest | None:
         return None
     members = len(spec.volumes.members) if spec.volumes else 0
     takeover = bool(spec.ensemble and spec.ensemble.takeover)
-    return ImportRequest(spec.cutover, members, takeover, "clients" in spec.accept)
+    return ImportRequest(
+        spec.cutover, members, takeover, "clients" in spec.accept, "voters" in spec.accept
+    )
 
 
 def keep_log_as_bootstrapped(spec: ClusterSpec, stateful_sets: Iterable[Object]) -> ClusterSpec:

@@ -16,6 +16,7 @@ Keeper's files are only recognized, so that the error can point to a znode copy.
 | `raftkeeper_cpp_snapshot.py`, `raftkeeper_cpp_log.py` | Parse those files into the types of `records.py` |
 | `raftkeeper_cpp_replay.py` | Applies those records to the state |
 | `detection.py` | Detects the source server, checks completeness, and picks the most recent member |
+| `majority.py` | Decides whether the directories have every acknowledged write |
 | `targets.py` | Writes a RaftKeeper data directory or a ZooKeeper snapshot |
 
 To add a source format:

@@ -9,6 +9,7 @@ from typing import NamedTuple, Protocol
 
 from raftkeeper._engine import EngineError, StateImport
 from raftkeeper.migration.conversion.content import ConversionError, CorruptData, Progress
+from raftkeeper.migration.conversion.majority import Standing
 
 
 class Position(NamedTuple):
@@ -31,6 +32,7 @@ class Loaded:
     keeps_sessions: bool = True
     """Whether clients can resume their sessions on RaftKeeper."""
     position: Position = field(default_factory=Position)
+    standing: Standing = field(default_factory=Standing)
     skipped: list[str] = field(default_factory=list)
     """Paths of the old server's system znodes, which were not converted."""
 

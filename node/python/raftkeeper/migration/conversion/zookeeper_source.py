@@ -17,6 +17,7 @@ from functools import cached_property
 from pathlib import Path
 
 from raftkeeper._engine import EngineError, uncompress_snappy
+from raftkeeper.migration.config.zookeeper_members import read_own_number
 from raftkeeper.migration.conversion.content import (
     CHUNK_BYTES,
     Content,
@@ -25,6 +26,7 @@ from raftkeeper.migration.conversion.content import (
     Progress,
     read_chunks,
 )
+from raftkeeper.migration.conversion.majority import Standing, find_standing
 from raftkeeper.migration.conversion.source import (
     ChangeDetector,
     Loaded,
@@ -34,7 +36,7 @@ from raftkeeper.migration.conversion.source import (
     reject_reserved,
 )
 from raftkeeper.migration.conversion.zookeeper_size import measure_tree
-from raftkeeper.protocol.system_paths import VIRTUAL
+from raftkeeper.protocol.system_paths import CONFIG, VIRTUAL
 
 VERSION_DIRECTORY = "version-2"
 SNAPSHOT, LOG = "snapshot.", "log."
@@ -202,6 +204,9 @@ class ZookeeperSource:
         reject_reserved(state, VIRTUAL)
         epoch = max(self._read_epoch(), state.zxid // ZXIDS_PER_EPOCH)
         state.set_election_zxid(epoch * ZXIDS_PER_EPOCH)
+        loaded.standing = self._find_standing(
+            state.data(CONFIG), epoch
+        )  # `finish` clears that znode
         try:
             state.finish()
         except EngineError as error:
@@ -216,6 +221,15 @@ class ZookeeperSource:
                 " dataLogDir, later writes are MISSING: convert again with --log-dir"
             )
         return loaded
+
+    def _find_standing(self, membership: bytes, epoch: int) -> Standing:
+        snapshots = self.directories[0]
+        data_dir = snapshots.parent if snapshots.name == VERSION_DIRECTORY else snapshots
+        member = read_own_number(data_dir)
+        # A standalone server that started from an export has a high epoch, but none of a member's files.
+        is_standalone = not epoch or (member is None and not self._epoch_file.exists())
+        text = membership.decode(errors="replace")
+        return find_standing(text, member, is_standalone=is_standalone)
 
     def _load_snapshot(self, progress: Progress, *, verify_digest: bool) -> Loaded:
         errors: list[str] = []

@@ -82,14 +82,13 @@ def test_converted_data_can_be_exported_back_to_a_zookeeper_snapshot(
 
 @pytest.mark.parametrize("epochs_ahead", [-1, 1_000_000])
 def test_conversion_leaves_epochs_to_a_source_that_is_near_or_ahead_of_the_clock(
-    tmp_path: Path, old: Path, capsys: pytest.CaptureFixture[str], epochs_ahead: int
+    tmp_path: Path, old: Path, epochs_ahead: int
 ) -> None:
     """A source just behind the clock began from a recent export."""
     by_clock = next_import_epoch(0, time.time_ns() // 1_000_000) << IMPORT_EPOCH_BITS
     epoch = (by_clock >> 32) + epochs_ahead
     (old / "version-2/currentEpoch").write_text(str(epoch))
-    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new")]) == 0
-    assert "Only one member was read" in capsys.readouterr().out
+    assert main(["data", "convert", str(old), "--to", str(tmp_path / "new"), "--voters=1"]) == 0
     assert Inspector(tmp_path / "new").run().newest.meta.zxid >> 32 in range(epoch + 1001, 1 << 21)
 
 
@@ -258,7 +257,9 @@ def test_startup_on_unconverted_data_suggests_a_working_convert_command(
         lock_data(Config.model_validate({"storage": {"data_dir": directory}}))
     assert contents(directory) == before
     command = str(raised.value).split("`")[1].replace("NEW_DIRECTORY", str(tmp_path / "new"))
-    assert main(shlex.split(command)[1:]) == 0
+    # The files of RaftKeeper 2.x do not tell whether it was standalone, so the command asks.
+    voters = ["--voters=1"] if write is write_raftkeeper else []
+    assert main([*shlex.split(command)[1:], *voters]) == 0
 
 
 def test_startup_beside_zookeepers_data_is_refused_unless_the_directory_has_its_own_name(

@@ -20,7 +20,7 @@ client is still writing to the source. A retry could succeed between two of thos
 be lost. A takeover Job that dies during its cutover is replaced at once, because its successor restores the source.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -206,7 +206,7 @@ def _follow(ensemble: Ensemble, request: ImportRequest, job: ImportJob) -> Plan:
     first = (
         "Check that every client can reach this cluster"
         if request.takeover
-        else "Sessions, ephemeral znodes and quotas will be lost. Stop all writers of the source"
+        else "Sessions and ephemeral znodes will be lost. Stop all clients of the copied tree"
     )
     return wait(
         AWAITING_CUTOVER,
@@ -234,7 +234,7 @@ def _rehearse(facts: Facts, ensemble: Ensemble, request: ImportRequest) -> Plan:
 def _read_volumes(
     facts: Facts, request: ImportRequest, reason: str, rehearse_on: tuple[str, ...] = ()
 ) -> Plan | None:
-    """Run a Job for every source member. Return None once all have succeeded."""
+    """Run a Job for every source member. Return None once all have succeeded, and found enough voters."""
     observed = facts.state.imports
     if plan := facts.first_possible(
         act(
@@ -249,7 +249,23 @@ def _read_volumes(
     if running := [job for job in observed.jobs if not job.succeeded]:
         waits = [f"{job.name} ({job.problem})" if job.problem else job.name for job in running]
         return wait(reason, f"waiting for Jobs to read the source volumes: {', '.join(waits)}")
-    return None
+    return None if request.accepts_missing_voters else _require_majority(observed.jobs)
+
+
+def _require_majority(jobs: Sequence[ImportJob]) -> Plan | None:
+    """Refuse volumes that may lack acknowledged writes. Only a majority of the voters is sure to have them all."""
+    needed = max(job.voters_needed for job in jobs)
+    voting = [job.source_id for job in jobs if job.votes]
+    found = len(set(voting) - {None}) + voting.count(None)
+    if found >= needed:
+        return None
+    return wait(
+        FAILED,
+        f"expected the volumes of at least {needed} of the source's voters, but found {found}, so acknowledged "
+        "writes may be missing. List every voter in spec.bootstrap.import.volumes.members. If the others are lost, "
+        "or the source has no more, add `voters` to spec.bootstrap.import.accept",
+        recheck_ms=AWAITING_RECHECK_MS,
+    )
 
 
 def _inspect_volumes(facts: Facts, ensemble: Ensemble, request: ImportRequest) -> Plan:
