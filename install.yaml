@@ -2379,8 +2379,8 @@ spec:
                                 default: false
                           znodeCopy:
                             type: boolean
-                            description: Make a znode copy instead of a takeover. Writers must stop; sessions,
-                              ephemeral znodes and quotas are lost.
+                            description: Make a znode copy instead of a takeover. Clients must stop; sessions
+                              and ephemeral znodes are lost.
                             default: false
                           credentials:
                             type: object
@@ -2439,8 +2439,8 @@ spec:
                             type: array
                             minItems: 1
                             maxItems: 9
-                            description: All voters of the ensemble. With fewer than a majority, committed
-                              writes may be missing.
+                            description: All voters of the ensemble. The import needs a majority of them,
+                              unless `accept` has `voters`.
                             x-kubernetes-list-type: atomic
                             items:
                               type: object
@@ -2513,7 +2513,8 @@ spec:
                         maxItems: 64
                         description: Names of failed checks to accept, as status.import.message reports
                           them. `clients` completes a takeover although sessions have not resumed, which
-                          those of ClickHouse never do.
+                          those of ClickHouse never do. It also cuts a znode copy over although the source
+                          has clients. `voters` imports the volumes of less than a majority.
                         x-kubernetes-list-type: set
                         items:
                           type: string

@@ -43,6 +43,9 @@ def test_migration_succeeds_while_clients_write(release: str) -> None:
                 time.sleep(WRITING_S)
             report = migration.cut_over()
         assert tree_of(new) == tree_of(old)
+        with closing(connect(new)) as client:
+            assert client.exists("/zookeeper/quota/load/a/zookeeper_limits")
+            client.stop()
     assert report["done"]
     assert report["cutover"]["znodes"] > 10
 

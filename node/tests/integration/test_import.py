@@ -15,6 +15,7 @@ from kazoo.security import make_digest_acl
 from tests.integration.migration_process import AUTH, DEADLINE_S, read_tree
 from tests.integration.test_migrate import client_of
 from tests.unit.migration.conversion.test_members import write_zookeeper
+from tests.unit.migration.conversion.zookeeper_files import log
 from typer.testing import CliRunner
 
 from harness.cluster import Node
@@ -52,6 +53,7 @@ class Target:
 
     def follow(self, source: str) -> subprocess.Popen[bytes]:
         options = ("--auth", ":".join(AUTH), "--cutover-file", self.cutover_file)
+        options += ("--accept", "clients")  # the test's own
         return self.start("migrate", source, "--resume", "--znode-copy", *options)
 
     def result(self, process: subprocess.Popen[bytes], code: int) -> dict[str, Any]:
@@ -148,6 +150,17 @@ def test_importing_a_data_directory_requires_the_expected_log_position(
     for path in ("/0", "/1", "/2"):
         assert target.client.exists(path).czxid == server.tree[path].czxid
     assert {path: path.read_bytes() for path in data.iterdir()} == files
+
+
+def test_importing_a_data_directory_keeps_quotas(target: Target, tmp_path: Path) -> None:
+    server = write_zookeeper(data := tmp_path / "zookeeper", writes=1, epoch=1)
+    quota = "/zookeeper/quota/0"
+    for path, value in ((quota, b""), (f"{quota}/zookeeper_limits", b"count=5,bytes=-1")):
+        server.begin()
+        server.record(*server.create(path, value))
+    (data / "log.100000001").write_bytes(log(server.transactions))
+    assert target.result(target.start("import", "directory", data), 0)["needed"] == 3
+    assert target.client.get(f"{quota}/zookeeper_limits")[0] == b"count=5,bytes=-1"
 
 
 def test_rehearsal_reads_a_running_member_and_checks_the_target(

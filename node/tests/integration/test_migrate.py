@@ -26,6 +26,13 @@ from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
 from raftkeeper.server.clients.superuser_token import read_token
 
 
+class Copy(MigrationProcess):
+    """A znode copy that accepts the test's own clients on the source. test_copy_cutover.py covers that check."""
+
+    def __init__(self, source: str, target: str, *options: str) -> None:
+        super().__init__(source, target, "--accept=clients", *options)
+
+
 @contextmanager
 def running(directory: Path, nodes: int) -> Iterator[str]:
     """Run a standalone node or an ensemble, and yield its connection string."""
@@ -58,7 +65,7 @@ def test_source_changes_are_copied_until_the_cutover(both: tuple[str, str]) -> N
         populate(old)
         old.create("/app/null", None)
         old.set_acls("/app/queue", [*OPEN_ACL_UNSAFE, make_digest_acl("a", "b", read=True)])
-        with MigrationProcess(source, target) as migration:
+        with Copy(source, target) as migration:
             migration.follow()
             old.set("/app/config", b"other")
             old.create("/app/later/below", b"l", makepath=True)
@@ -96,7 +103,7 @@ def test_migration_resumes_after_an_interrupt(
     source, target = standalone
     with client_of(address(source)) as old:
         populate(old)
-        with MigrationProcess(address(source), address(target)) as migration:
+        with Copy(address(source), address(target)) as migration:
             migration.follow()
             source.terminate()
             source.start()
@@ -108,10 +115,10 @@ def test_migration_resumes_after_an_interrupt(
             migration.process.send_signal(signal.SIGINT)
             assert migration.report(3)["cutover"] is False
         old.create("/app/between", b"3")
-        with MigrationProcess(address(source), address(target)) as rejected:
+        with Copy(address(source), address(target)) as rejected:
             assert rejected.process.wait(60) == 1
             assert "the target already has znodes under /, such as app" in rejected.stderr()
-        with MigrationProcess(address(source), address(target), "--resume", "--cutover") as last:
+        with Copy(address(source), address(target), "--resume", "--cutover") as last:
             assert last.report(0)["done"]
         with client_of(address(target)) as new:
             assert read_tree(new) == read_tree(old)
@@ -123,7 +130,7 @@ def test_writes_to_the_target_by_other_clients_are_reported(standalone: tuple[No
     source, target = standalone
     with client_of(address(source)) as old, client_of(address(target)) as new:
         populate(old)
-        with MigrationProcess(address(source), address(target)) as migration:
+        with Copy(address(source), address(target)) as migration:
             migration.follow()
             new.set("/app/config", b"theirs")
             new.delete("/app/secret/below")
@@ -134,7 +141,7 @@ def test_writes_to_the_target_by_other_clients_are_reported(standalone: tuple[No
             assert "writers may start" not in migration.stderr()
         assert list(report["foreign"]["first"]) == ["/app/config", "/app/secret/below", "/early"]
         assert new.get("/app/config")[0] == b"theirs"
-        with MigrationProcess(address(source), address(target), "--resume") as migration:
+        with Copy(address(source), address(target), "--resume") as migration:
             migration.follow()
             new.create("/second")
             wait_until(
@@ -145,7 +152,7 @@ def test_writes_to_the_target_by_other_clients_are_reported(standalone: tuple[No
             assert migration.process.wait(DEADLINE_S) == 1
         assert new.exists("/second"), "a reconnect must not discard it"
         options = "--resume", "--cutover"
-        with MigrationProcess(address(source), address(target), *options) as migration:
+        with Copy(address(source), address(target), *options) as migration:
             migration.report(0)
         assert read_tree(new) == read_tree(old)
 
@@ -155,7 +162,7 @@ def test_resume_overwrites_only_an_unfinished_migration(standalone: tuple[Node, 
     source, target = standalone
 
     def migrate(path: str, *options: str) -> tuple[int, str]:
-        with MigrationProcess(address(source), address(target), "--path", path, *options) as run:
+        with Copy(address(source), address(target), "--path", path, *options) as run:
             return run.process.wait(DEADLINE_S), run.stderr()
 
     with client_of(address(source)) as old, client_of(address(target)) as new:
@@ -165,7 +172,7 @@ def test_resume_overwrites_only_an_unfinished_migration(standalone: tuple[Node, 
         for mode in ("--dry-run", "--cutover"):
             code, errors = migrate("/c", mode, "--resume")
             assert (code, "already has znodes under /c" in errors) == (1, True)
-        with MigrationProcess(address(source), address(target), "--path", "/a") as killed:
+        with Copy(address(source), address(target), "--path", "/a") as killed:
             killed.follow()
         assert "unfinished migration of /a" in migrate("/b", "--cutover")[1]
         assert migrate("/a", "--cutover", "--resume")[0] == 0
@@ -193,10 +200,10 @@ def test_migration_fails_without_superuser_credentials_or_the_token_file(tmp_pat
         assert (
             read_token(token.rename(token.with_name("other")), ("127.0.0.1", target.port)) is None
         )
-        with MigrationProcess(*ends, "--dry-run") as rejected:
+        with Copy(*ends, "--dry-run") as rejected:
             assert rejected.process.wait(60) == 1
             assert "requires a superuser" in rejected.stderr()
-        with MigrationProcess(*ends, "--cutover", "--target-auth", "digest:super:secret") as done:
+        with Copy(*ends, "--cutover", "--target-auth", "digest:super:secret") as done:
             assert done.report(0)["done"]
         assert source.terminate() == 0
         assert not (tmp_path / "a" / "data" / "superuser-token").exists()
@@ -216,7 +223,7 @@ def test_migration_resumes_after_the_tool_and_target_leader_are_killed(
         populate(old)
         for depth in range(1, 200):  # Slow the import down: each level takes one request.
             old.create("/deep" * depth, b"x")
-        with MigrationProcess(source, ensemble.hosts()) as migration:
+        with Copy(source, ensemble.hosts()) as migration:
             with client_of(ensemble.hosts()) as new:
                 wait_until(lambda: new.exists("/deep") or migration.check_running())
             leader = ensemble.nodes[ensemble.leader()]
@@ -224,7 +231,7 @@ def test_migration_resumes_after_the_tool_and_target_leader_are_killed(
             migration.process.kill()
         leader.start()
         old.delete("/app/secret", recursive=True)
-        with MigrationProcess(source, ensemble.hosts(), "--resume") as migration:
+        with Copy(source, ensemble.hosts(), "--resume") as migration:
             migration.follow()
             leader = ensemble.nodes[ensemble.leader()]
             leader.kill()
@@ -245,7 +252,7 @@ def test_migration_succeeds_when_the_source_allows_only_three_connections(tmp_pa
     with Node(tmp_path / "a", **few) as source, Node(tmp_path / "b") as target:
         with client_of(address(source)) as old:
             populate(old)
-            with MigrationProcess(address(source), address(target), "--cutover") as migration:
+            with Copy(address(source), address(target), "--cutover") as migration:
                 assert migration.report(0)["done"]
             expected = read_tree(old)
         with client_of(address(target)) as new:
@@ -261,7 +268,7 @@ def test_unreadable_znodes_are_reported_and_fail_the_migration(
         old.create("/open", b"1")
         old.create("/closed", b"2", acl=[make_digest_acl("another", "secret", all=True)])
         for options in (["--dry-run"], ["--cutover"]):
-            with MigrationProcess(address(source), address(target), *options) as migration:
+            with Copy(address(source), address(target), *options) as migration:
                 report = migration.report(1)
                 assert "writers may start" not in migration.stderr()
             assert list(report["unreadable"]["first"]) == ["/closed"]
@@ -286,16 +293,16 @@ async def test_unreachable_source_error_suggests_the_resume_option(
 def test_dry_run_checks_the_target_without_writing(standalone: tuple[Node, Node]) -> None:
     source, target = standalone
     with client_of(address(target)) as new:
-        with MigrationProcess(address(source), address(target), "--dry-run") as migration:
+        with Copy(address(source), address(target), "--dry-run") as migration:
             assert migration.report(0)["done"] is False
         new.create("/own", b"1")
         before = new.get("/")[1]
-        with MigrationProcess(address(source), address(target), "--dry-run") as rejected:
+        with Copy(address(source), address(target), "--dry-run") as rejected:
             assert rejected.process.wait(60) == 1
             assert "znodes under /, such as own; nothing was written" in rejected.stderr()
         assert new.get("/")[1] == before
     target.terminate()
-    with MigrationProcess(address(source), address(target), "--dry-run") as rejected:
+    with Copy(address(source), address(target), "--dry-run") as rejected:
         assert rejected.process.wait(60) == 1
         assert f"cannot reach {address(target)}" in rejected.stderr()
 
@@ -310,7 +317,7 @@ def test_subtree_is_migrated_with_its_missing_parents(
         old.create("/shop/two", b"2")
         new.create("/own", b"3")
         options = ("--path", "/shop/one", "--cutover")
-        with MigrationProcess(address(source), address(target), *options) as migration:
+        with Copy(address(source), address(target), *options) as migration:
             assert migration.report(0)["cutover"]["znodes"] == 2
             assert "type cutover" not in migration.stderr(), "--cutover must not prompt"
         assert sorted(read_tree(new)) == ["/", "/own", "/shop", "/shop/one", "/shop/one/a"]
@@ -365,7 +372,7 @@ def test_source_and_target_can_use_different_certificate_authorities(tmp_path: P
         ours = ("--ca", str(source.authority.file))
         for theirs, code in ((target, 0), (source, 1)):
             options = (*ours, "--target-ca", str(theirs.authority.file), "--cutover", "--resume")
-            with MigrationProcess(*ends, *options) as migration:
+            with Copy(*ends, *options) as migration:
                 assert migration.process.wait(100) == code, migration.stderr()
                 assert ("cannot verify the certificate" in migration.stderr()) == (code == 1)
 
@@ -374,11 +381,11 @@ def test_source_and_target_can_use_different_certificate_authorities(tmp_path: P
 def test_resume_needs_no_source_after_a_complete_migration(standalone: tuple[Node, Node]) -> None:
     source, target = map(address, standalone)
     stopped = "127.0.0.1:1"
-    with MigrationProcess(source, target) as migration:
+    with Copy(source, target) as migration:
         migration.follow()
-    with MigrationProcess(stopped, target, "--resume") as unfinished:
+    with Copy(stopped, target, "--resume") as unfinished:
         assert unfinished.process.wait(DEADLINE_S) == 1
         assert f"cannot reach {stopped}" in unfinished.stderr()
     for addresses in (source, stopped):
-        with MigrationProcess(addresses, target, "--resume", "--cutover") as migration:
+        with Copy(addresses, target, "--resume", "--cutover") as migration:
             assert migration.report(0)["done"]

@@ -120,7 +120,7 @@ def test_acl_scheme_that_the_target_lacks_must_be_accepted(
         client_of(source.address) as old,
     ):
         old.create("/a", acl=[make_digest_acl("a", "b", all=True)])
-        command = ["migrate", source.address, target.address]
+        command = ["migrate", source.address, target.address, "--accept=clients"]
         for option in ("--dry-run", "--cutover"):
             assert main([*command, option]) == 1
             assert "[digest]" in capsys.readouterr().err
@@ -141,7 +141,7 @@ def test_only_the_typed_word_requests_a_cutover_and_a_refused_one_can_be_repeate
     ):
         command = [sys.executable, "-m", "raftkeeper", "migrate", source.address, target.address]
         tool = subprocess.Popen(
-            [*command, f"--source-config={config}"], stdin=terminal, stderr=file
+            [*command, f"--source-config={config}", "--accept=clients"], stdin=terminal, stderr=file
         )
         try:
             wait_until(lambda: "[session.max_timeout_ms]" in log.read_text())

@@ -1,6 +1,7 @@
 """The hidden `import` commands, which the Kubernetes operator runs for `spec.bootstrap.import.volumes`."""
 
 import asyncio
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
@@ -49,6 +50,7 @@ def position(
     """
     server, loaded = _load(source, log_dir, ignore_digest=ignore_digest)
     result = {"server": server, "position": loaded.position.order, "text": loaded.position.text}
+    result |= asdict(loaded.standing)
     print_result(result, format_fields(result), as_json=as_json, result_file=result_file)
 
 
@@ -79,8 +81,8 @@ def directory(
 ) -> None:
     """Import a stopped member's data into a new, running ensemble.
 
-    This command reads the same formats as `data convert`, and does not modify the source. Sessions,
-    ephemeral znodes and quotas are not copied. It is safe to restart at any time, and does nothing
+    This command reads the same formats as `data convert`, and does not modify the source. Sessions
+    and ephemeral znodes are not copied. It is safe to restart at any time, and does nothing
     after a complete import.
     """
     check_path(path)
@@ -93,23 +95,17 @@ def directory(
         )
     report = Report.of(kind, loaded)
     log("\n".join([f"read {kind} up to {report.position}", *report.warnings]))
-    schemes = loaded.state.schemes()
+    schemes, standing = loaded.state.schemes(), loaded.standing
     tree = EngineClient(engine_from(loaded.state))
     del loaded  # free the loaded state, which has been copied into the engine
-    origin, has_quotas = f"{kind} at {report.position}", bool(report.counts["quotas"])
+    origin = f"{kind} at {report.position}"
     ownership = Ownership(server, path)
     preflight = Preflight(server, log, accepted=accept or ())
-    work = import_tree(
-        tree,
-        ownership,
-        preflight,
-        schemes=schemes,
-        origin=origin,
-        has_quotas=has_quotas,
-        dry_run=dry_run,
-    )
+    work = import_tree(tree, ownership, preflight, schemes=schemes, origin=origin, dry_run=dry_run)
     summary = asyncio.run(work)
-    print_result({"message": summary}, summary, as_json=as_json, result_file=result_file)
+    # The operator checks the majority after the rehearsals, before it asks the user to stop the source.
+    result = {"message": summary, **asdict(standing)}
+    print_result(result, summary, as_json=as_json, result_file=result_file)
 
 
 def _load(

@@ -5,7 +5,7 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Collection, Coroutine
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -34,6 +34,7 @@ from raftkeeper.migration.supervision.ownership import (
     is_complete,
 )
 from raftkeeper.migration.supervision.preflight import CONFIRMATION, Preflight
+from raftkeeper.migration.takeover import election_ports
 from raftkeeper.migration.takeover.control import ShellControl
 from raftkeeper.migration.takeover.fence import Aborted
 from raftkeeper.migration.takeover.phases import ClientsMissing, Takeover, why_no_takeover
@@ -44,7 +45,7 @@ from raftkeeper.migration.takeover.source_ensemble import (
     ZooKeeperEnsemble,
     read_source_config,
 )
-from raftkeeper.migration.znode_copy import supervised
+from raftkeeper.migration.znode_copy import source_clients, supervised
 from raftkeeper.migration.znode_copy.phases import MigrationOptions, ZnodeCopy
 from raftkeeper.protocol.addresses import PORT_MAX, format_address
 from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK
@@ -60,8 +61,8 @@ POLL_S = 0.1
 SPINNER_INTERVAL_S = 0.2
 
 ZNODE_COPY_LOSSES = (
-    "Sessions, ephemeral znodes, locks, watches and quotas will be lost. Container and TTL znodes"
-    " become persistent unless the source is this RaftKeeper. Stop all writers before the cutover"
+    "Sessions, ephemeral znodes, locks and watches will be lost. Container and TTL znodes"
+    " become persistent unless the source is this RaftKeeper. Stop all clients before the cutover"
 )
 
 AnyMigration: TypeAlias = ZnodeCopy | Takeover
@@ -81,8 +82,8 @@ IgnoreDigestOption = Annotated[
         help="Accept the data even if it does not match the digest that the source recorded.",
     ),
 ]
-NewEnsemble: TypeAlias = Callable[[Server, Path | None], ZooKeeperEnsemble]
-"""Builds the source from its client addresses and --source-config."""
+NewEnsemble: TypeAlias = Callable[[Server, Path | None, Collection[str]], ZooKeeperEnsemble]
+"""Builds the source from its client addresses, --source-config and --accept."""
 
 commands = Commands(errors=(AdminError, ClientError))
 
@@ -146,8 +147,8 @@ def _takeover_options(
         typer.Option(
             metavar="COMMAND",
             help="Shell command that stops the source server {id} on {host}. It must return only "
-            "when the server is dead and will not be restarted, and should fail unless the server's "
-            "election port is closed.",
+            "when the server is dead and will not be restarted. The server's election port must "
+            "then refuse connections from this host.",
         ),
     ] = "",
     start_command: Annotated[
@@ -212,13 +213,17 @@ def _takeover_options(
     tls = build_tls(quorum_ca, quorum_certificate, quorum_key)
     ensemble = partial(ZooKeeperEnsemble, tls=tls, credential=quorum_auth, watch_s=watch_s)
 
-    def on_kubernetes(source: Server, _config: Path | None) -> ZooKeeperEnsemble:
+    def on_kubernetes(
+        source: Server, _config: Path | None, _accepted: Collection[str]
+    ) -> ZooKeeperEnsemble:
         from raftkeeper.migration.takeover.stateful_set import control_of
 
         control = control_of(source, **json.loads(stateful_set))
         return ensemble(source, control.members, control)
 
-    def on_machines(source: Server, config: Path | None) -> ZooKeeperEnsemble:
+    def on_machines(
+        source: Server, config: Path | None, accepted: Collection[str]
+    ) -> ZooKeeperEnsemble:
         if not (config and stop_command and start_command):
             raise typer.BadParameter(
                 "a takeover needs all of --source-config, --stop-command and --start-command"
@@ -233,7 +238,8 @@ def _takeover_options(
         routes = _parse_routes(route, "--route", is_tls=False)
         routes += _parse_routes(tls_route, "--tls-route", is_tls=True)
         control = ShellControl(stop_command, start_command, switch_command, routes)
-        return ensemble(source, read_source_config(config), control)
+        ports = None if election_ports.OBJECTION in accepted else election_ports.ElectionPorts()
+        return ensemble(source, read_source_config(config), control, election_ports=ports)
 
     if stateful_set:
         return on_kubernetes
@@ -251,9 +257,7 @@ def _parse_routes(addresses: str, option: str, *, is_tls: bool) -> list[ClientRo
     "migrate",
     "zk-1,zk-2,zk-3 rk-1,rk-2,rk-3 --dry-run \\\n"
     "    --target-auth digest:super:secret --source-config zoo.cfg \\\n"
-    "    --stop-command 'open=$(ssh {host} \"\n"
-    "      sudo systemctl disable --now zookeeper &&\n"
-    '      ss -Hltn sport = :3888 2>&1") && test -z "$open"\' \\\n'
+    "    --stop-command 'ssh {host} sudo systemctl disable --now zookeeper' \\\n"
     "    --start-command 'ssh {host} sudo systemctl enable --now zookeeper'",
     "zk-1,zk-2,zk-3 rk-1 --znode-copy",
     "zk-1:2181 rk-1:2181 --path /app",
@@ -274,8 +278,8 @@ def migrate(
         bool,
         typer.Option(
             "--znode-copy",
-            help="Make a znode copy even if a takeover is possible. Sessions, ephemeral znodes "
-            "and quotas are lost, and writers must stop.",
+            help="Make a znode copy even if a takeover is possible. Sessions and ephemeral "
+            "znodes are lost, and clients must stop.",
         ),
     ] = False,
     path: PathOption = "/",
@@ -292,7 +296,7 @@ def migrate(
         typer.Option(
             "--cutover",
             help="Cut over as soon as the initial copy is complete. Exits if the preflight fails. For a "
-            "znode copy, stop all writes to the source first.",
+            "znode copy, stop the source's clients first.",
         ),
     ] = False,
     cutover_file: Annotated[
@@ -325,7 +329,7 @@ def migrate(
     --start-command. The cutover stops the source, and restores it if anything fails.
 
     A standalone ZooKeeper, ClickHouse Keeper, RaftKeeper or a subtree is copied over the client
-    protocol (a znode copy). Sessions are then lost, and writers must stop before the cutover. --auth, --ca,
+    protocol (a znode copy). Sessions are then lost, and clients must stop before the cutover. --auth, --ca,
     --certificate and --key apply to the source's client port. Migration from ClickHouse Keeper is
     experimental.
 
@@ -339,15 +343,23 @@ def migrate(
     old = replace(credentials, addresses=parse_servers(source, "SOURCE"))
     if not new.identities and new.fetch_token is None:
         new = replace(new, identities=old.identities)
-    options = MigrationOptions(
-        old, new, path, resume, dry_run, cutover, verify_source=not skip_source_check
-    )
     preflight = Preflight(new, log, old, source_config, accept or (), is_unattended=cutover)
+    options = MigrationOptions(
+        old,
+        new,
+        path,
+        resume,
+        dry_run,
+        cutover,
+        verify_source=not skip_source_check,
+        accepts_clients=source_clients.OBJECTION in preflight.accepted,
+    )
     if new_ensemble is not None:
         if znode_copy or path != "/":
             raise typer.BadParameter("--stop-command excludes --znode-copy and --path")
         new_shadow = partial(Shadow, verify_digest=not ignore_digest)
-        takeover = Takeover(new_ensemble(old, source_config), preflight, log, new_shadow)
+        ensemble = new_ensemble(old, source_config, preflight.accepted)
+        takeover = Takeover(ensemble, preflight, log, new_shadow)
         _run_takeover(takeover, options, cutover_file, result_file, as_json=as_json)
     try:
         reason = "you selected it" if znode_copy else asyncio.run(why_no_takeover(old, path))

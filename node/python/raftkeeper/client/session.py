@@ -396,6 +396,11 @@ class ReaderPool:
     def __init__(self, sessions: Sequence[RequestSender]) -> None:
         self._sessions = sessions
 
+    @property
+    def size(self) -> int:
+        """The number of sessions."""
+        return len(self._sessions)
+
     def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
         """Split reads across the sessions and return a future for the responses, in request order.
 

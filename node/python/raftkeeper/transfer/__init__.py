@@ -7,6 +7,7 @@
 | `subtree_merge.py` | Merges an earlier state of a subtree while clients use the target |
 | `importer.py`, `import_format.py` | Write to the target with the import operation |
 | `counters.py` | Safe sequence counters for a source that hides them |
+| `quotas.py` | Copies quotas, with ordinary requests |
 | `walk.py` | Traverses a tree, parents first |
 | `ledger.py` | Per-znode digests, so that the cutover need not reread the trees |
 | `reading.py` | Bulk reads |

@@ -73,6 +73,8 @@ class Findings:
     data_bytes: int = 0
     """Total size of the import records written to the target. A dry run reports the size of the data to copy."""
     ephemerals: PathReport = field(default_factory=PathReport)
+    ephemeral_paths: set[str] = field(default_factory=set)
+    """All ephemeral znodes that were seen, and are not known to be gone."""
     unreadable: PathReport = field(default_factory=PathReport)
     unwritten: PathReport = field(default_factory=PathReport)
     invalid: PathReport = field(default_factory=PathReport)
@@ -101,13 +103,13 @@ class Findings:
                 return f"{named.first()} {problem}"
         return ""
 
-    def warnings(self) -> list[str]:
-        """Describe each kind of warning in one line, which names its first znode."""
-        return [
-            f"{title}: {named.first()}{f' and {len(named) - 1:,} more' if len(named) > 1 else ''}"
+    def warnings(self) -> dict[str, str]:
+        """Describe each kind of warning in one line, which names its first znode. The key is that of `WARNINGS`."""
+        return {
+            name: f"{title}: {named.first()}{f' and {len(named) - 1:,} more' if len(named) > 1 else ''}"
             for name, title in WARNINGS.items()
             if (named := getattr(self, name))
-        ]
+        }
 
     def drop_warnings(self, paths: Collection[str]) -> None:
         """Withdraw the warnings about these znodes."""
@@ -259,7 +261,7 @@ WARNINGS: Final = {
         " later, because older versions skip such parts in mutations and DROP PARTITION"
     ),
 }
-"""The categories of znodes that do not fail the copy, but need a precaution before the writers start."""
+"""The categories of znodes that could make ClickHouse lose parts. The preflight objects under these names."""
 PATH_CATEGORIES: Final = {
     "ephemerals": "ephemeral znodes skipped (sessions are not migrated)",
     "unreadable": "could not be read; they and their descendants are missing",

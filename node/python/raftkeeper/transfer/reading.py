@@ -185,12 +185,14 @@ def select_for_copy(
         elif head.stat.owner and head.stat.is_ephemeral:
             copied[path] = None
             ephemerals.add(path)
+            findings.ephemeral_paths.add(path)
             unreadable.drop(path)
             continue
         elif head.stat.czxid or not is_server_metadata(path, head.stat.czxid):
             copied[path] = head
         unreadable.drop(path)
         ephemerals.drop(path)
+        findings.ephemeral_paths.discard(path)
     for path in list(filter(why_invalid, copied)):
         # The target cannot have this path, so there is nothing to delete either.
         if copied.pop(path) is None:

@@ -89,14 +89,14 @@ def insert(engine: Engine, rows: range) -> None:
 
 def start_copy(keeper: Keeper, node: Node, *options: str) -> MigrationProcess:
     # The login check needs srvr, which the embedded Keeper disables.
-    return MigrationProcess(
-        keeper.address, node.address, "--znode-copy", "--accept", "login", *options
-    )
+    # The engine that embeds it is also a client, and the other engines exit without closing their sessions.
+    accepted = "--accept=login", "--accept=clients"
+    return MigrationProcess(keeper.address, node.address, "--znode-copy", *accepted, *options)
 
 
-def copy(keeper: Keeper, node: Node) -> dict[str, Any]:
+def copy(keeper: Keeper, node: Node, *options: str) -> dict[str, Any]:
     """Copy the tree, and return the report."""
-    with start_copy(keeper, node) as migration:
+    with start_copy(keeper, node, *options) as migration:
         report = migration.follow().cut_over()
     assert report["done"]
     return report
@@ -152,7 +152,10 @@ def test_replicas_of_a_table_accept_large_gaps(keeper: Keeper, node: Node, tmp_p
     )
     parents = [f"/test/t/{name}" for name in names]
     set_cversions(keeper, dict.fromkeys(parents, 1_500_000_000))
-    report = copy(keeper, node)
+    with start_copy(keeper, node, "--dry-run") as refused:
+        assert refused.process.wait(DEADLINE_S) == 1
+        assert "failed on [log_gaps], [high_block_numbers]" in refused.stderr()
+    report = copy(keeper, node, "--accept=log_gaps", "--accept=high_block_numbers")
     # The log's cversion now contradicts its newest entry, so it gets the bound too.
     assert list(report["log_gaps"]["first"]) == ["/test/t/log"]
     assert list(report["high_block_numbers"]["first"]) == ["/test/t/block_numbers/0"]
@@ -230,7 +233,7 @@ def test_queue_is_exact_unless_its_newest_entry_was_deleted(
             client.delete(entries[deleted])
     if is_converted:
         imitate_conversion(keeper)
-    assert list(copy(keeper, node)["log_gaps"]["first"]) == ["/test/cut"]
+    assert list(copy(keeper, node, "--accept=log_gaps")["log_gaps"]["first"]) == ["/test/cut"]
     assert compare_next_numbers(keeper, node)["/test/trimmed"] == 0
 
 

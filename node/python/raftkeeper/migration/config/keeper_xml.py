@@ -37,8 +37,8 @@ If such a setting cannot be read or translated, the translation fails instead of
 INCLUDE_DEFAULT = Path("/etc/metrika.xml")
 
 NO_YAML = (
-    "YAML is not supported. Translate the XML that Keeper writes at each start instead, which has all its files "
-    "merged: find /var/lib/clickhouse* -path '*/preprocessed_configs/*config.xml'"
+    "YAML is not supported. In a copy of the directory, convert each YAML file with the yq of Debian or PyPI, delete "
+    "it, and translate the XML: yq -x --xml-root clickhouse '.clickhouse // .' FILE.yaml > FILE.xml"
 )
 
 

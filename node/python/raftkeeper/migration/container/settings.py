@@ -13,6 +13,7 @@ from raftkeeper.migration.config.zookeeper_members import ServerLine, read_own_n
 from raftkeeper.migration.config.zookeeper_sasl import KEYTAB
 from raftkeeper.migration.container.credentials import (
     MISSING_PEER_SECRET,
+    PEER_SECRET,
     convert_store,
     find_peer_secret,
     write_sasl_users,
@@ -28,6 +29,7 @@ from raftkeeper.migration.container.variants import (
 )
 from raftkeeper.migration.container.volume import ADMIN_TOKEN, SUBDIRECTORY
 from raftkeeper.protocol.addresses import is_loopback, is_wildcard
+from raftkeeper.server.ports.shared_authority import check_authorities
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config, variable_name
 
@@ -96,6 +98,12 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
     others = tuple(line for line in lines if line.member.number != own_number and len(lines) > 1)
 
     config = load_config(write_file(private / "node.toml", translation.finish()), variables, {})
+    try:
+        check_authorities(config)  # The node would refuse only after the volume has been converted.
+    except ConfigError as error:
+        raise ConfigError(
+            [*error.problems, f"in this image, {PEER_SECRET} sets the peer secret"]
+        ) from error
     for task in translation.tasks:
         if not task.host_only:
             notify(f"WARNING: {task.text}")

@@ -36,6 +36,11 @@ def is_raftkeeper_cpp(status: str) -> bool:
     return status.startswith("RaftKeeper version")
 
 
+def counts_asking_connection(status: str) -> bool:
+    """Return whether a response to `srvr` counts its own connection. Keeper and RaftKeeper 2.x count sessions."""
+    return not (status.startswith("ClickHouse Keeper") or is_raftkeeper_cpp(status))
+
+
 async def ask_server(
     server: Server, endpoint: tuple[str, int], command: str, timeout_s: float = CONNECT_S
 ) -> str:

@@ -14,6 +14,7 @@ from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import (
+    RETRY_S,
     CannotReach,
     CannotWrite,
     Server,
@@ -21,7 +22,9 @@ from raftkeeper.client.session import (
     connected,
     reader_pool,
 )
+from raftkeeper.migration.supervision.client_settings import Objection
 from raftkeeper.migration.supervision.preflight import CONFIRMATION
+from raftkeeper.migration.znode_copy import source_clients
 from raftkeeper.migration.znode_copy.source_check import check_source, identify_source
 from raftkeeper.migration.znode_copy.source_scan import count_all, find_late, reconcile
 from raftkeeper.protocol import wire
@@ -31,9 +34,11 @@ from raftkeeper.transfer.findings import COUNTERS_RAISED, CutoverResult, Finding
 from raftkeeper.transfer.importer import Guard, Importer, connected_as_superuser
 from raftkeeper.transfer.ledger import Ledger
 from raftkeeper.transfer.preparation import check_path, check_readable, copy_ancestors
+from raftkeeper.transfer.quotas import Quotas, read_quotas, write_quotas
 from raftkeeper.transfer.reading import Dialect, TreeReader
 from raftkeeper.transfer.tree_copy import TreeCopy
 from raftkeeper.transfer.walk import CHUNK_ZNODES
+from raftkeeper.wording import count
 
 RECONNECT_TIMEOUT_S: Final = 60.0
 """How long the source or target may be unreachable before the migration fails. Long enough for a server restart."""
@@ -49,7 +54,7 @@ SCAN_INTERVAL_S: Final = 5.0
 """Interval between scans of a source that has no recursive watches."""
 
 PROMPT: Final = (
-    f". Stop the writers, then type {CONFIRMATION} on a terminal, or run: kill -USR1 {{pid}}"
+    f". Stop the clients, then type {CONFIRMATION} on a terminal, or run: kill -USR1 {{pid}}"
 )
 NOT_WRITTEN: Final = "the znode or an ancestor could not be written to the target"
 
@@ -71,6 +76,8 @@ class MigrationOptions:
     """Cut over as soon as the copy is complete, because the writers have already stopped."""
     verify_source: bool = True
     """Whether to reject a source that is a RaftKeeper 2.x member with connected clients."""
+    accepts_clients: bool = False
+    """Whether the cutover may leave clients on the source."""
 
 
 class Changes:
@@ -142,6 +149,11 @@ class ZnodeCopy:
             dry_run=options.dry_run,
         )
         self._ledger = Ledger()
+        self._quotas = Quotas()
+        """The source's quotas, as of the last scan or request for the cutover."""
+        self._clients: Objection | None = None
+        """The clients that the current request for the cutover has found on the source."""
+        self._own_connections = 0
         self._importer: Importer | None = None
         """The importer whose session holds the watch on the target.
 
@@ -181,6 +193,14 @@ class ZnodeCopy:
     def cut_over(self) -> None:
         """Request the cutover. The source's writers must have stopped."""
         self.changes.cut_over()
+
+    def objections(self) -> list[Objection]:
+        """Return what the copy has found that the preflight must object to."""
+        found = [Objection(text, name) for name, text in self.outcome.findings.warnings().items()]
+        if unreadable := self._quotas.unreadable:
+            text = f"quotas would be lost, because {unreadable.first()} could not be read. Use a superuser's identity"
+            found.append(Objection(text, "quotas"))
+        return [*found, self._clients] if self._clients else found
 
     def state(self) -> str:
         """Return a one-line progress summary."""
@@ -248,6 +268,7 @@ class ZnodeCopy:
                     ) as target,
                 ):
                     readers = TreeReader(sessions, self._dialect)
+                    self._own_connections = sessions.size
                     if self.options.dry_run:
                         await self._dry_run(readers, target)
                         return
@@ -291,6 +312,7 @@ class ZnodeCopy:
         readers = TreeReader(readers.session, replace(readers.dialect, has_multi_read=False))
         self.outcome.findings = Findings()
         await count_all(readers, target, self.options.root, self.outcome.findings)
+        self._quotas = await read_quotas(readers, self.options.root)
 
     async def _copy(self, source: Session, readers: TreeReader, target: Session) -> Importer:
         root = self.options.root
@@ -316,6 +338,7 @@ class ZnodeCopy:
             readers, importer, root, ledger=self._ledger, findings=self.outcome.findings
         )
         await self._scan(copy, source)
+        self._quotas = await read_quotas(readers, root)
         self._watched_since = self._since
         self._phase = "following"
         if self._can_watch:  # catch up before the cutover, so that writers pause only briefly
@@ -329,7 +352,7 @@ class ZnodeCopy:
             prompt = PROMPT.format(pid=os.getpid())
             self._notify(f"initial copy complete, following changes{prompt}")
         advanced = _now_s()
-        while not await self._may_cut_over():
+        while not await self._may_cut_over(copy, source, readers):
             if source.is_lost or target.is_lost:
                 raise ConnectionLost
             await self._catch_up(copy, source)
@@ -345,10 +368,16 @@ class ZnodeCopy:
         self.outcome.cutover = await self._cut_over(copy, source, importer)
         return importer
 
-    async def _may_cut_over(self) -> bool:
+    async def _may_cut_over(self, copy: TreeCopy, source: Session, readers: TreeReader) -> bool:
         """Return whether the cutover is requested and the preflight permits it. Drop a refused request."""
         self.changes.wakeup.clear()
         is_requested = self.changes.writers_stopped
+        self._clients = None
+        if is_requested:
+            if self._permits is not None and not self.options.accepts_clients:
+                self._clients = await self._find_clients(copy, source, readers)
+            await self._read_latest(copy, source)
+            self._quotas = await read_quotas(readers, self.options.root)
         if self._permits is None or await self._permits(is_requested=is_requested):
             return is_requested
         if is_requested:
@@ -356,6 +385,54 @@ class ZnodeCopy:
             self.changes.writers_stopped = False
             self._is_scan_final = False
         return False
+
+    async def _find_clients(
+        self, copy: TreeCopy, source: Session, readers: TreeReader
+    ) -> Objection | None:
+        """Wait for the source's clients to leave, and return an objection if some stay."""
+        options, held = self.options, self.outcome.findings.ephemeral_paths
+        if options.root == "/":
+            own = self._own_connections
+            if others := await source_clients.count_other_connections(options.source, readers, own):
+                text = f"the source still has {count(others, 'other connection')}. Stop its clients"
+                return Objection(text, source_clients.OBJECTION)
+        deadline = _now_s() + source_clients.SESSION_END_S
+        # Wait for the known ones first, because their deletion would call for another final scan.
+        await self._await_ephemerals(readers, deadline)
+        if not held:
+            await self._read_latest(copy, source)
+            await self._await_ephemerals(readers, deadline)
+        if not held:
+            return None
+        text = (
+            f"clients of the source still hold {count(len(held), 'ephemeral znode')}, such as {min(held)!r}. Stop"
+            " them, and wait until their sessions have ended"
+        )
+        return Objection(text, source_clients.OBJECTION)
+
+    async def _await_ephemerals(self, readers: TreeReader, deadline: float) -> None:
+        """Wait until the known ephemeral znodes are gone, or until the loop time `deadline`."""
+        findings, has_told = self.outcome.findings, False
+        while True:
+            if await source_clients.forget_deleted_ephemerals(readers, findings):
+                self._is_scan_final = False  # their parents have changed
+            if not findings.ephemeral_paths or _now_s() >= deadline:
+                return
+            if not has_told:
+                has_told = True
+                self._notify(
+                    f"waiting up to {deadline - _now_s():.0f} s for the sessions that still hold"
+                    f" {count(len(findings.ephemeral_paths), 'ephemeral znode')} to end"
+                )
+            await asyncio.sleep(RETRY_S)
+
+    async def _read_latest(self, copy: TreeCopy, source: Session) -> None:
+        """Copy what the source had when the cutover was requested, so that the preflight judges that state."""
+        if self._can_watch:
+            await source.send_batch([wire.path_request(wire.SYNC, self.options.root)])
+            await self._catch_up(copy, source)
+        elif not self._is_scan_final:
+            await self._scan(copy, source)
 
     async def _watch(self, source: Session) -> None:
         """Set a recursive watch on the source, or detect that the source does not support such watches.
@@ -445,12 +522,10 @@ class ZnodeCopy:
         """Copy the remaining changes until no more arrive, then compare the digests."""
         started_at = self.changes.stopped_at_s
         self._phase = "cutting over"
-        if not self._can_watch and not self._is_scan_final:
-            await self._scan(copy, source)
-        scanned_at = _now_s()  # the cutover timeout starts after the scan
+        draining_since = _now_s()
         event_count = -1
         while event_count != self.changes.event_count:
-            if _now_s() - scanned_at > CUTOVER_TIMEOUT_S:
+            if _now_s() - draining_since > CUTOVER_TIMEOUT_S:
                 last = next(reversed(self.changes.paths), self.options.root)
                 raise ClientError(
                     f"the source is still changing (most recently {last}); stop its writers first"
@@ -460,14 +535,13 @@ class ZnodeCopy:
             await source.send_batch([wire.path_request(wire.SYNC, self.options.root)])
         await copy.retry_differing()
         await importer.advance(source.zxid)
+        await write_quotas(importer.session, self._quotas, self.outcome.findings.unwritten)
         self._since = source.zxid
         source_digest, target_digest = self._ledger.digests()
         cutover = CutoverResult(
             len(self._ledger), source_digest, target_digest, round((_now_s() - started_at) * 1000)
         )
         # The report follows only after the rescan, when the writers have already started.
-        for warning in self.outcome.findings.warnings():
-            self._notify(warning)
         if problem := self.outcome.findings.first_problem():
             self._notify(f"read the report before starting writers on the target: {problem}")
         elif source_digest == target_digest:

@@ -22,7 +22,7 @@ from raftkeeper.transfer.walk import Visit, Walk, visit_all
 EPHEMERAL = "ephemeral"
 UNREADABLE = "unreadable (descendants cannot be counted)"
 INVALID = "invalid path (descendants are not counted)"
-QUOTAS = f"in {QUOTA} (set any quotas again on the target)"
+QUOTAS = f"in {QUOTA} (the cutover copies quotas separately)"
 RESERVED_PATH = "user data at a reserved path"
 
 Heads = list[tuple[str, ZnodeMetadata]]

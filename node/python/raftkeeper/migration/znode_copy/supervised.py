@@ -19,11 +19,12 @@ from raftkeeper.migration.supervision.ownership import (
 )
 from raftkeeper.migration.supervision.preflight import Preflight
 from raftkeeper.migration.znode_copy.phases import FIRST_CONNECT_TIMEOUT_S, ZnodeCopy
-from raftkeeper.migration.znode_copy.source_scan import QUOTAS, count_all
+from raftkeeper.migration.znode_copy.source_scan import count_all
 from raftkeeper.protocol.import_record import Phase
 from raftkeeper.transfer.findings import Findings, Outcome
 from raftkeeper.transfer.importer import connected_as_superuser
 from raftkeeper.transfer.preparation import check_is_empty, copy_once
+from raftkeeper.transfer.quotas import read_quotas, write_quotas
 from raftkeeper.transfer.reading import Dialect, TreeReader
 
 Progress = Callable[[], tuple[Phase, int, str]]
@@ -55,7 +56,8 @@ async def run_copy(migration: ZnodeCopy, preflight: Preflight) -> str:
         return phase, migration.znodes, message
 
     async def inspect() -> list[Objection]:
-        return await preflight.inspect(migration.outcome.findings.schemes)
+        shared = await preflight.inspect(migration.outcome.findings.schemes)
+        return [*migration.objections(), *shared]
 
     if not await ownership.acquire(check_empty, resume=options.resume, dry_run=options.dry_run):
         return ALREADY_COMPLETE
@@ -72,11 +74,7 @@ async def run_copy(migration: ZnodeCopy, preflight: Preflight) -> str:
         outcome = await migration.run(ownership.check, partial(preflight.permits, inspect))
     if not outcome.is_done:
         return ""
-    reconciliation = outcome.findings.reconciliation
-    has_quotas = reconciliation is not None and bool(reconciliation.skipped[QUOTAS])
-    summary = _summarize(
-        options.source.addresses, migration.znodes, outcome.findings, has_quotas=has_quotas
-    )
+    summary = _summarize(options.source.addresses, migration.znodes, outcome.findings)
     await ownership.complete(migration.znodes, summary)
     return summary
 
@@ -88,7 +86,6 @@ async def import_tree(
     *,
     schemes: Collection[str],
     origin: str,
-    has_quotas: bool,
     dry_run: bool = False,
 ) -> str:
     """Copy a tree that no longer changes, verify the copy and mark the import as complete. Return a summary."""
@@ -107,8 +104,7 @@ async def import_tree(
                     [f"{origin} has paths that RaftKeeper rejects:", *findings.invalid.lines()]
                 )
             )
-        caveat = ", without its quotas" if has_quotas else ""
-        return f"{origin} can be imported{caveat}; nothing was written"
+        return f"{origin} can be imported; nothing was written"
 
     def copied() -> int:
         return findings.seen - len(findings.ephemerals)
@@ -122,11 +118,13 @@ async def import_tree(
             connected_as_superuser(ownership.target, CONNECT_TIMEOUT_S) as target,
         ):
             await copy_once(tree, target, root, findings=findings, guard=ownership.check)
+            quotas = await read_quotas(TreeReader(tree), root)
+            await write_quotas(target, quotas, findings.unwritten)
     except ConnectionLost as error:
         raise ClientError("the connection to the target was lost") from error
     if problem := findings.first_problem():
         raise ClientError(f"the copy is incomplete: {problem}")
-    summary = _summarize(origin, copied(), findings, has_quotas=has_quotas)
+    summary = _summarize(origin, copied(), findings)
     await ownership.complete(copied(), summary)
     return summary
 
@@ -173,10 +171,8 @@ def why_unverified(outcome: Outcome) -> str:
     return "the final scan of the source did not finish"
 
 
-def _summarize(origin: str, znodes: int, findings: Findings, *, has_quotas: bool) -> str:
+def _summarize(origin: str, znodes: int, findings: Findings) -> str:
     parts = [f"{znodes:,} znodes were copied and verified"]
     if findings.ephemerals:
         parts.append(f"{len(findings.ephemerals):,} ephemeral znodes were skipped")
-    if has_quotas:
-        parts.append("quotas were not copied, so set them again")
-    return "; ".join([*parts, *findings.warnings(), f"the source was {origin}"])
+    return "; ".join([*parts, *findings.warnings().values(), f"the source was {origin}"])

@@ -149,7 +149,7 @@ def test_translation_ignores_clickhouse_server_settings(
     assert (result["client.plaintext"], result["client.tls_port"]) == (False, 9281)
     assert (result["client.tls_client_auth"], result["peer.tls_ca"]) == ("need", "/ca.pem")
     assert result["http.port"] == 9182
-    assert "peer.secret_file" not in result.values
+    assert result["peer.secret_file"], "the clients have the same CA"
     assert "ignored ClickHouse server settings: profiles, tcp_port" in result.comment
 
 
@@ -242,7 +242,7 @@ def test_misspelled_super_digest_setting_is_reported_as_having_no_effect(
         ),
         ("<clickhouse><keeper_server>", "invalid XML"),
         ("<clickhouse><tcp_port>9000</tcp_port></clickhouse>", "expected <keeper_server>"),
-        ("keeper_server:\n  tcp_port: 9181\n", "preprocessed_configs"),
+        ("keeper_server:\n  tcp_port: 9181\n", "--xml-root clickhouse"),
         (
             (
                 '<clickhouse><keeper_server><tcp_port incl="a"/></keeper_server>'

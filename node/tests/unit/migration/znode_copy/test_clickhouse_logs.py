@@ -85,17 +85,14 @@ async def test_log_without_its_newest_entry_gets_the_bound_and_a_warning(
     delete(source, f"{path}/{prefix}0000000019")
     imitate_keeper(source, path, {"cversion": 21, "pzxid": pzxid})
     options = MigrationOptions(source.server, target.server, dry_run=dry_run, cutover=True)
-    messages: list[str] = []
-    outcome = await ZnodeCopy(options, messages.append).run()
+    migration = ZnodeCopy(options, print)
+    outcome = await migration.run()
     assert outcome.as_json()["log_gaps"] == {"count": 1, "first": {path: "continues at 33"}}
+    assert [objection.name for objection in migration.objections()] == ["log_gaps"]
     assert ADVICE in outcome.as_text()
     if not dry_run:
         assert outcome.is_done
         assert take_number(target, path) == 33
-        warning, go_ahead = messages[-2:]
-        assert ADVICE in warning
-        assert warning.endswith(path)
-        assert "writers may start" in go_ahead
 
 
 async def test_deleted_entry_of_the_last_transaction_keeps_its_number(
@@ -148,7 +145,7 @@ async def test_emptied_log_gets_a_warning(
     assert (path in (await migrate(source, target)).findings.log_gaps) == is_log
 
 
-async def test_summary_for_the_operator_has_the_warning(
+async def test_gap_must_be_accepted_and_is_in_the_summary(
     source: FakeServer, target: FakeServer
 ) -> None:
     source.commands[b"srvr"] = KEEPER
@@ -156,8 +153,12 @@ async def test_summary_for_the_operator_has_the_warning(
         create(source.client, path, b"")
         take_number(source, path)
     publish_settings(target)
-    migration = ZnodeCopy(MigrationOptions(source.server, target.server, cutover=True), print)
-    summary = await run_copy(migration, Preflight(target.server, print))
+    options = MigrationOptions(source.server, target.server, resume=True, cutover=True)
+    preflight = Preflight(target.server, print, is_unattended=True)
+    with pytest.raises(ClientError, match=r"failed on \[log_gaps\]"):
+        await run_copy(ZnodeCopy(options, print), preflight)
+    preflight.accepted = ["log_gaps"]
+    summary = await run_copy(ZnodeCopy(options, print), preflight)
     assert re.search(f"{ADVICE}.*: /a/(ddl|log) and 1 more;", summary)
 
 
