@@ -101,7 +101,7 @@ ROWS: list[Row | list[Row]] = [
     ("migrate", f"{{source}} {TO_TARGET} --path /app --cutover", 0, "target matches"),
     (
         "migrate",
-        f"{{source}} {TO_TARGET} --path /lock --cutover --admin-port {{admin_port}}",
+        f"{{source}} {TO_TARGET} --path /lock --cutover --accept clients --admin-port {{admin_port}}",
         0,
         "target matches",
     ),
