@@ -26,6 +26,11 @@ PROGRAMS = Path(sys.executable).parent
 SSH = """#!/bin/sh
 init=$(cat "${0%/*}/$1/pid") && shift && exec nsenter --all --target $init sh -c "$*"
 """
+RUNUSER = """#!/bin/sh
+user=$2 && shift 3 && exec setpriv --reuid $user --regid $user --clear-groups \\
+  --inh-caps +dac_read_search --ambient-caps +dac_read_search env "$@"
+"""
+"""`runuser -u USER -- COMMAND` for a checkout or an interpreter in a private directory, as in boot.sh."""
 
 
 class Server(Process):
@@ -72,8 +77,9 @@ def servers(testbed: Testbed, zoo_cfg: str, release: str) -> Iterator[None]:
     hosts = "".join(f"{address_of(slot)} {name}\n" for slot, name in NAMES.items())
     (directory / "hosts").write_text(f"127.0.0.1 localhost {os.uname().nodename}\n{hosts}")
     run("mount", "--bind", str(directory / "hosts"), "/etc/hosts")
-    (directory / "ssh").write_text(SSH)
-    (directory / "ssh").chmod(0o755)
+    for name, script in (("ssh", SSH), ("runuser", RUNUSER)):
+        (directory / name).write_text(script)
+        (directory / name).chmod(0o755)
     os.environ["PATH"] = f"{directory}:{PROGRAMS}:{os.environ['PATH']}"
     root = run("findmnt", "--types=cgroup2", "--first-only", "--noheadings", "--output=TARGET")
     own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2]

@@ -111,6 +111,8 @@ class _Tokens:
 
     def error(self, expected: str) -> ConfigError:
         line = self._text.count("\n", 0, self._next.start() if self._next else None) + 1
+        if self._next is not None and self._next[0] == "#":
+            expected += ", but found `#`. A comment starts with `//`"
         return ConfigError([f"the JAAS file {self._file}, line {line}: expected {expected}"])
 
 

@@ -47,7 +47,7 @@ def test_values_are_latin_1_and_lose_only_ascii_padding(
     ("text", "cause"),
     [
         ('\ufeffServer { M required user_a="secret"; };', "byte order mark"),
-        ('# managed\nServer { M required user_a="secret"; };', "line 1: expected the name"),
+        ('# managed\nServer { M required user_a="secret"; };', "line 1: .* found `#`"),
         ("Server { M required\nuser_a='secret'; };", "line 2: expected a value in double quotes"),
         ('Server { M user_a="secret"; };', "expected a flag"),
         ('Server { M required user_a="secret"; }', "expected `;`"),
