@@ -141,6 +141,7 @@ class Hardened:
             "auth_required_schemes": "sasl",
             "admin_tls_certificate": authority.issue("admin", directory / "admin.pem"),
             "admin_tls_client_ca": authority.file,
+            "admin_tls_admin_names": "tool",
         }
         self.ensemble: Ensemble[Node] = Ensemble(directory, **self.settings)
         self.target = Node(directory / "target", **self.settings)
