@@ -27,7 +27,7 @@ from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server, connected
 from raftkeeper.client.znodes import subtree
-from raftkeeper.client.znodes.client import Client, CreateMode, Event
+from raftkeeper.client.znodes.client import OPEN_ACL, Client, CreateMode, Event
 from raftkeeper.client.znodes.session import State
 from raftkeeper.protocol import wire
 
@@ -247,6 +247,22 @@ def test_subtree_walk_batches_requests_and_preserves_depth_first_order(
     assert len(batches) < 60
 
 
+def test_combined_walk_finds_what_a_plain_one_does(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fill(client, [f"/{top:03}{rest}" for top in range(300) for rest in ("", "/é", "/é/x", "/b")])
+    client.set_acl("/150/é", [wire.AclEntry(16, "world", "anyone")])
+    monkeypatch.setattr(subtree, "BATCH", 100)
+    errors, asked = [], []
+    plain = list(subtree.walk(client, "/", errors.append))
+    combined = list(
+        subtree.walk(client, "/", errors.append, may_combine=lambda: not asked.append(1))
+    )
+    assert (combined, bool(asked)) == (plain, True)
+    assert [error.path for error in errors] == ["/150/é"] * 2
+    client.set_acl("/150/é", OPEN_ACL)
+
+
 @pytest.mark.slow
 def test_subtree_deeper_than_the_recursion_limit_is_counted_and_deleted(
     root: str, client: Client
@@ -255,7 +271,7 @@ def test_subtree_deeper_than_the_recursion_limit_is_counted_and_deleted(
     fill(client, ["/d" * level for level in range(1, depth + 1)])
     assert json.loads(run(root, "du", "/d", "-d", "0", "--json").stdout)["znodes"] == depth
     what = f"{depth:,} znodes at /d"
-    assert run(root, "delete", "-r", "/d").stderr == f"Deleting {what}\nDeleted {what}\n"
+    assert run(root, "delete", "-r", "/d").stderr.endswith(f"Deleting {what}\nDeleted {what}\n")
     assert not client.exists("/d")
 
 
@@ -339,7 +355,7 @@ def test_recursive_delete_shows_each_stage_and_its_result(
         terminal.expect("Listing znodes (1,000)")
         terminal.expect("[y/N]")
         terminal.type("y\n")
-        for text in ("Checking for changes", "100%", "Deleted 1,001 znodes at /a"):
+        for text in ("Listing znodes", "100%", "Deleted 1,001 znodes at /a"):
             terminal.expect(text)
         assert process.wait(TIMEOUT_S) == 0
 
@@ -414,7 +430,7 @@ def test_completion_shows_only_a_count_when_there_are_too_many_children(
 
 def test_identities_are_escaped_in_a_pipe(root: str, client: Client) -> None:
     client.create("/escaped")
-    acl = "digest:\x1bc:hash:r,world:anyone:cdrwa"
+    acl = "digest:\x1bc:4u4wq3XrfmqmUKnyq/AeuMHJqXI=:r,world:anyone:cdrwa"
     run_command("acl", "set", "/escaped", acl, "--server", root)
     for command in (("acl", "get", "/escaped"), ("shell", "-c", "getAcl /escaped")):
         assert "\\x1bc:" in run_command(*command, "--server", root).stdout

@@ -41,7 +41,7 @@ SECTIONS = {
         "watch": Entry("Print changes to a znode and its children until Ctrl-C.", "znodes.watches"),
         "create": Entry("Create a znode and print its path.", "znodes.writes"),
         "set": Entry("Replace the data of a znode.", "znodes.writes"),
-        "delete": Entry("Delete a znode.", "znodes.writes"),
+        "delete": Entry("Delete a znode.", "znodes.deletes"),
         "acl": Entry("Show and replace the ACL of a znode.", "znodes.acls"),
         "quota": Entry("Show, set and remove quotas.", "znodes.quotas"),
     },

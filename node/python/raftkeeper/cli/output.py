@@ -53,12 +53,14 @@ def terminal_safe(text: str, *, multiline: bool = False, markup: bool = False) -
 
 def print_text(text: str, *, file: TextIO | None = None, multiline: bool = True) -> None:
     """Print a report that may contain untrusted text. It is escaped in a pipe too, which may end on a terminal."""
-    print(terminal_safe(text, multiline=multiline), file=file or sys.stdout)
+    (file or sys.stdout).write(f"{terminal_safe(text, multiline=multiline)}\n")
 
 
 def print_verbatim(text: str, *, multiline: bool = False) -> None:
     """Print text that a program may read back, such as a bare name: escaped on a terminal, and otherwise unmodified."""
-    print(terminal_safe(text, multiline=multiline) if sys.stdout.isatty() else text)
+    if not text.isprintable() and sys.stdout.isatty():
+        text = terminal_safe(text, multiline=multiline)
+    sys.stdout.write(f"{text}\n")
 
 
 def fit_terminal(text: str, file: TextIO) -> str:

@@ -20,6 +20,7 @@ from raftkeeper.history import HistoryError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models.fields import PATH_CHARACTERS_MAX
 from raftkeeper.protocol.plans import EnsembleRef
+from raftkeeper.protocol.transactions import Seen
 from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.server.basics.node_error import InsufficientResources
 from raftkeeper.server.basics.scheduler import Scheduler
@@ -154,6 +155,14 @@ async def read_form(request: web.Request, *names: str) -> dict[str, str]:
     return dict.fromkeys(names, "") | {
         name: value for name, value in fields.items() if isinstance(value, str)
     }
+
+
+def read_seen(fields: Mapping[str, str]) -> Seen:
+    """Return the czxid and the version that a form was opened with. Raise PageError if they are invalid."""
+    text = fields.get("czxid", "")
+    if not re.fullmatch(r"[0-9]{1,19}", text) or int(text) >= 2**63:
+        raise PageError(400, "Invalid request", f"Expected a zxid for czxid, got {text!r}.")
+    return Seen(int(text), read_integer(fields, "version"))
 
 
 def read_integer(fields: Mapping[str, str], name: str) -> int:

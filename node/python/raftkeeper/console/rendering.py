@@ -115,6 +115,10 @@ async def show_errors(request: web.Request, handler: Handler) -> web.StreamRespo
         log.error("console.internal_error", page=route_of(request), exception=exception)
         failure = PageError(500, "Internal error", "The console's log has the details.")
     target = request.headers.get("HX-Target", "")
+    if target == "dialog" and request.method == "POST":
+        response = render(request, "dialogs/problem.html", error=failure)
+        response.headers["HX-Retarget"] = "#dialog-problem"
+        return response
     template = {"": "error.html", "dialog": "dialogs/error.html"}.get(target, "error_region.html")
     return render(request, template, status=failure.status, error=failure, is_live=target == "live")
 

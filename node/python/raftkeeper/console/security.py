@@ -15,7 +15,7 @@ from yarl import URL
 from raftkeeper.admin.api_messages import route_of
 from raftkeeper.admin.http_port import protect
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
-from raftkeeper.console.rendering import redirect
+from raftkeeper.console.rendering import is_htmx, redirect
 from raftkeeper.console.sign_in import LIFETIME_S
 from raftkeeper.protocol.addresses import is_loopback
 from raftkeeper.server.basics import limits
@@ -72,6 +72,10 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
     cookies = _COOKIE_VALUE.findall(request.headers.get("Cookie", ""))
     sign_in = next(filter(None, (console.sign_ins.find(key, one) for one in cookies)), None)
     if sign_in is None:
+        if is_change and is_htmx(request):
+            # Leaving the page would discard what the user has typed into the dialog.
+            hint = "Copy what you have typed, and sign in with a new link."
+            raise PageError(401, "You are signed out", "Nothing was changed.", hint)
         return redirect(request, from_root(request, "login"))
     request[SIGN_IN] = sign_in
     protect(request)

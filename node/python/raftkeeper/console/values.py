@@ -1,7 +1,5 @@
-"""Conversion of znode data to and from the text that the console shows and edits."""
+"""Renders znode data for display."""
 
-import base64
-import binascii
 import json
 import re
 import zlib
@@ -13,8 +11,6 @@ from pygments import highlight
 from pygments.formatters import HtmlFormatter
 from pygments.lexers.data import JsonLexer
 
-Encoding = Literal["text", "base64"]
-
 SHOWN_BYTES_MAX: Final = 64 * 1024
 """Maximum number of bytes of a value to display. It also limits the output of gzip decompression."""
 HEX_BYTES_MAX: Final = 4096
@@ -22,7 +18,7 @@ HIGHLIGHTED_BYTES_MAX: Final = 32 * 1024
 JSON_DEPTH_MAX: Final = 32
 """JSON that is nested deeper than this is not pretty-printed. Indentation grows quadratically with depth."""
 
-_GZIP_MAGIC: Final = b"\x1f\x8b"
+GZIP_MAGIC: Final = b"\x1f\x8b"
 _BINARY: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")
 _JSON_TOKEN: Final = re.compile(r'"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}\[\],:]|[^\s"{}\[\],:]+')
 _INVISIBLE: Final = re.compile(
@@ -34,21 +30,21 @@ _INVISIBLE: Final = re.compile(
 class ShownValue:
     """A znode's data, prepared for display."""
 
-    kind: Literal["empty", "JSON", "text", "binary"]
+    kind: Literal["null", "empty", "JSON", "text", "binary"]
     html: Markup
     is_gzip: bool = False
     is_truncated: bool = False
 
 
-def show_value(data: bytes) -> ShownValue:
+def show_value(data: bytes | None) -> ShownValue:
     """Detect the format of `data` and render a bounded part of it as escaped HTML."""
     if not data:
-        return ShownValue("empty", Markup())
+        return ShownValue("null" if data is None else "empty", Markup())
     content = _decompress(data)
     is_gzip = content is not None
     content = data if content is None else content
     is_truncated = len(content) > SHOWN_BYTES_MAX
-    text = _decode(content[:SHOWN_BYTES_MAX], is_truncated=is_truncated)
+    text = decode_text(content[:SHOWN_BYTES_MAX], is_truncated=is_truncated)
     if text is None:
         dump = _format_hex(content[:HEX_BYTES_MAX])
         return ShownValue("binary", escape(dump), is_gzip, len(content) > HEX_BYTES_MAX)
@@ -67,28 +63,8 @@ def reveal(text: str) -> str:
     return _INVISIBLE.sub(lambda match: f"\\u{ord(match[0]):04x}", text)
 
 
-def to_editable(data: bytes) -> tuple[Encoding, str]:
-    """Return `data` as (encoding, text) for the editor. `from_editable` reverses this conversion exactly."""
-    text = _decode(data, is_truncated=False)
-    # Use base64 if the data contains a carriage return, because browsers normalize line endings in
-    # a textarea.
-    if text is None or "\r" in text:
-        return "base64", base64.encodebytes(data).decode()
-    return "text", text
-
-
-def from_editable(encoding: str, text: str) -> bytes:
-    """Convert the editor's text to znode data. Raise ValueError if the encoding is base64 and the text is invalid."""
-    if encoding != "base64":
-        return text.replace("\r\n", "\n").encode()
-    try:
-        return base64.b64decode("".join(text.split()), validate=True)
-    except (binascii.Error, ValueError) as error:
-        raise ValueError(f"The value is not valid base64: {error}.") from None
-
-
 def _decompress(data: bytes) -> bytes | None:
-    if not data.startswith(_GZIP_MAGIC):
+    if not data.startswith(GZIP_MAGIC):
         return None
     try:
         return zlib.decompressobj(wbits=31).decompress(data, SHOWN_BYTES_MAX + 1) or None
@@ -96,7 +72,8 @@ def _decompress(data: bytes) -> bytes | None:
         return None
 
 
-def _decode(data: bytes, *, is_truncated: bool) -> str | None:
+def decode_text(data: bytes, *, is_truncated: bool) -> str | None:
+    """Return UTF-8 data as text, or None if it is binary. A truncated value may end inside a character."""
     try:
         text = data.decode()
     except UnicodeDecodeError as error:

@@ -5,14 +5,18 @@ import struct
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
-from raftkeeper.client.errors import ClientError, ConnectionLost, ListError, ZnodeError
+from raftkeeper.client.errors import ClientError, ConnectionLost, ZnodeError
 from raftkeeper.client.session import Reply, Server, Session, connected
+from raftkeeper.client.znodes.subtree import Sender
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import describe_missing_parent
+from raftkeeper.protocol.transactions import Seen, check_operation, find_failure, multi_request
 from raftkeeper.protocol.wire import AclEntry, decode_acl, encode_acl
-from raftkeeper.transfer.walk import Walk
+from raftkeeper.transfer.importer import read_status
+
+T = TypeVar("T")
 
 Identities = tuple[tuple[str, str], ...]
 
@@ -114,8 +118,10 @@ class Znodes:
         self._pool = pool
         self._identities = identities
 
-    async def read(self, path: str) -> tuple[bytes, wire.Stat]:
-        return wire.parse_data_and_stat(await self._call(wire.read_request(wire.GET_DATA, path)))
+    async def read(self, path: str) -> tuple[bytes | None, wire.Stat]:
+        """Return a znode's data, which is None if it is null, and its Stat."""
+        body = await self._call(wire.read_request(wire.GET_DATA, path))
+        return wire.parse_nullable_data(body), wire.parse_stat(body)
 
     async def read_many(self, paths: Sequence[str]) -> list[bytes | None]:
         """Return the data of each path, with None for znodes that are missing or unreadable."""
@@ -133,55 +139,86 @@ class Znodes:
         body = await self._call(wire.path_request(wire.GET_ALL_CHILDREN_NUMBER, path))
         return int.from_bytes(body, "big")
 
-    async def create(self, path: str, data: bytes, acl: Sequence[AclEntry]) -> None:
+    async def create(self, path: str, data: bytes | None, acl: Sequence[AclEntry]) -> None:
+        body = (
+            wire.string(path)
+            + wire.nullable_buffer(data)
+            + encode_acl(acl)
+            + _INT.pack(wire.PERSISTENT)
+        )
         try:
-            await self._call(wire.create_request(path, wire.Znode(data, encode_acl(acl))))
+            await self._write(wire.request(wire.CREATE, body), data)
         except ZnodeError as error:
             if error.error != wire.NO_NODE:
                 raise
             raise ZnodeError(error.error, message=describe_missing_parent(path)) from error
 
-    async def write(self, path: str, data: bytes, version: int) -> None:
-        await self._call(wire.set_data_request(path, data, version))
+    async def write(self, path: str, data: bytes | None, seen: Seen) -> None:
+        """Replace the value of the znode that the user has seen. The error is BADVERSION if it has changed."""
+        body = wire.string(path) + wire.nullable_buffer(data) + _INT.pack(seen.version)
+        request = multi_request([check_operation(path, seen), (wire.SET_DATA, body)])
+        position, error = find_failure(wire.OK, await self._write(request, data))
+        if (position, error) == (0, wire.NO_AUTH):
+            # The check needs the read permission. The admin permission reveals the Stat too.
+            if (await self.read_acl(path))[1].czxid != seen.czxid:
+                raise _rejection(wire.BAD_VERSION)
+            await self._call(wire.request(wire.SET_DATA, body))
+        elif error != wire.OK:
+            raise _rejection(error)
 
     async def write_acl(self, path: str, acl: Sequence[AclEntry], version: int) -> None:
         body = wire.string(path) + encode_acl(acl) + _INT.pack(version)
         await self._call(wire.request(wire.SET_ACL, body))
 
-    async def list_subtree(self, root: str) -> list[tuple[str, wire.Stat]]:
-        """Return the path and Stat of each znode of a subtree, parents first."""
-        found, walk = [], Walk(root, include_reserved=True)
-        while paths := [visit.path for visit in walk.take()]:
-            requests = [wire.read_request(wire.GET_CHILDREN2, path) for path in paths]
-            for path, (error, body) in zip(
-                paths, await self._pool.send(self._identities, requests), strict=True
-            ):
-                if error == wire.OK:
-                    found.append((path, wire.parse_stat(body)))
-                    walk.enter(path, wire.parse_names(body), is_new=False)
-                elif error == wire.BAD_ARGUMENTS:
-                    raise ListError(error, path)
-                elif error != wire.NO_NODE or path == root:
-                    raise _rejection(error)
-        return found
+    async def read_request_limit(self) -> int:
+        """Return the size in bytes above which the member closes the connection instead of answering a request."""
+        return (await read_status(self)).frame_bytes_max
 
-    async def delete(self, versions: Sequence[tuple[str, int]]) -> None:
-        """Delete znodes in order, atomically, and only if each has the given version."""
-        header = wire.MULTI_HEADER.pack(wire.DELETE, False, -1)
-        body = b"".join(header + wire.delete_body(*znode) for znode in versions)
-        results = await self._call(wire.request(wire.MULTI, body + wire.MULTI_END))
-        # If the multi failed, each result consists of a header with opcode -1, followed by an error code.
-        if wire.MULTI_HEADER.unpack_from(results)[0] == -1:
-            codes = struct.unpack_from(">" + "9xi" * len(versions), results)
-            raise _rejection(
-                next(code for code in codes if code not in {0, wire.RUNTIME_INCONSISTENCY})
+    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+        return asyncio.ensure_future(self._pool.send(self._identities, requests))
+
+    async def run_blocking(self, work: Callable[[Sender], T]) -> T:
+        """Run one of the command line's operations on a subtree in a thread, with this user's session."""
+        return await asyncio.to_thread(
+            work, _BlockingSender(self._pool, self._identities, asyncio.get_running_loop())
+        )
+
+    async def _write(self, request: bytes, data: bytes | None) -> bytes:
+        """Send a request that carries `data`, unless it is too large for the member."""
+        if (excess := len(request) + _INT.size - await self.read_request_limit()) > 0:
+            size = len(data or b"")
+            message = (
+                f"the value has {size:,} bytes, but the member's client.frame_bytes_max leaves room for "
+                f"{max(size - excess, 0):,} at this path"
             )
+            raise ZnodeError(wire.BAD_ARGUMENTS, message=message)
+        return await self._call(request)
 
     async def _call(self, request: bytes) -> bytes:
         (reply,) = await self._pool.send(self._identities, [request])
         if reply.error != wire.OK:
             raise _rejection(reply.error)
         return reply.body
+
+
+class _BlockingSender:
+    """Sends a thread's requests through the event loop's session."""
+
+    def __init__(
+        self, pool: SessionPool, identities: Identities, loop: asyncio.AbstractEventLoop
+    ) -> None:
+        self._pool = pool
+        self._identities = identities
+        self._loop = loop
+
+    def server_path(self, path: str) -> str:
+        return path
+
+    def send_idempotent(self, requests: Sequence[bytes]) -> list[Reply]:
+        """Send requests once. The pool limits the wait, and the user decides whether to repeat a change."""
+        return asyncio.run_coroutine_threadsafe(
+            self._pool.send(self._identities, requests), self._loop
+        ).result()
 
 
 def _rejection(error: int) -> ZnodeError:

@@ -1,12 +1,16 @@
 """Parses the text form of ACLs, `scheme:id:permissions`, and compares ACLs."""
 
+import base64
+
 from raftkeeper.protocol.wire import PERMISSIONS, AclEntry, decode_acl, parse_permissions
 
 ANYONE = ("world", "anyone")
+_DIGEST_BYTES = frozenset({16, 20, 28, 32, 64})
+"""The sizes of the hashes that ZooKeeper can use. That of SHA-384 is left out, because a long password can have it."""
 
 
 def parse_acl_entry(text: str) -> AclEntry:
-    """Parse one entry, whose ID may contain colons. Raise ValueError if it is malformed or masked."""
+    """Parse one entry, whose ID may contain colons. Raise ValueError if it is malformed, or can match nobody."""
     scheme, _, rest = text.partition(":")
     identity, colon, letters = rest.rpartition(":")
     permissions = parse_permissions(letters)
@@ -20,7 +24,23 @@ def parse_acl_entry(text: str) -> AclEntry:
         raise ValueError(
             f"the password hash in {text!r} is masked; enter the hash, or use auth::cdrwa for your own identities"
         )
+    if scheme == "digest" and not _is_digest_id(identity):
+        # The entry is not quoted, because it probably has a password.
+        raise ValueError(
+            "a digest entry would match nobody, because its ID is not USER:HASH. Use auth::cdrwa for your own "
+            "identities, or get the hash with `printf USER:PASSWORD | openssl sha1 -binary | base64`"
+        )
+    if scheme in {"sasl", "x509", "ip"} and not identity.strip():
+        raise ValueError(f"the ACL entry {text!r} would match nobody, because its ID is empty")
     return AclEntry(permissions, scheme, identity)
+
+
+def _is_digest_id(identity: str) -> bool:
+    _, _, digest = identity.partition(":")
+    try:
+        return len(base64.b64decode(digest, validate=True)) in _DIGEST_BYTES
+    except ValueError:
+        return False
 
 
 def is_as_private(acl: bytes, other: bytes) -> bool:

@@ -5,11 +5,8 @@ no others, each only if its precondition still holds.
 """
 
 import hashlib
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
-
-from raftkeeper.protocol.wire import Stat, to_int32
 
 
 class EnsembleRef(NamedTuple):
@@ -79,16 +76,3 @@ class Plan:
             "steps": self.subjects(),
             "warnings": list(self.warnings),
         }
-
-
-def plan_deletion(root: str, target: EnsembleRef, znodes: Iterable[tuple[str, Stat]]) -> Plan:
-    """Plan a recursive delete, given the znodes of the subtree with parents before their children."""
-    steps = [
-        Step("delete", path, stat.czxid << 32 | stat.version % (1 << 32)) for path, stat in znodes
-    ]
-    return Plan(f"Delete {root} and all its descendants", "znode", target, tuple(reversed(steps)))
-
-
-def versions_to_delete(plan: Plan) -> list[tuple[str, int]]:
-    """Return the path and expected version for each step of a recursive delete."""
-    return [(step.subject, to_int32(int(step.precondition))) for step in plan.steps]

@@ -63,6 +63,7 @@ SASL_SCHEME: Final = "sasl"
 STAT: Final = struct.Struct(">qqqqiiiqiiq")
 STAT_BYTES: Final = 68
 _LENGTH = struct.Struct(">i")
+_NULL = _LENGTH.pack(-1)
 _OPERATION_AND_LENGTH = struct.Struct(">ii")
 _REPLY_HEADER = struct.Struct(">iqi")
 MULTI_HEADER = struct.Struct(">i?i")
@@ -191,6 +192,11 @@ def buffer(data: bytes) -> bytes:
     return _LENGTH.pack(len(data)) + data
 
 
+def nullable_buffer(data: bytes | None) -> bytes:
+    """Encode a buffer that may be null, which differs from an empty one."""
+    return _NULL if data is None else buffer(data)
+
+
 def string(text: str) -> bytes:
     """Encode a string as a UTF-8 buffer."""
     return buffer(text.encode())
@@ -256,9 +262,9 @@ def watch_request(path: str) -> bytes:
     return request(ADD_WATCH, buffer(path.encode()) + _LENGTH.pack(PERSISTENT_RECURSIVE))
 
 
-def multi_data_request(paths: Sequence[str], errors: str = "strict") -> bytes:
-    """Encode a multiRead request that contains a getData for each path."""
-    header, pack = MULTI_HEADER.pack(GET_DATA, False, -1), _LENGTH.pack
+def multi_read_request(operation: int, paths: Sequence[str], errors: str = "strict") -> bytes:
+    """Encode a multiRead request that contains the same read, without a watch, for each path."""
+    header, pack = MULTI_HEADER.pack(operation, False, -1), _LENGTH.pack
     names = [path.encode("utf-8", errors) for path in paths]
     parts = [b"%b%b%b\0" % (header, pack(len(name)), name) for name in names]
     return request(MULTI_READ, b"".join(parts) + MULTI_END)
@@ -339,6 +345,11 @@ def parse_data(body: bytes) -> bytes:
     return body[4 : max(4, len(body) - STAT_BYTES)]
 
 
+def parse_nullable_data(body: bytes) -> bytes | None:
+    """Return the data of a getData response, or None if it is null."""
+    return None if body.startswith(_NULL) else parse_data(body)
+
+
 def parse_acl(body: bytes) -> bytes:
     """Return the encoded ACL of a getACL response. ClickHouse Keeper's empty ACL is returned as the open ACL."""
     acl = body[:-STAT_BYTES]
@@ -407,7 +418,7 @@ def describe_list_error(error: int) -> str:
 
 
 def parse_multi_data(body: bytes) -> list[bytes | int]:
-    """Decode the response to `multi_data_request`. Each item is the body of a getData response, or an error code."""
+    """Decode the response to a multiRead of getData requests. Each item is a response's body, or an error code."""
     found: list[bytes | int] = []
     at, unpack = 0, struct.Struct(">i5xi").unpack_from
     end = len(body) - len(MULTI_END)
@@ -421,6 +432,29 @@ def parse_multi_data(body: bytes) -> list[bytes | int]:
         else:
             at = start + 4
             found.append(number)
+    return found
+
+
+def parse_multi_children(body: bytes) -> list[tuple[list[str], Stat] | int]:
+    """Decode the response to a multiRead of getChildren2 requests. Each item is names and a Stat, or an error code."""
+    found: list[tuple[list[str], Stat] | int] = []
+    at, unpack, unpack_stat = 0, struct.Struct(">5xii").unpack_from, STAT.unpack_from
+    end = len(body) - len(MULTI_END)
+    while at < end:
+        # In ClickHouse Keeper's format, a failed read is only a header. `number` is then part of the next one.
+        error, number = unpack(body, at)
+        at += MULTI_HEADER.size
+        if error:
+            found.append(error)
+            continue
+        at += 4
+        names = []
+        for _ in range(number):
+            start = at + 4
+            at = start + int.from_bytes(body[at:start], "big")
+            names.append(body[start:at].decode())
+        found.append((names, tuple.__new__(Stat, unpack_stat(body, at))))
+        at += STAT_BYTES
     return found
 
 

@@ -4,6 +4,7 @@ All znodes are written to the target through this module.
 """
 
 import asyncio
+import json
 import struct
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
@@ -70,6 +71,11 @@ class Status(NamedTuple):
     awaited: dict[int, int]
     """The number of imported sessions whose clients have not reconnected, by their timeout in milliseconds."""
 
+    @property
+    def frame_bytes_max(self) -> int:
+        """The size limit of an ordinary client's request. `request_bytes_max` is that of an import."""
+        return int(json.loads(self.settings)["client.frame_bytes_max"])
+
 
 def connected_as_superuser(
     server: Server, timeout_s: float, on_event: Callable[[int, str], None] = lambda *_: None
@@ -122,8 +128,8 @@ async def read_status(session: RequestSender, *, counts_awaited: bool = False) -
     )
 
 
-async def identify(server: Server) -> str:
-    """Return an ensemble's cluster ID, or '' if it is not a RaftKeeper ensemble or does not answer.
+async def identify(server: Server) -> Status | None:
+    """Return a member's status, or None if it is not a RaftKeeper member or does not answer.
 
     This opens its own session, because other servers close the connection in response.
     """
@@ -133,8 +139,8 @@ async def identify(server: Server) -> str:
             asyncio.timeout(IDENTIFY_TIMEOUT_S),
             connected(without_chroot, IDENTIFY_TIMEOUT_S) as session,
         ):
-            return (await read_status(session)).cluster_id
-    return ""
+            return await read_status(session)
+    return None
 
 
 def check_fits(path: str, head: wire.ZnodeMetadata, request_bytes_max: int) -> None:

@@ -114,7 +114,9 @@ class TreeReader:
         """Read each znode's getData response or error code in bulk. Return None if the server rejects multiRead."""
         parts = wire.split_by_size([len(path) + PART_BYTES for path in paths], MULTI_READ_BYTES)
         found: list[bytes | int] = []
-        requests = [wire.multi_data_request(paths[part], ANY_BYTES) for part in parts]
+        requests = [
+            wire.multi_read_request(wire.GET_DATA, paths[part], ANY_BYTES) for part in parts
+        ]
         for body in await self._read(requests):
             if isinstance(body, int):
                 return None

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.security import make_digest_acl
+from kazoo.security import make_acl, make_digest_acl
 
 from harness.cluster.node import Node
 from harness.console import run_console
@@ -48,6 +48,11 @@ class Visitor:
 
 def field(page: str, name: str) -> str:
     return html.unescape(re.findall(f'name="{name}" value="(.*?)"', page, re.DOTALL)[0])
+
+
+def seen(page: str) -> dict[str, str]:
+    """Return the fields by which a dialog names the znode that it shows."""
+    return {name: field(page, name) for name in ("czxid", "version")}
 
 
 @pytest.fixture(scope="module")
@@ -90,13 +95,13 @@ def test_conflicting_edit_shows_the_difference_and_changes_nothing(
     visitor: Visitor, client: KazooClient
 ) -> None:
     client.create("/edited", b"first")
-    version = field(visitor.get("edit", path="/edited"), "version")
+    opened = seen(visitor.get("edit", path="/edited"))
     client.set("/edited", b"theirs")
-    page = visitor.post("edit", "/edited", value="mine", version=version)
+    page = visitor.post("edit", "/edited", value="mine", **opened)
     assert "-theirs" in page
     assert "+mine" in page
     assert client.get("/edited")[0] == b"theirs"
-    visitor.post("edit", "/edited", value="mine", version=field(page, "version"))
+    visitor.post("edit", "/edited", value="mine", **seen(page))
     assert client.get("/edited")[0] == b"mine"
 
 
@@ -104,15 +109,49 @@ def test_acl_change_is_saved_only_after_its_diff_is_confirmed(
     visitor: Visitor, client: KazooClient
 ) -> None:
     client.create("/reviewed")
-    page = visitor.post("acl", "/reviewed", acl="world:anyone:ar", version="0")
+    opened = seen(visitor.get("acl", path="/reviewed"))
+    page = visitor.post("acl", "/reviewed", acl="world:anyone:ar", **opened)
     assert "-world:anyone:cdrwa" in page
     assert client.exists("/reviewed").aversion == 0
     reviewed = field(page, "reviewed")
-    visitor.post("acl", "/reviewed", acl=reviewed, reviewed=reviewed, version="0")
+    visitor.post("acl", "/reviewed", acl=reviewed, reviewed=reviewed, **opened)
     assert client.get_acls("/reviewed")[0][0].acl_list == ["READ", "ADMIN"]
     assert "Another client changed" in visitor.post(
-        "acl", "/reviewed", acl=reviewed, reviewed=reviewed, version="0"
+        "acl", "/reviewed", acl=reviewed, reviewed=reviewed, **opened
     )
+
+
+def test_value_that_the_member_would_not_accept_is_refused_with_the_room(
+    visitor: Visitor, client: KazooClient
+) -> None:
+    form = {"name": "largest", "acl": "world:anyone:cdrwa"}
+    page = visitor.post("create", "/", value="x" * 1_048_566, **form)
+    room = int(re.search(r"leaves room for ([\d,]+)", page)[1].replace(",", ""))
+    assert "leaves room" in visitor.post("create", "/", value="x" * (room + 1), **form)
+    visitor.post("create", "/", value="x" * room, **form)
+    assert client.exists("/largest").dataLength == room
+
+
+def test_refusals_name_their_cause(visitor: Visitor, client: KazooClient) -> None:
+    assert "U+1F600" in visitor.post("create", "/", name="\U0001f600", acl="world:anyone:r")
+    assert "name that is empty" in visitor.post("create", "/", name="..", acl="world:anyone:r")
+    assert "cannot be deleted" in visitor.get("delete", path="/zookeeper")
+    client.create("/partly/closed", makepath=True)
+    client.set_acls("/partly/closed", [make_digest_acl("other", "one", all=True)])
+    assert "ACL of /partly/closed denies" in visitor.get("delete", path="/partly")
+
+
+def test_value_is_saved_without_the_read_permission_only_to_the_same_znode(
+    visitor: Visitor, client: KazooClient
+) -> None:
+    blind = [make_acl("world", "anyone", write=True, admin=True)]
+    czxid = client.create("/blind", acl=blind, include_data=True)[1].czxid
+    assert "Saved" not in visitor.post(
+        "edit", "/blind", value="x", version="0", czxid=str(czxid - 1)
+    )
+    assert client.get_acls("/blind")[1].version == 0
+    visitor.post("edit", "/blind", value="x", version="0", czxid=str(czxid))
+    assert client.get_acls("/blind")[1].version == 1
 
 
 def test_delete_fails_if_the_subtree_differs_from_the_preview(
@@ -160,7 +199,7 @@ def test_acl_protected_znode_is_hidden_until_credentials_are_added(
             text = visitor.get(page, path=path, text="hidden", values="on")
             assert "hidden-name" not in text
             assert "hidden-value" not in text
-    assert "ermission denied" in visitor.post("edit", "/vault", value="x", version="1")
+    assert "ermission denied" in visitor.post("edit", "/vault", value="x", version="1", czxid="1")
     visitor.post("identity", "/", user="alice", password="s3cret")
     assert "s3cret" not in visitor.get("identity")
     page = visitor.get("tree", path="/vault")
@@ -172,7 +211,7 @@ def test_acl_protected_znode_is_hidden_until_credentials_are_added(
 
 def test_reads_and_edits_are_audited(visitor: Visitor, client: KazooClient, node: Node) -> None:
     client.create("/audited")
-    visitor.post("edit", "/audited", value="new", version="0")
+    visitor.post("edit", "/audited", value="new", **seen(visitor.get("edit", path="/audited")))
 
     def has_both_entries() -> bool:
         lines = (node.directory / "audit.log").read_text().splitlines()

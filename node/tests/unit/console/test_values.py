@@ -1,5 +1,6 @@
 import gzip
 import tracemalloc
+from dataclasses import replace
 
 import pytest
 from hypothesis import given
@@ -7,7 +8,8 @@ from hypothesis import strategies as st
 
 from raftkeeper.console import formats
 from raftkeeper.console.acls import format_acl, parse_acl
-from raftkeeper.console.values import SHOWN_BYTES_MAX, from_editable, show_value, to_editable
+from raftkeeper.console.editing import Editable, from_editable, to_editable
+from raftkeeper.console.values import SHOWN_BYTES_MAX, show_value
 from raftkeeper.protocol.wire import AclEntry, decode_acl, encode_acl
 
 
@@ -55,11 +57,44 @@ def test_gzip_bomb_is_decompressed_only_up_to_the_limit() -> None:
     assert peak_bytes < 4 << 20
 
 
-@given(st.binary() | st.text().map(str.encode))
-def test_saving_an_unedited_value_preserves_its_bytes(data: bytes) -> None:
-    encoding, text = to_editable(data)
-    submitted = text.replace("\r\n", "\n").replace("\r", "\n").replace("\n", "\r\n")
-    assert from_editable(encoding, submitted) == data
+LINES = st.text("a\r\n").map(str.encode)
+VALUES = st.binary() | st.text().map(str.encode) | LINES
+
+
+@given(st.none() | VALUES | VALUES.map(gzip.compress))
+def test_saving_an_unedited_value_preserves_its_bytes(data: bytes | None) -> None:
+    editable = to_editable(data)
+    assert "\r" not in editable.value, "a browser would change it"
+    assert from_editable(editable, data) == data
+    if editable.encoding != "gzip":
+        assert from_editable(editable, b"another value") == data
+
+
+def test_untouched_base64_is_not_stored_as_text() -> None:
+    assert from_editable(replace(to_editable(b"\0"), encoding="text"), b"\0") == b"\0"
+
+
+def test_edited_text_keeps_its_line_endings_and_its_compression() -> None:
+    opened = gzip.compress(b"a\r\nb")
+    edited = from_editable(replace(to_editable(opened), value="a\nc\n"), opened)
+    assert gzip.decompress(edited) == b"a\r\nc\r\n"
+
+
+def test_null_can_be_chosen_but_discards_no_typed_text() -> None:
+    assert from_editable(Editable("old", "null"), b"old") is None
+    with pytest.raises(ValueError, match="null value has no text"):
+        from_editable(Editable("typed", "null"), b"old")
+
+
+@pytest.mark.parametrize("entry", ["digest:bob:hunter2:cdrwa", "digest:bob:cdrwa", "sasl::r"])
+def test_acl_entry_that_matches_nobody_is_rejected(entry: str) -> None:
+    with pytest.raises(ValueError, match="would match nobody") as caught:
+        parse_acl(entry)
+    assert "hunter2" not in str(caught.value)
+
+
+def test_digest_entry_with_a_hash_is_accepted() -> None:
+    assert parse_acl("digest:bob:4u4wq3XrfmqmUKnyq/AeuMHJqXI=:r")[0].permissions == 1
 
 
 def test_acl_with_an_unknown_scheme_survives_editing() -> None:

@@ -28,7 +28,8 @@ SCHEMA = b"metadata format version: 1\n"
 
 
 def acl(*entries: str) -> bytes:
-    return wire.encode_acl([parse_acl_entry(entry) for entry in entries])
+    with_hashes = (entry.replace(":hash:", f":{'A' * 27}=:") for entry in entries)
+    return wire.encode_acl(list(map(parse_acl_entry, with_hashes)))
 
 
 ALICE, BOB = acl("digest:alice:hash:cdrwa"), acl("digest:bob:hash:cdrwa")

@@ -15,6 +15,7 @@ from raftkeeper.cli.shell.history import mask_credentials
 from raftkeeper.cli.shell.words import split_words
 from raftkeeper.cli.znodes import (
     acls,
+    deletes,
     membership,
     quotas,
     reads,
@@ -33,7 +34,7 @@ HISTORY_LINES_MAX: Final = 1000
 HISTORY_LINES_SHOWN: Final = 11
 TABLE: Final = {
     name: function
-    for module in (reads, writes, subtrees, watches, acls, quotas, membership, sessions)
+    for module in (reads, writes, deletes, subtrees, watches, acls, quotas, membership, sessions)
     for name, function in module.commands.in_shell.items()
 }
 

@@ -1,5 +1,6 @@
 """The execution context of a znode command: the session, the current znode and the output format."""
 
+import asyncio
 import json
 import signal
 import sys
@@ -7,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from enum import Enum, auto
+from functools import cache
 from typing import Any
 
 from raftkeeper.cli.output import (
@@ -20,6 +22,7 @@ from raftkeeper.cli.znodes import formats, zkcli_formats
 from raftkeeper.cli.znodes.paths import resolve_path
 from raftkeeper.client.errors import ClientError, ListError, ZnodeError
 from raftkeeper.client.session import Server
+from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import Client, Event
 from raftkeeper.client.znodes.session import State
 from raftkeeper.protocol import wire
@@ -105,6 +108,28 @@ class Context:
             self.report(ClientError(f"{error.object!r} cannot be encoded as {error.encoding}"))
         sys.stdout.flush()
         return self._exit_code
+
+    def walk(
+        self, root: str, *, depth_max: int | None = None, watch: bool = False
+    ) -> Iterator[subtree.Visited]:
+        """Yield the znodes of a subtree, and report those that cannot be read. See `subtree.walk`."""
+
+        @cache
+        def may_combine() -> bool:
+            from raftkeeper.transfer.importer import identify
+
+            # A shell's session lives on, and must not take on ClickHouse's dialect.
+            member = None if self.in_shell else asyncio.run(identify(self.options))
+            return member is not None and member.frame_bytes_max >= subtree.COMBINED_BYTES_MAX
+
+        return subtree.walk(
+            self.client,
+            root,
+            self.report,
+            depth_max=depth_max,
+            watch=watch,
+            may_combine=may_combine,
+        )
 
     def resolve(self, path: str, *, is_prefix: bool = False) -> str:
         """Return the absolute form of a path argument."""

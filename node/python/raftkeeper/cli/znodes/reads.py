@@ -18,7 +18,6 @@ from raftkeeper.cli.znodes.table import (
     ZnodeCommands,
 )
 from raftkeeper.cli.znodes.zkcli_formats import format_hex_dump, format_list
-from raftkeeper.client.znodes.subtree import walk
 from raftkeeper.protocol.addresses import chroot_of
 from raftkeeper.protocol.paths import child_path
 
@@ -56,7 +55,7 @@ def list_children(
 
 
 def _list_descendants(context: Context, path: str, *, watch: bool, as_json: bool) -> None:
-    znodes = walk(context.client, path, context.report, watch=watch)
+    znodes = context.walk(path, watch=watch)
     if as_json:
         print_json([znode.path for znode in znodes if znode.depth])
         return

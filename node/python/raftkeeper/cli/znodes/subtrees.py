@@ -14,7 +14,7 @@ from raftkeeper.cli.durations import size_option
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.table import OptionalPath, ZnodeCommands
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.znodes.subtree import Visited, read_data, walk
+from raftkeeper.client.znodes.subtree import Visited, read_data
 
 DepthOption = Annotated[
     int | None,
@@ -41,7 +41,11 @@ def tree(
     """Draw the subtree of a znode."""
     indent = ""
     root = context.resolve_or_current(path)
-    for znode in walk(context.client, root, context.report, depth_max=depth):
+    for znode in context.walk(root, depth_max=depth):
+        if as_json:
+            record = {"path": znode.path, "depth": znode.depth, "children": len(znode.children)}
+            context.print_line(json.dumps(record))
+            continue
         line = root
         if znode.depth:
             indent = indent[: 4 * (znode.depth - 1)]
@@ -49,8 +53,7 @@ def tree(
             indent += "    " if znode.is_last else "│   "
         if znode.children and znode.depth == depth:
             line += f" (children: {len(znode.children):,})"
-        record = {"path": znode.path, "depth": znode.depth, "children": len(znode.children)}
-        context.print_record(record, line, as_json=as_json)
+        context.print_line(line)
 
 
 @commands.define("find", "/app --name 'lock-*' --ephemeral", "/ --data 'db-[0-9]+'")
@@ -91,7 +94,7 @@ def find(
     root = context.resolve_or_current(path)
     matches = (
         znode.path
-        for znode in walk(context.client, root, context.report, depth_max=depth)
+        for znode in context.walk(root, depth_max=depth)
         if fnmatchcase(_name(znode), name)
         and (znode.stat.is_ephemeral or not ephemeral)
         and znode.stat.data_length >= min_bytes
@@ -144,7 +147,7 @@ def disk_usage(
             line = f"{total.data_bytes:>12} B {total.znodes:>9} znodes  {total.path}"
             context.print_record(record, line, as_json=as_json)
 
-    for znode in walk(context.client, context.resolve_or_current(path), context.report):
+    for znode in context.walk(context.resolve_or_current(path)):
         if znode.depth <= depth:
             finish(znode.depth)
             open_totals.append(_Total(znode.path))

@@ -1,40 +1,27 @@
-"""Commands that create, change and delete znodes."""
+"""Commands that create and change znodes."""
 
-import asyncio
 import base64
 import sys
-from collections.abc import Iterable, Iterator
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 import typer
 
 from raftkeeper.cli.commands import JsonOption
 from raftkeeper.cli.durations import parse_duration_ms
-from raftkeeper.cli.output import print_json, progress_bar
-from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, ask, format_plan
-from raftkeeper.cli.znodes.context import INPUT_BYTES_MAX, Context, FrontEnd
+from raftkeeper.cli.output import print_json
+from raftkeeper.cli.znodes.context import INPUT_BYTES_MAX, Context
 from raftkeeper.cli.znodes.formats import parse_acl
 from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption, ZnodeCommands
-from raftkeeper.client.errors import ClientError, ListError, ZnodeError
-from raftkeeper.client.znodes import subtree
+from raftkeeper.client.errors import ClientError, ZnodeError
 from raftkeeper.client.znodes.client import ANY_VERSION, OPEN_ACL, CreateMode
 from raftkeeper.local_input import read_stream
-from raftkeeper.progress import Progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import describe_missing_parent, parent_of
-from raftkeeper.protocol.plans import EnsembleRef, Plan, plan_deletion, versions_to_delete
-from raftkeeper.transfer.importer import identify
-from raftkeeper.wording import count
 
 TTL_MS_MAX: Final = (1 << 40) - 1
-UNDELETABLE: Final = frozenset({"/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"})
-PARTLY_DELETED: Final = "The deletion did not finish: {path} may be partly deleted"
-DELETING: Final = "Deleting znodes"
 DATA_HELP: Final = (
     "Data to store in the znode. Outside the shell, pass - to read the data from standard input."
 )
-
-T = TypeVar("T")
 
 commands = ZnodeCommands()
 
@@ -175,163 +162,6 @@ def set_data(
     context.print_result(result, as_json=as_json, plain=f"version {stat.version}", in_shell="")
     if with_stat and not as_json:
         context.print_stat(stat)
-
-
-@commands.define("delete", "/app/config", "--recursive /app")
-def delete(
-    context: Context,
-    path: PathArgument,
-    *,
-    version: VersionOption = ANY_VERSION,
-    recursive: Annotated[
-        bool,
-        typer.Option(
-            "--recursive",
-            "-r",
-            help="Also delete all descendants. On a terminal, shows the plan and asks for "
-            "confirmation.",
-        ),
-    ] = False,
-    yes: YesOption = False,
-    dry_run: DryRunOption = False,
-    digest: PlanOption = "",
-) -> None:
-    """Delete a znode."""
-    if recursive:
-        _delete_subtree(context, path, version, subtree.BATCH, digest, yes=yes, dry_run=dry_run)
-    elif dry_run or digest:
-        raise ClientError(f"{'--dry-run' if dry_run else '--plan'} requires --recursive")
-    else:
-        context.client.delete(context.resolve(path), version)
-
-
-@commands.define("deleteall")
-def delete_all(
-    context: Context,
-    path: PathArgument,
-    *,
-    batch: Annotated[
-        int,
-        typer.Option("--batch", "-b", min=0, help="Number of delete requests to send at a time."),
-    ] = subtree.BATCH,
-    yes: YesOption = False,
-    dry_run: DryRunOption = False,
-    digest: PlanOption = "",
-) -> None:
-    """Delete a znode and all its descendants."""
-    _delete_subtree(context, path, ANY_VERSION, max(batch, 1), digest, yes=yes, dry_run=dry_run)
-
-
-def _delete_subtree(
-    context: Context,
-    argument: str,
-    version: int,
-    batch: int,
-    digest: str,
-    *,
-    yes: bool,
-    dry_run: bool,
-) -> None:
-    """Delete a subtree, asking for confirmation unless `yes` or `digest` is set.
-
-    Only the znodes of the plan are deleted, so znodes that are created or changed later survive. A subtree that
-    is too wide to list has no plan, and requires `yes`.
-    """
-    path, client = context.resolve(argument), context.client
-    if client.server_path(path) in UNDELETABLE:
-        raise ClientError(f"{path} cannot be deleted; delete the subtrees under it instead")
-    # Except in the interactive shell, reject an empty path component. Otherwise "/app/$NAME" with an unset variable
-    # would delete all of /app.
-    if context.front_end is not FrontEnd.PROMPT and (argument.endswith("/") or "//" in argument):
-        raise ClientError(
-            f"{argument} contains an empty znode name, so nothing was deleted; "
-            f"if you mean {path}, pass exactly that path"
-        )
-
-    asks = context.is_attended and not (yes or digest)
-    cluster_id = asyncio.run(identify(context.options)) if asks or dry_run or digest else ""
-
-    def make_plan(stage: str) -> Plan:
-        with progress_bar(stage) as progress:
-            found = _counted(subtree.walk_all(client, path), progress, stage)
-            znodes = ((znode.path, znode.stat) for znode in found)
-            return plan_deletion(path, EnsembleRef(cluster_id, context.options.addresses), znodes)
-
-    try:
-        plan = make_plan("Listing znodes")
-    except ListError as error:
-        if not error.is_too_large:
-            raise
-        if not yes or dry_run or digest:
-            children = client.stat(error.path).children
-            raise ClientError(
-                f"nothing was deleted, because {error.path} has too many children to list ({children:,}) within "
-                f"the server's client.unsent_bytes_max; to delete {path} without a plan, pass --yes, "
-                "and neither --dry-run nor --plan"
-            ) from error
-        _delete_without_plan(context, path, version, batch)
-        return
-    versions = dict(versions_to_delete(plan))
-    if version not in {ANY_VERSION, versions[path]}:
-        raise ZnodeError(wire.BAD_VERSION, path)
-    if dry_run:
-        print(format_plan(plan, in_full=True))
-        return
-    what = f"{count(len(plan.steps), 'znode')} at {path}"
-    if digest and digest != plan.digest:
-        raise ClientError(
-            f"nothing was deleted, because the plan is now {plan.digest}, not {digest}; review it with --dry-run"
-        )
-    if asks:
-        print(format_plan(plan), file=sys.stderr)
-        if not ask(f"Delete {what}?"):
-            raise ClientError("canceled; nothing was deleted")
-        # A delete request can check only the version, which does not reveal that a znode was recreated.
-        if changed := set(make_plan("Checking for changes").steps).difference(plan.steps):
-            raise ClientError(
-                f"nothing was deleted, because {min(changed).subject} was created or changed after the plan was made"
-            )
-    is_zkcli = context.front_end is FrontEnd.ZKCLI_SCRIPT
-    if not is_zkcli:
-        context.notify(f"Deleting {what}")
-    try:
-        with progress_bar(DELETING) as progress:
-            paths = _counted(versions, progress, DELETING, len(versions))
-            # ZooKeeper's deleteall ignores versions, and scripts rely on it to delete subtrees that are in use.
-            subtree.delete_all(client, paths, batch, None if is_zkcli else versions)
-    except (ClientError, KeyboardInterrupt) as error:
-        context.notify(PARTLY_DELETED.format(path=path))
-        if isinstance(error, ZnodeError) and error.error in {wire.NOT_EMPTY, wire.BAD_VERSION}:
-            change = "gained children" if error.error == wire.NOT_EMPTY else "changed"
-            raise ClientError(
-                f"{error.path} {change} during the deletion; repeat the command to delete the rest"
-            ) from error
-        raise
-    if not is_zkcli:
-        context.notify(f"Deleted {what}")
-
-
-def _delete_without_plan(context: Context, path: str, version: int, batch: int) -> None:
-    """Delete a subtree of any width, including the znodes that are created or changed meanwhile."""
-    if version not in {ANY_VERSION, context.client.stat(path).version}:
-        raise ZnodeError(wire.BAD_VERSION, path)
-    context.notify(f"Deleting {path} without a plan, because it is too large to list")
-    try:
-        with progress_bar(DELETING) as progress:
-            paths = subtree.delete_unlisted(context.client, path, batch)
-            deleted = sum(1 for _ in _counted(paths, progress, DELETING))
-    except (ClientError, KeyboardInterrupt):
-        context.notify(PARTLY_DELETED.format(path=path))
-        raise
-    context.notify(f"Deleted {count(deleted, 'znode')} at {path}")
-
-
-def _counted(znodes: Iterable[T], progress: Progress, stage: str, total: int = 0) -> Iterator[T]:
-    """Yield the znodes, and report their number after each batch."""
-    for done, znode in enumerate(znodes, 1):
-        if done % subtree.BATCH == 0:
-            progress(stage, done, total)
-        yield znode
 
 
 def _read_data(context: Context, argument: str) -> bytes:

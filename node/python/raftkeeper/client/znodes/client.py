@@ -19,7 +19,6 @@ ANY_VERSION: Final = -1
 RESENDS_MAX: Final = 3
 """Maximum number of times that an idempotent request is resent after the connection is lost."""
 _INT = struct.Struct(">i")
-_NULL: Final = _INT.pack(-1)
 
 
 class CreateMode(IntEnum):
@@ -97,7 +96,7 @@ class Client:
     def get(self, path: str, *, watch: bool = False) -> tuple[bytes | None, wire.Stat]:
         """Return a znode's data and Stat. The data is None if the znode holds null data."""
         body = self._read(wire.GET_DATA, path, bytes([watch]))
-        return None if body.startswith(_NULL) else wire.parse_data(body), wire.parse_stat(body)
+        return wire.parse_nullable_data(body), wire.parse_stat(body)
 
     def children(self, path: str, *, watch: bool = False) -> tuple[list[str], wire.Stat]:
         """Return the sorted names of a znode's children, and the znode's Stat."""
@@ -148,7 +147,7 @@ class Client:
         ttl_ms: int = 0,
     ) -> str:
         """Create a znode and return its path, including the sequence number if the znode is sequential."""
-        body = (_NULL if data is None else wire.buffer(data)) + encode_acl(acl) + _INT.pack(mode)
+        body = wire.nullable_buffer(data) + encode_acl(acl) + _INT.pack(mode)
         operation = wire.CREATE_CONTAINER if mode is CreateMode.CONTAINER else wire.CREATE
         if ttl_ms:
             operation, body = wire.CREATE_TTL, body + struct.pack(">q", ttl_ms)
@@ -189,7 +188,8 @@ class Client:
     ) -> tuple[bytes, wire.Stat]:
         """Change the membership and return the new configuration."""
         lists = (
-            _NULL if text is None else wire.string(text) for text in (joining, leaving, members)
+            wire.nullable_buffer(None if text is None else text.encode())
+            for text in (joining, leaving, members)
         )
         request = wire.request(wire.RECONFIG, b"".join(lists) + struct.pack(">q", version))
         return wire.parse_data_and_stat(_body(self.session.send([request]), CONFIG))

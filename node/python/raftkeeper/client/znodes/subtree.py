@@ -4,13 +4,13 @@ A walk is not a snapshot: it skips znodes that are deleted before it reaches the
 """
 
 import struct
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from raftkeeper.client.errors import ListError, ZnodeError
 from raftkeeper.client.session import Reply
-from raftkeeper.client.znodes.client import ANY_VERSION, Client
+from raftkeeper.client.znodes.client import ANY_VERSION
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import child_path
 from raftkeeper.protocol.wire import AclEntry, encode_acl
@@ -20,7 +20,18 @@ BATCH: Final = 1000
 DATA_BATCH: Final = 64
 """Maximum number of getData requests in flight. It is small because each response may hold a megabyte."""
 
-_Rest = bytes | Callable[[str], bytes]
+COMBINED_BYTES_MAX: Final = 512 * 1024
+"""Maximum size of a multiRead request, which is half of the default request limit."""
+
+_ANY_VERSION: Final = struct.pack(">i", ANY_VERSION)
+
+
+class Sender(Protocol):
+    """The part of `Client` that the operations on subtrees use. The console has its own."""
+
+    def server_path(self, path: str) -> str: ...
+
+    def send_idempotent(self, requests: Sequence[bytes]) -> list[Reply]: ...
 
 
 class Visited(NamedTuple):
@@ -35,22 +46,21 @@ class Visited(NamedTuple):
     stat: wire.Stat
 
 
-class _Unread(NamedTuple):
-    # Store the parent path and the name separately, so that siblings share one copy of the parent
-    # path.
-    parent: str
-    name: str
-    depth: int
-    is_last: bool
+_Unread = tuple[str, str, int, bool]
+"""A znode that is still to be read: its parent's path, which siblings share, its name, its depth and `is_last`."""
+
+_Listing = tuple[list[str], wire.Stat] | int
+"""The names of a znode's children and its Stat, or an error code."""
 
 
 def walk(
-    client: Client,
+    client: Sender,
     root: str,
     on_error: Callable[[ZnodeError], None],
     *,
     depth_max: int | None = None,
     watch: bool = False,
+    may_combine: Callable[[], bool] = lambda: False,
 ) -> Iterator[Visited]:
     """Yield `root` and its descendants, each before its children, with siblings sorted by name.
 
@@ -60,22 +70,20 @@ def walk(
         on_error: Called for each descendant that cannot be read, which is then skipped.
         depth_max: The number of levels to descend, or None for all.
         watch: Set a child watch on every znode.
+        may_combine: Returns whether to combine the reads in ClickHouse Keeper's multiRead, which takes half the CPU
+            time. It is called only for a large subtree. A member then treats the connection as ClickHouse's.
 
     Raises:
         ZnodeError: `root` cannot be read.
     """
-
-    def with_children(znode: Visited) -> Iterator[Visited | _Unread]:
-        yield znode
-        if depth_max is None or znode.depth < depth_max:
-            for name in znode.children:
-                yield _Unread(znode.path, name, znode.depth + 1, name is znode.children[-1])
-
-    first = Visited(root, 0, True, *client.children(root, watch=watch))
+    (listing,) = _list_each(client, [root], watch=watch)
+    if isinstance(listing, int):
+        raise ListError(listing, root)
     # The stack holds the znodes still to be yielded, with the next one on top. The top BATCH znodes are fetched
     # together, even if they have different parents. Fetching only siblings together would need many more round
     # trips when each znode has few children.
-    stack = list(with_children(first))[::-1]
+    first = Visited(root, 0, True, sorted(listing[0]), listing[1])
+    stack: list[Visited | _Unread] = [*reversed(_children_of(first, depth_max)), first]
     while stack:
         if isinstance(top := stack[-1], Visited):
             stack.pop()
@@ -83,27 +91,56 @@ def walk(
             continue
         window = stack[: -BATCH - 1 : -1]
         del stack[-BATCH:]
-        paths = [child_path(item.parent, item.name) for item in window if isinstance(item, _Unread)]
-        responses = _send(client, wire.GET_CHILDREN2, paths, bytes([watch]))
+        paths = [f"{item[0]}/{item[1]}" for item in window if not isinstance(item, Visited)]
+        is_combined = not watch and (len(window) == BATCH) and may_combine()
+        listings = (is_combined and _list_together(client, paths)) or _list_each(
+            client, paths, watch=watch
+        )
+        found = zip(paths, listings, strict=True)
         expanded: list[Visited | _Unread] = []
         for item in window:
             if isinstance(item, Visited):
                 expanded.append(item)
                 continue
-            path, response = next(responses)
-            if response.error == wire.OK:
-                names, stat = (
-                    sorted(wire.parse_names(response.body)),
-                    wire.parse_stat(response.body),
-                )
-                expanded += with_children(Visited(path, item.depth, item.is_last, names, stat))
-            elif response.error != wire.NO_NODE:
-                on_error(ListError(response.error, path))
+            path, listing = next(found)
+            if not isinstance(listing, int):
+                names, stat = listing
+                names.sort()
+                # This skips the constructor's Python code, which would take a tenth of the walk's time.
+                znode = tuple.__new__(Visited, (path, item[2], item[3], names, stat))
+                expanded.append(znode)
+                if names:
+                    expanded += _children_of(znode, depth_max)
+            elif listing != wire.NO_NODE:
+                on_error(ListError(listing, path))
         stack += reversed(expanded)
 
 
+def _children_of(znode: Visited, depth_max: int | None) -> list[_Unread]:
+    if not znode.children or znode.depth == depth_max:
+        return []
+    parent, depth, last = znode.path.rstrip("/"), znode.depth + 1, znode.children[-1]
+    return [(parent, name, depth, name is last) for name in znode.children]
+
+
+def _list_each(client: Sender, paths: Sequence[str], *, watch: bool) -> list[_Listing]:
+    return [
+        error or (wire.parse_names(body), wire.parse_stat(body))
+        for _, (error, body) in _send(client, wire.GET_CHILDREN2, paths, bytes([watch]))
+    ]
+
+
+def _list_together(client: Sender, paths: Sequence[str]) -> list[_Listing]:
+    """List znodes in one request. Return nothing if the request or its response would be too large."""
+    request = wire.multi_read_request(wire.GET_CHILDREN2, list(map(client.server_path, paths)))
+    if len(request) > COMBINED_BYTES_MAX:
+        return []
+    ((error, body),) = client.send_idempotent([request])
+    return [] if error else wire.parse_multi_children(body)
+
+
 def read_data(
-    client: Client, paths: Iterable[str], on_error: Callable[[ZnodeError], None]
+    client: Sender, paths: Iterable[str], on_error: Callable[[ZnodeError], None]
 ) -> Iterator[tuple[str, bytes]]:
     """Yield the path and data of each znode that still exists."""
     for path, response in _send(client, wire.GET_DATA, paths, b"\0", DATA_BATCH):
@@ -113,7 +150,7 @@ def read_data(
             on_error(ZnodeError(response.error, path))
 
 
-def walk_all(client: Client, root: str) -> Iterator[Visited]:
+def walk_all(client: Sender, root: str) -> Iterator[Visited]:
     """Like `walk`, but raise ZnodeError if any znode cannot be read."""
 
     def stop(error: ZnodeError) -> None:
@@ -122,26 +159,17 @@ def walk_all(client: Client, root: str) -> Iterator[Visited]:
     return walk(client, root, stop)
 
 
-def list_subtree(client: Client, root: str) -> list[str]:
+def list_subtree(client: Sender, root: str) -> list[str]:
     """Return all paths of a subtree, children before their parents. Raise ZnodeError if one cannot be read."""
     return [znode.path for znode in walk_all(client, root)][::-1]
 
 
-def delete_all(
-    client: Client,
-    paths: Iterable[str],
-    batch: int = BATCH,
-    versions: Mapping[str, int] | None = None,
-) -> None:
-    """Delete znodes in order, optionally only at `versions`. After a failure, finish the batch and raise ZnodeError."""
-
-    def version_of(path: str) -> bytes:
-        return struct.pack(">i", ANY_VERSION if versions is None else versions[path])
-
-    _write_all(client, wire.DELETE, paths, version_of, batch)
+def delete_all(client: Sender, paths: Iterable[str], batch: int = BATCH) -> None:
+    """Delete znodes in order, whatever their versions. After a failure, finish the batch and raise ZnodeError."""
+    _write_all(client, wire.DELETE, paths, _ANY_VERSION, batch)
 
 
-def delete_unlisted(client: Client, root: str, batch: int = BATCH) -> Iterator[str]:
+def delete_unlisted(client: Sender, root: str, batch: int = BATCH) -> Iterator[str]:
     """Delete a subtree without listing it first, and yield each deleted path. ZooKeeper does not support this.
 
     Only `batch` paths are held for each level, so a znode may have any number of children.
@@ -150,10 +178,9 @@ def delete_unlisted(client: Client, root: str, batch: int = BATCH) -> Iterator[s
         ZnodeError: A znode cannot be listed or deleted.
     """
     levels = [[root]]
-    any_version = struct.pack(">i", ANY_VERSION)
     while levels:
         parents = []
-        for path, response in _send(client, wire.DELETE, levels.pop(), any_version, batch):
+        for path, response in _send(client, wire.DELETE, levels.pop(), _ANY_VERSION, batch):
             if response.error == wire.OK:
                 yield path
             elif response.error == wire.NOT_EMPTY:
@@ -162,17 +189,17 @@ def delete_unlisted(client: Client, root: str, batch: int = BATCH) -> Iterator[s
                 raise ZnodeError(response.error, path)
         if parents:
             # The parents are tried again once these children are gone.
-            levels += [parents, _list_first_children(client, parents, batch // len(parents))]
+            levels += [parents, list_first_children(client, parents, batch // len(parents))]
 
 
 def set_all_acls(
-    client: Client, paths: Sequence[str], acl: Sequence[AclEntry], version: int
+    client: Sender, paths: Sequence[str], acl: Sequence[AclEntry], version: int
 ) -> None:
     """Replace the ACL of each znode. After a failure, finish the current batch and raise ZnodeError."""
     _write_all(client, wire.SET_ACL, paths, encode_acl(acl) + struct.pack(">i", version), BATCH)
 
 
-def _list_first_children(client: Client, parents: Sequence[str], count: int) -> list[str]:
+def list_first_children(client: Sender, parents: Sequence[str], count: int) -> list[str]:
     """Return the paths of at most `count` children of each parent that still exists."""
     requests = [wire.first_children_request(client.server_path(path), count) for path in parents]
     children = []
@@ -185,7 +212,7 @@ def _list_first_children(client: Client, parents: Sequence[str], count: int) -> 
 
 
 def _write_all(
-    client: Client, operation: int, paths: Iterable[str], rest: _Rest, batch: int
+    client: Sender, operation: int, paths: Iterable[str], rest: bytes, batch: int
 ) -> None:
     for path, response in _send(client, operation, paths, rest, batch):
         if response.error not in {wire.OK, wire.NO_NODE}:
@@ -193,14 +220,10 @@ def _write_all(
 
 
 def _send(
-    client: Client, operation: int, paths: Iterable[str], rest: _Rest, batch: int = BATCH
+    client: Sender, operation: int, paths: Iterable[str], rest: bytes, batch: int = BATCH
 ) -> Iterator[tuple[str, Reply]]:
     """Send one request per path, in batches. `rest` is the part of the request after the path."""
     remaining = iter(paths)
     while part := list(islice(remaining, batch)):
-        requests = [
-            wire.path_request(operation, client.server_path(path))
-            + (rest(path) if callable(rest) else rest)
-            for path in part
-        ]
+        requests = [wire.path_request(operation, client.server_path(path)) + rest for path in part]
         yield from zip(part, client.send_idempotent(requests), strict=True)

@@ -1,32 +1,49 @@
 """Dialogs that create, edit and delete znodes. Edits and deletes fail if the znode changed since it was shown."""
 
+from contextlib import suppress
+from dataclasses import asdict
 from typing import Final
 
 from aiohttp import web
 
-from raftkeeper.client.errors import ZnodeError
+from raftkeeper.client.errors import ClientError, ZnodeError
+from raftkeeper.client.znodes.deletion import (
+    Limits,
+    Stopped,
+    check_deletable,
+    execute_deletion,
+    plan_deletion,
+)
+from raftkeeper.client.znodes.subtree import Sender
 from raftkeeper.console.acls import format_acl, parse_acl
 from raftkeeper.console.context import (
     CONSOLE,
     PageError,
     read_form,
-    read_integer,
     read_path,
+    read_seen,
     znodes_of,
 )
-from raftkeeper.console.formats import sentence, shorten
+from raftkeeper.console.editing import (
+    VALUE_BYTES_MAX,
+    Editable,
+    from_editable,
+    to_comparable,
+    to_editable,
+)
+from raftkeeper.console.formats import shorten
 from raftkeeper.console.rendering import link, redirect, render
-from raftkeeper.console.values import from_editable, to_editable
+from raftkeeper.headroom.memory_guard import guard_memory
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.paths import child_path, parent_of
-from raftkeeper.protocol.plans import plan_deletion, versions_to_delete
+from raftkeeper.protocol.paths import child_path, parent_of, why_invalid
+from raftkeeper.protocol.plans import Plan
+from raftkeeper.protocol.transactions import Seen
 from raftkeeper.wording import count, diff_lines
 
-VALUE_BYTES_MAX: Final = 1 << 20
 DELETED_ZNODES_MAX: Final = 100_000
 """Maximum size of a subtree to delete, because the console holds its plan in memory."""
-MULTI_BYTES: Final = 256 * 1024
-"""Size of one transaction of a recursive delete. It is well below the default request size limit."""
+VALUE_FIELDS: Final = ("value", "encoding", "newline")
+RECREATED: Final = "Another client deleted this znode and created it again while you were editing."
 
 routes = web.RouteTableDef()
 
@@ -37,18 +54,22 @@ async def show_create(request: web.Request) -> web.Response:
     # Prefill the form with the parent's ACL, so that by default a new znode is as protected as its
     # parent.
     acl, _ = await znodes_of(request).read_acl(path)
-    form = {"name": "", "encoding": "text", "value": "", "acl": format_acl(acl) or ""}
+    form = {"name": "", **asdict(Editable("")), "acl": format_acl(acl) or ""}
     return render(request, "dialogs/create.html", path=path, form=form, problem="")
 
 
 @routes.post("/create")
 async def create(request: web.Request) -> web.Response:
-    parent, form = read_path(request), await read_form(request, "name", "encoding", "value", "acl")
+    parent, form = read_path(request), await read_form(request, "name", "acl", *VALUE_FIELDS)
     path = child_path(parent, form["name"])
     try:
         if not form["name"] or "/" in form["name"]:
             raise ValueError("The name must not be empty or contain a slash.")
-        await znodes_of(request).create(path, _read_value(form), parse_acl(form["acl"]))
+        if why := why_invalid(path):
+            raise ValueError(f"The path is invalid, because {why}.")
+        await znodes_of(request).create(
+            path, from_editable(_read_editor(form)), parse_acl(form["acl"])
+        )
     except (ValueError, ZnodeError) as error:
         return render(request, "dialogs/create.html", path=parent, form=form, problem=str(error))
     return redirect(request, link("tree", path=path), f"Created {shorten(path)}.")
@@ -58,20 +79,25 @@ async def create(request: web.Request) -> web.Response:
 async def show_edit(request: web.Request) -> web.Response:
     path = read_path(request)
     data, stat = await znodes_of(request).read(path)
-    if len(data) > VALUE_BYTES_MAX:
+    if stat.data_length > VALUE_BYTES_MAX:
         raise PageError(400, "The value is too large to edit here", "Use `raftkeeper set`.")
-    encoding, value = to_editable(data)
-    form = {"encoding": encoding, "value": value, "version": stat.version}
+    form = asdict(to_editable(data)) | _as_fields(Seen.of(stat))
     return render(request, "dialogs/edit.html", path=path, form=form, problem="", diff=None)
 
 
 @routes.post("/edit")
 async def edit(request: web.Request) -> web.Response:
-    path, form = read_path(request), await read_form(request, "encoding", "value", "version")
-    znodes, diff = znodes_of(request), None
+    """Save a value, or show how the znode differs if it is no longer the one that the dialog opened."""
+    path, form = read_path(request), await read_form(request, "version", "czxid", *VALUE_FIELDS)
+    znodes, seen, diff = znodes_of(request), read_seen(form), None
     try:
-        data = _read_value(form)
-        await znodes.write(path, data, read_integer(form, "version"))
+        opened: bytes | None = b""
+        # The user may have lost the read permission, and the write reports any other problem.
+        with suppress(ZnodeError):
+            current, stat = await znodes.read(path)
+            opened = current if Seen.of(stat) == seen else b""
+        data = from_editable(_read_editor(form), opened)
+        await znodes.write(path, data, seen)
         return redirect(request, link("tree", path=path), "Saved the value.")
     except ValueError as error:
         problem = str(error)
@@ -80,8 +106,10 @@ async def edit(request: web.Request) -> web.Response:
         if error.error == wire.BAD_VERSION:
             current, stat = await znodes.read(path)
             problem = f"Another client saved version {stat.version} while you were editing."
-            form["version"] = str(stat.version)
-            diff = diff_lines(to_editable(current)[1], to_editable(data)[1])
+            if stat.czxid != seen.czxid:
+                problem = RECREATED
+            form |= _as_fields(Seen.of(stat))
+            diff = diff_lines(to_comparable(current), to_comparable(data))
     return render(request, "dialogs/edit.html", path=path, form=form, problem=problem, diff=diff)
 
 
@@ -96,25 +124,28 @@ async def show_acl(request: web.Request) -> web.Response:
             "This ACL cannot be edited here",
             "The ACL contains control characters. Use `raftkeeper acl set`.",
         )
-    form = {"acl": text, "version": stat.aversion}
+    form = {"acl": text} | _as_fields(Seen(stat.czxid, stat.aversion))
     return render(request, "dialogs/acl.html", path=path, form=form, problem="", diff=None)
 
 
 @routes.post("/acl")
 async def change_acl(request: web.Request) -> web.Response:
     """Show a diff of the ACL on the first submit, and apply the change when the user confirms that diff."""
-    path, form = read_path(request), await read_form(request, "acl", "version", "reviewed")
-    znodes, problem, diff = znodes_of(request), "", None
+    path, form = read_path(request), await read_form(request, "acl", "version", "czxid", "reviewed")
+    znodes, seen, problem, diff = znodes_of(request), read_seen(form), "", None
     try:
         acl = parse_acl(form["acl"])
         current, stat = await znodes.read_acl(path)
         form["acl"] = format_acl(acl) or form["acl"]
-        if read_integer(form, "version") != stat.aversion:
+        # No transaction can set an ACL, so the czxid is compared just before the write.
+        if seen.czxid != stat.czxid:
+            problem = RECREATED
+        elif seen.version != stat.aversion:
             problem = "Another client changed the ACL while you were editing."
         elif form["reviewed"].splitlines() == form["acl"].splitlines():
             await znodes.write_acl(path, acl, stat.aversion)
             return redirect(request, link("tree", path=path), "Saved the ACL.")
-        form["version"] = str(stat.aversion)
+        form |= _as_fields(Seen(stat.czxid, stat.aversion))
         diff = diff_lines(format_acl(current) or "", form["acl"])
     except (ValueError, ZnodeError) as error:
         problem = str(error)
@@ -136,42 +167,40 @@ async def _delete(
     request: web.Request, form: dict[str, str] | None, problem: str = ""
 ) -> web.Response:
     path, znodes, console = read_path(request), znodes_of(request), request.app[CONSOLE]
+    limits = Limits(has_check_stat=True, request_bytes_max=await znodes.read_request_limit())
+
+    def make_plan(sender: Sender) -> Plan:
+        with guard_memory(is_remedy=True):
+            return plan_deletion(sender, path, console.ensemble, limits)
+
+    try:
+        await znodes.run_blocking(lambda sender: check_deletable(sender, path))
+    except ClientError as error:
+        raise PageError(400, "The server manages this znode", str(error)) from error
     if await znodes.count_descendants(path) >= DELETED_ZNODES_MAX:
         raise PageError(
             400, "The subtree is too large to delete here", "Use `raftkeeper delete --recursive`."
         )
-    found = await znodes.list_subtree(path)
-    plan, total = plan_deletion(path, console.ensemble, found), len(found)
+    plan = await znodes.run_blocking(make_plan)
+    total = len(plan.steps)
     if form is not None and form["plan"] != plan.digest:
         problem = "Nothing was deleted, because the subtree has changed. Check the new plan."
-    elif form is not None and total > 1 and form["confirm"].strip() != str(total):
-        problem = f"Type {total} to confirm."
+    elif form is not None and total > 1 and form["confirm"].strip().replace(",", "") != str(total):
+        problem = f"Type {total:,} to confirm."
     elif form is not None:
-        versions = versions_to_delete(plan)
-        for part in wire.split_by_size(
-            [len(one.encode()) + 20 for one, _ in versions], MULTI_BYTES
-        ):
-            try:
-                await znodes.delete(versions[part])
-            except ZnodeError as error:
-                if error.error == wire.CONNECTION_LOSS:
-                    raise
-                done = (
-                    f"Stopped after deleting {count(part.start, 'znode')}"
-                    if part.start
-                    else "Nothing was deleted"
-                )
-                return await _delete(request, None, f"{done}. {sentence(str(error))}")
+        try:
+            await znodes.run_blocking(lambda sender: execute_deletion(sender, plan, limits))
+        except Stopped as error:
+            return await _delete(request, None, str(error))
         notice = f"Deleted {shorten(path)}"
         notice += f" and {count(total - 1, 'descendant')}." if total > 1 else "."
         return redirect(request, link("tree", path=parent_of(path)), notice)
-    return render(
-        request, "dialogs/delete.html", path=path, stat=found[0][1], plan=plan, problem=problem
-    )
+    return render(request, "dialogs/delete.html", path=path, plan=plan, problem=problem)
 
 
-def _read_value(form: dict[str, str]) -> bytes:
-    data = from_editable(form["encoding"], form["value"])
-    if len(data) > VALUE_BYTES_MAX:
-        raise ValueError(f"The value has {len(data):,} bytes; the limit is {VALUE_BYTES_MAX:,}.")
-    return data
+def _read_editor(form: dict[str, str]) -> Editable:
+    return Editable(form["value"].replace("\r\n", "\n"), form["encoding"], form["newline"])
+
+
+def _as_fields(seen: Seen) -> dict[str, str]:
+    return {"czxid": str(seen.czxid), "version": str(seen.version)}

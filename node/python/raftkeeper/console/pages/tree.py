@@ -63,7 +63,9 @@ async def show_znode(request: web.Request) -> web.Response:
     except AdminError as error:
         if error.code not in {"NO_NODE", "NO_AUTH"}:
             raise
-        return render(request, "tree_unavailable.html", path=path, exists=error.code == "NO_AUTH")
+        exists = error.code == "NO_AUTH"
+        is_admin = exists and await _may_read_acl(request, path)
+        return render(request, "tree_unavailable.html", path=path, exists=exists, is_admin=is_admin)
     is_lock = any(
         child.kind == "ephemeral" and _SEQUENTIAL_NAME.search(child.name)
         for child in children.children
@@ -87,7 +89,7 @@ async def show_znode(request: web.Request) -> web.Response:
 async def download_value(request: web.Request) -> web.Response:
     data, _ = await znodes_of(request).read(read_path(request))
     headers = {"Content-Disposition": 'attachment; filename="znode.bin"'}
-    return web.Response(body=data, content_type="application/octet-stream", headers=headers)
+    return web.Response(body=data or b"", content_type="application/octet-stream", headers=headers)
 
 
 @routes.get("/search")
@@ -142,6 +144,15 @@ def _list_children(
     return replace(page, children=found)
 
 
+async def _may_read_acl(request: web.Request, path: str) -> bool:
+    """Return whether the user may read a znode's ACL. Without the read permission, that takes the admin permission."""
+    try:
+        await znodes_of(request).read_acl(path)
+    except ZnodeError:
+        return False
+    return True
+
+
 async def _read_contenders(request: web.Request, lock: LockReport) -> dict[str, str]:
     """Return the data that the user may read of a lock's znodes, where recipes store the client's name."""
     queue = lock.holders + lock.waiters
@@ -167,7 +178,8 @@ async def _read_value(request: web.Request, path: str, length: int) -> ShownValu
     if length > READ_BYTES_MAX:
         return PageError(200, "The value is too large to show", "Download it instead.")
     try:
-        data = (await znodes_of(request).read(path))[0] if length else b""
+        data, _ = await znodes_of(request).read(path)
     except ZnodeError as error:
-        return PageError.from_cause(error)
+        # An empty value is read only to tell it from null, which is not worth an error.
+        return PageError.from_cause(error) if length else show_value(b"")
     return await asyncio.to_thread(show_value, data)

@@ -99,6 +99,24 @@ document.addEventListener("click", (event) => {
   if (button) actions[button.dataset.action](button);
 });
 
+// Dialogs
+
+let hasTypedText = false;
+dialog.addEventListener("input", (event) => {
+  if (event.target.tagName !== "TEXTAREA") return;
+  hasTypedText = true;
+  const encoding = event.target.form.elements.encoding;
+  if (event.target.name === "value" && event.target.value && encoding.value === "null") encoding.value = "text";
+});
+dialog.addEventListener("close", () => (hasTypedText = false));
+
+// Only the Cancel button discards typed text. Browsers let a second Esc override a canceled `cancel` event.
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Escape" || !dialog.open || !hasTypedText) return;
+  event.preventDefault();
+  dialog.querySelector("[data-action=close]").focus();
+});
+
 // Keyboard shortcuts
 
 let isAwaitingSection = false;

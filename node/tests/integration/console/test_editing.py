@@ -1,0 +1,173 @@
+"""Tests in a real browser that editing changes only what the user saw and typed, and loses no text."""
+
+import gzip
+from collections.abc import Iterator
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.security import make_acl, make_digest_acl
+from playwright.sync_api import Browser, Locator, Page, expect
+from tests.integration.console.browser import DESKTOP, TIMEOUT_MS, launch_chromium
+
+from harness.cluster import Node
+from harness.console import run_console
+from harness.kazoo_client import kazoo_client
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def node() -> Iterator[Node]:
+    with Node(admin=True) as started:
+        yield started
+
+
+@pytest.fixture(scope="module")
+def client(node: Node) -> Iterator[KazooClient]:
+    with kazoo_client(node.address) as connected:
+        yield connected
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    with launch_chromium() as launched:
+        yield launched
+
+
+@pytest.fixture(scope="module")
+def page(browser: Browser, node: Node) -> Iterator[Page]:
+    with run_console(node) as next_link:
+        yield sign_in(browser, next_link())
+
+
+def sign_in(browser: Browser, link: str) -> Page:
+    page = browser.new_page(viewport=DESKTOP)
+    page.set_default_timeout(TIMEOUT_MS)
+    page.goto(link)
+    expect(page.get_by_role("heading", name="Overview")).to_be_visible()
+    return page
+
+
+def open_dialog(page: Page, path: str, button: str) -> Locator:
+    page.goto(f"{page.url.partition('?')[0].rpartition('/')[0]}/tree?path={path}")
+    page.get_by_role("button", name=button).click()
+    expect(page.get_by_role("dialog")).to_be_visible()
+    return page.get_by_role("dialog")
+
+
+def save(page: Page) -> None:
+    page.get_by_role("button", name="Save", exact=True).click()
+    expect(page.get_by_text("Saved the value.")).to_be_visible()
+
+
+VALUES = {
+    "null": None,
+    "empty": b"",
+    "crlf": b"\r\na\r\n\r\nb",
+    "mixed": b"a\r\nb\nc\r",
+    "binary": bytes(range(256)),
+    "gzip": gzip.compress(b"a\r\nb", 1, mtime=7),
+    "marked": "\ufeff\n\u202e&amp;</textarea>".encode(),
+}
+
+
+@pytest.mark.parametrize("name", VALUES)
+def test_opening_and_saving_changes_no_byte(page: Page, client: KazooClient, name: str) -> None:
+    client.create(f"/{name}", VALUES[name])
+    dialog = open_dialog(page, f"/{name}", "Edit value")
+    if name in {"crlf", "mixed"}:
+        dialog.get_by_label("Encoding").select_option("text")
+    save(page)
+    data, stat = client.get(f"/{name}")
+    assert (data, stat.version) == (VALUES[name], 1)
+
+
+def test_null_is_shown_chosen_and_left(page: Page, client: KazooClient) -> None:
+    client.create("/nullable", b"old")
+    open_dialog(page, "/nullable", "Edit value").get_by_label("Encoding").select_option("null")
+    save(page)
+    assert client.get("/nullable")[0] is None
+    expect(page.get_by_text("Null", exact=True)).to_be_visible()
+    dialog = open_dialog(page, "/nullable", "Edit value")
+    dialog.get_by_role("textbox", name="Value").fill("a\nb")
+    dialog.get_by_label("Line endings").select_option("crlf")
+    save(page)
+    assert client.get("/nullable")[0] == b"a\r\nb"
+
+
+def test_recreated_znode_is_a_conflict_for_its_value_and_its_acl(
+    page: Page, client: KazooClient
+) -> None:
+    def recreate() -> None:
+        client.delete("/recreated")
+        client.create("/recreated", b"theirs")
+
+    client.create("/recreated", b"first")
+    dialog = open_dialog(page, "/recreated", "Edit value")
+    dialog.get_by_role("textbox", name="Value").fill("mine")
+    recreate()
+    dialog.get_by_role("button", name="Save").click()
+    expect(dialog).to_contain_text("created it again")
+    expect(dialog.get_by_role("textbox", name="Value")).to_have_value("mine")
+
+    dialog = open_dialog(page, "/recreated", "Edit ACL")
+    dialog.get_by_role("textbox").fill("world:anyone:r")
+    dialog.get_by_role("button", name="Review change").click()
+    expect(dialog.get_by_role("button", name="Save ACL")).to_be_visible()
+    recreate()
+    dialog.get_by_role("button", name="Save ACL").click()
+    expect(dialog).to_contain_text("created it again")
+    data, stat = client.get("/recreated")
+    assert (data, stat.version, stat.aversion) == (b"theirs", 0, 0)
+
+
+def test_typed_text_survives_escape_a_lost_permission_and_a_restart(
+    browser: Browser, node: Node, client: KazooClient
+) -> None:
+    client.create("/typed", b"old")
+    with run_console(node) as next_link:
+        page = sign_in(browser, next_link())
+        dialog = open_dialog(page, "/typed", "Edit value")
+        editor = dialog.get_by_role("textbox", name="Value")
+        editor.fill("precious")
+        for _ in range(3):
+            page.keyboard.press("Escape")
+        expect(editor).to_be_visible()
+        client.set_acls("/typed", [make_digest_acl("other", "one", all=True)])
+        dialog.get_by_role("button", name="Save").click()
+        expect(dialog).to_contain_text("ermission denied")
+    with run_console(node, f"--port={page.url.split(':')[2].partition('/')[0]}") as next_link:
+        next_link()
+        dialog.get_by_role("button", name="Save").click()
+        expect(dialog).to_contain_text("You are signed out")
+        expect(editor).to_have_value("precious")
+
+
+def test_acl_can_be_edited_without_the_read_permission(page: Page, client: KazooClient) -> None:
+    client.create("/unreadable", b"v", [make_acl("world", "anyone", admin=True)])
+    dialog = open_dialog(page, "/unreadable", "Edit ACL")
+    dialog.get_by_role("textbox").fill("digest:bob:hunter2:cdrwa")
+    dialog.get_by_role("button", name="Review change").click()
+    expect(dialog).to_contain_text("would match nobody")
+    dialog.get_by_role("textbox").fill("world:anyone:ra")
+    for button in ("Review change", "Save ACL"):
+        dialog.get_by_role("button", name=button).click()
+    expect(page.get_by_text("Saved the ACL.")).to_be_visible()
+    assert client.get("/unreadable")[0] == b"v"
+
+
+def test_large_delete_names_its_lock_and_its_transactions_first(
+    page: Page, client: KazooClient
+) -> None:
+    transaction = client.transaction()
+    for path in ("/large", *(f"/large/{number}" for number in range(4_998))):
+        transaction.create(path)
+    transaction.commit()
+    lock = client.create("/large/999/lock-", ephemeral=True, sequence=True)
+    dialog = open_dialog(page, "/large", "Delete…")
+    expect(dialog).to_contain_text(lock)
+    expect(dialog).to_contain_text("transactions")
+    dialog.get_by_role("textbox").fill("5,000")
+    dialog.get_by_role("button", name="Delete 5,000 znodes").click()
+    expect(page.get_by_text("Deleted /large and 4,999 descendants.")).to_be_visible()
+    assert not client.exists("/large")
