@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.cluster import Ensemble, Node, four_letter
+from harness.cluster.cgroups import create_container
 from harness.missing_files import find_reported_losses
 from harness.raw_client import RawClient
 from raftkeeper.protocol import wire
@@ -154,21 +155,13 @@ def limit_memory(node: Node, cleanup: contextlib.ExitStack) -> str:
 
     Use a cgroup if permitted, and fall back to the node's own memory setting otherwise.
     """
-    lines = Path("/proc/self/cgroup").read_text().splitlines()
-    own = {name: path for _, name, path in (line.split(":", 2) for line in lines)}
-    if "memory" in own:
-        parent, limit_file = f"/memory{own['memory']}", "memory.limit_in_bytes"
-    else:
-        parent, limit_file = own.get("", ""), "memory.max"
-    cgroup = Path(f"/sys/fs/cgroup{parent}/raftkeeper-soak-{node.port}")
     try:
-        cgroup.mkdir()
-        cleanup.callback(cgroup.rmdir)
-        (cgroup / limit_file).write_text(str(LIMIT_MIB * MIB))
+        node.command_prefix = create_container(
+            f"raftkeeper-soak-{node.port}", LIMIT_MIB * MIB, cleanup
+        )
     except OSError:
         node.settings["memory_limit_bytes"] = LIMIT_MIB * MIB
         return "memory.limit_bytes"
-    node.command_prefix = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(cgroup)]
     return "a cgroup"
 
 
