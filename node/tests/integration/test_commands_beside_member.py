@@ -4,8 +4,10 @@ import os
 import subprocess
 import sys
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
+from kazoo.client import KazooClient
 from kazoo.exceptions import SystemZookeeperError
 
 from harness.cluster import Node
@@ -19,7 +21,7 @@ VALUE = os.urandom(3_900)
 pytestmark = [pytest.mark.real_command, pytest.mark.slow]
 
 
-def fill(client):
+def fill(client: KazooClient) -> None:
     """Create znodes under /fill until the node rejects them."""
     for group in range(LIMIT_BYTES // (200 * len(VALUE))):
         multi = client.transaction()
@@ -31,7 +33,7 @@ def fill(client):
     pytest.fail("the node accepted more than its container holds")
 
 
-def test_status_a_backup_and_a_recursive_delete_work_under_the_alarm(tmp_path):
+def test_status_a_backup_and_a_recursive_delete_work_under_the_alarm(tmp_path: Path) -> None:
     with ExitStack() as cleanup:
         node = Node(tmp_path / "node", admin=True)
         try:
@@ -45,7 +47,7 @@ def test_status_a_backup_and_a_recursive_delete_work_under_the_alarm(tmp_path):
             "RAFTKEEPER_ADMIN_TOKEN_FILE": str(node.token_file),
         }
 
-        def run_beside(*words):
+        def run_beside(*words: str) -> subprocess.CompletedProcess[str]:
             command = [*node.command_prefix, sys.executable, "-m", "raftkeeper", *words]
             return subprocess.run(
                 command, env=environment, capture_output=True, text=True, check=False
