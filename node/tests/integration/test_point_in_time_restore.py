@@ -25,6 +25,7 @@ from harness.raw_client import RawClient
 from harness.segments import find_segments
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ConnectionLost
+from raftkeeper.headroom import memory_guard
 from raftkeeper.history import (
     EnsembleSource,
     HistoryError,
@@ -39,6 +40,8 @@ from raftkeeper.history import (
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.admin_models.history import LogQuery
+from raftkeeper.server.basics.node_error import InsufficientResources
+from raftkeeper.server.memory.system import MemoryLimit
 from raftkeeper.storage import StorageOptions
 from raftkeeper.storage.commit_marker import read_commit_marker
 from raftkeeper.storage.layout import segment_name
@@ -119,6 +122,48 @@ def test_recursive_delete_is_found_and_undone_with_the_printed_command(
     assert (stat.version, stat.aversion, len(acl)) == (1, 1, 2)
 
 
+def test_ambiguous_deletion_gets_a_command_for_each_start(ensemble: AdminEnsemble) -> None:
+    for write in (
+        lambda client: client.create("/billing/db", b"old", makepath=True),
+        lambda client: client.delete("/billing/db"),
+        lambda client: client.create("/billing/db", b"newest\x1b"),
+        lambda client: client.delete("/billing", recursive=True),
+    ):
+        with owner_client(ensemble.hosts(1)) as client:
+            write(client)
+    lines = run("history", "/billing", "--endpoints", ensemble.endpoint(1)).splitlines()
+    latest, earliest = (shlex.split(one)[1:] for one in lines if "raftkeeper restore" in one)
+    preview = run(*earliest, "--dry-run")
+    assert '/billing/db: "old"' in preview
+    assert 'not its other value: "newest\\x1b"' in preview
+    assert f"--deletion {latest[3]}: 2 deletes since" in preview
+    assert '/billing/db: "newest' in run_command(*latest, "--yes").stderr
+    with owner_client(ensemble.address) as client:
+        assert read_subtree(client, "/billing")["/billing/db"][0] == b"newest\x1b"
+
+
+def test_restore_that_would_fill_the_container_changes_nothing(
+    ensemble: AdminEnsemble, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with owner_client(ensemble.hosts(1)) as client:
+        for number in range(4):
+            client.create(f"/large/{number}", bytes(900_000), makepath=True)
+        zxid = client.last_zxid
+        client.delete("/large", recursive=True)
+        monkeypatch.setattr(
+            memory_guard, "read_limit", lambda *_: MemoryLimit(100 << 20, "", tmp_path)
+        )
+        monkeypatch.setattr(memory_guard, "read_process_bytes", lambda: 10 << 20)
+        monkeypatch.setattr(memory_guard, "_INITIAL_BYTES", 10 << 20)
+        (tmp_path / "memory.stat").write_text(f"anon {83 << 20}\n")
+        with pytest.raises(InsufficientResources):
+            restore(ensemble, "/large", zxid)
+        client.sync("/")
+        assert client.exists("/large") is None
+        (tmp_path / "memory.stat").write_text(f"anon {80 << 20}\n")
+        assert restore(ensemble, "/large", zxid).created.count == 5
+
+
 def test_restore_reports_recreated_znodes_and_is_bound_to_its_plan(ensemble: AdminEnsemble) -> None:
     with owner_client(ensemble.address) as client:
         client.create("/tenant/child", makepath=True)
@@ -127,11 +172,11 @@ def test_restore_reports_recreated_znodes_and_is_bound_to_its_plan(ensemble: Adm
         client.create("/tenant")
         command = ("restore", "/tenant", "--zxid", zxid, *endpoints(ensemble))
         digest = json.loads(run(*command, "--overwrite", "--dry-run", "--json"))["plan"]["digest"]
-        assert "preview /tenant" in (events := run("events", "--json", *endpoints(ensemble)))
-        assert "restore /tenant" not in events
+        assert "preview a restore" in run("events", "--json", *endpoints(ensemble))
 
         assert "1 recreated znode" in run(*command, "--yes", code=3)
-        assert "restore /tenant" in run("events", "--json", *endpoints(ensemble))
+        assert "restore znodes" in (events := run("events", "--json", *endpoints(ensemble)))
+        assert "/tenant" not in events  # Read-only users see the events.
         assert "the plan is now" in run(*command, "--overwrite", "--plan", digest, code=1)
         assert read_subtree(client, "/tenant")["/tenant"][0] == b""
 

@@ -1,9 +1,9 @@
 """Subtree backups: extracting a subtree from a snapshot."""
 
-import itertools
-from collections.abc import Callable
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Final
 
 from raftkeeper._engine import Engine, Replay
 from raftkeeper.backup.local_engine import EngineClient
@@ -17,6 +17,11 @@ from raftkeeper.storage import SnapshotMeta
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.snapshots import SnapshotStore
 from raftkeeper.transfer.preparation import check_path
+
+REMOVE_RECURSIVE: Final = 503
+BATCH_SUBTREES: Final = 1000
+SUBTREE_ZNODES_MAX: Final = 2_000_000
+"""The most znodes that one request deletes, as in `machine/work.rs`. A larger subtree is deleted in parts."""
 
 
 def extract_subtree(
@@ -35,14 +40,13 @@ def extract_subtree(
     client = EngineClient(engine)
     if client.call(wire.read_request(wire.EXISTS, root)).error != wire.OK:
         raise BackupError(f"znode {root} does not exist")
-    deleted = itertools.count(1)
-    parent = ""
+    others, parent = [], ""
     for name in root.split("/")[1:]:
-        for other in _children(client, parent or "/"):
-            path = f"{parent}/{other}"
-            if other != name:
-                _delete(client, path, lambda: progress("Excluding other znodes", next(deleted), 0))
+        others += [f"{parent}/{one}" for one in _children(client, parent or "/") if one != name]
         parent = f"{parent}/{name}"
+    if ZOOKEEPER in others:
+        others += [f"{ZOOKEEPER}/{name}" for name in _children(client, ZOOKEEPER)]
+    _delete(client, [path for path in others if path not in {ZOOKEEPER, CONFIG, QUOTA}], progress)
     client.call(wire.request(wire.CLOSE_SESSION, b""))
     return write_snapshot(engine, replace(meta, subtree=root), directory, progress)
 
@@ -64,19 +68,26 @@ def _children(client: EngineClient, path: str) -> list[str]:
     return wire.parse_names(client.call(wire.read_request(wire.GET_CHILDREN, path)).body)
 
 
-def _delete(client: EngineClient, root: str, on_deleted: Callable[[], None]) -> None:
-    """Delete a subtree, children first, except for the built-in system znodes."""
-    roots = [f"{root}/{name}" for name in _children(client, root)] if root == ZOOKEEPER else [root]
-    pending = [path for path in roots if path not in {CONFIG, QUOTA}]
+def _batches(paths: Sequence[str]) -> list[Sequence[str]]:
+    return [paths[start : start + BATCH_SUBTREES] for start in range(0, len(paths), BATCH_SUBTREES)]
+
+
+def _delete(client: EngineClient, roots: Sequence[str], progress: Progress) -> None:
+    """Delete subtrees, many in each request, so that the engine does the work for each znode."""
+    pending = _batches(roots)
+    header = wire.MULTI_HEADER.pack(REMOVE_RECURSIVE, False, -1)
+    limit = SUBTREE_ZNODES_MAX.to_bytes(4)
+    done = 0
     while pending:
-        path = pending[-1]
-        error = client.call(wire.delete_request(path)).error
-        if error == wire.NOT_EMPTY:
-            pending += [f"{path}/{name}" for name in _children(client, path)]
-        elif error in (wire.OK, wire.NO_NODE):
-            pending.pop()
-            on_deleted()
+        batch = pending.pop()
+        parts = [header + wire.string(path) + limit for path in batch]
+        error, body = client.call(wire.request(wire.MULTI, b"".join(parts) + wire.MULTI_END))
+        if not error and body.startswith(header[:4]):
+            done += len(batch)
+            progress("Excluding other subtrees", done, 0)
+        elif len(batch) > 1:  # Together, they exceed what one write may delete.
+            pending += [batch[: len(batch) // 2], batch[len(batch) // 2 :]]
+        elif names := _children(client, batch[0]):
+            pending += [batch, *_batches([f"{batch[0]}/{name}" for name in names])]
         else:
-            raise BackupError(
-                f"cannot exclude {path} from the backup: {wire.describe_error(error)}"
-            )
+            raise BackupError(f"cannot exclude {batch[0]} from the backup")

@@ -22,7 +22,7 @@ from raftkeeper.cli.output import fail, paragraph, print_result, progress_bar
 from raftkeeper.client.admin import (
     AdminError,
 )
-from raftkeeper.history import Deletion, HistoryError, Point
+from raftkeeper.history import HistoryError, Point, ZxidRange
 from raftkeeper.protocol.addresses import DEFAULT_ENDPOINT
 from raftkeeper.protocol.wire import Stat
 
@@ -107,10 +107,13 @@ def show_history(
         changed = found.changes if diff else ()
         values = history.read_changed_values(sources.source, changed, sources.work_dir, progress)
     diffs = {key: describe_difference(*pair) for key, pair in values.items()}
-    restore_commands = [_restore_command(one, sources.options) for one in found.deletions]
-    document = history.to_json(found)
-    for deletion, command in zip(document["deletions"], restore_commands, strict=True):
-        deletion["restore_command"] = command
+    document, restore_commands = history.to_json(found), []
+    for deletion, fields in zip(found.deletions, document["deletions"], strict=True):
+        ranges = [deletion.zxids, *map(deletion.zxids_from, deletion.other_starts)]
+        choices = [_restore_command(deletion.path, zxids, sources.options) for zxids in ranges]
+        restore_commands.append(choices)
+        for choice, command in zip([fields, *fields["other_starts"]], choices, strict=True):
+            choice["restore_command"] = command
     for row, change in zip(document["changes"], changed, strict=False):
         row["diff"] = diffs[change.zxid, change.path]
     print_result(document, format_history(found, restore_commands, diffs), as_json=as_json)
@@ -146,9 +149,9 @@ def read_earlier(
     return data, stat
 
 
-def _restore_command(deletion: Deletion, options: SourceOptions) -> str:
+def _restore_command(path: str, zxids: ZxidRange, options: SourceOptions) -> str:
     given = {
-        "--deletion": str(deletion.zxids),
+        "--deletion": str(zxids),
         "--from-data-dir": options.from_data_dir,
         "--work-dir": options.work_dir,
         "--endpoints": None if options.endpoints == DEFAULT_ENDPOINT else options.endpoints,
@@ -158,4 +161,4 @@ def _restore_command(deletion: Deletion, options: SourceOptions) -> str:
         "--admin-key": options.admin_files.key,
     }
     arguments = [word for flag, value in given.items() if value for word in (flag, str(value))]
-    return shlex.join(["raftkeeper", "restore", deletion.path, *arguments])
+    return shlex.join(["raftkeeper", "restore", path, *arguments])

@@ -7,7 +7,18 @@ from itertools import groupby
 from typing import Any
 
 from raftkeeper.cli.output import format_table, paragraph, terminal_safe
-from raftkeeper.history import Actor, Change, Deletion, History, SubtreeRestore, Window
+from raftkeeper.history import (
+    Actor,
+    Change,
+    Deletion,
+    History,
+    Restore,
+    Start,
+    SubtreeRestore,
+    Value,
+    Window,
+    ZxidRange,
+)
 from raftkeeper.history.model import format_time
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.wording import count, diff_lines
@@ -30,9 +41,14 @@ def format_windows(windows: Sequence[Window]) -> str:
 
 
 def format_history(
-    history: History, restore_commands: Sequence[str], diffs: Mapping[tuple[int, str], list[str]]
+    history: History,
+    restore_commands: Sequence[Sequence[str]],
+    diffs: Mapping[tuple[int, str], list[str]],
 ) -> str:
-    """Format the changes, their diffs by zxid and path, and then each deletion, the most likely accident last."""
+    """Format the changes, their diffs by zxid and path, and then each deletion, the most likely accident last.
+
+    Each deletion has a command for its likely start, followed by one for each of its other starts.
+    """
     parts = [paragraph(f"Member {history.window.member_id} has history from {history.window}.")]
     if not history.total_changes:
         parts.append(f"No changes to {terminal_safe(history.path)} were found.")
@@ -47,7 +63,7 @@ def format_history(
         if lines:
             parts.append("\n".join(map(terminal_safe, [f"{path} at zxid {zxid:#x}:", *lines])))
     if omitted := max(0, history.total_deletions - len(history.deletions)):
-        omission = count(omitted, "smaller or routine deletion")
+        omission = count(omitted, "more deletion")
         parts.append(paragraph(f"{omission} omitted; to see more, pass a longer path or --since."))
     deletions = zip(history.deletions, restore_commands, strict=True)
     parts += reversed([_format_deletion(deletion, command) for deletion, command in deletions])
@@ -63,8 +79,24 @@ def describe_difference(old: bytes, new: bytes) -> list[str]:
         return [] if old == new else [f"Binary data: {sizes}. Read it with `get --zxid`."]
 
 
+def format_choices(restore: Restore, last_zxid: int) -> str:
+    """Format some of the values that a restore writes, and what else an ambiguous deletion could restore."""
+    lines = ["  Values to restore, for example:"] if restore.values else []
+    for path, value in restore.values.items():
+        lines.append(f"    {path}: {_describe_value(value)}")
+        others = restore.other_values.get(path, ())
+        lines += [f"      and not its other value: {_describe_value(one)}" for one in others]
+    if restore.other_starts:
+        lines.append("  The deletion may have begun at another point:")
+    lines += [
+        f"    --deletion {ZxidRange(start.restore_zxid, last_zxid)}: {_describe_start(start)}"
+        for start in restore.other_starts
+    ]
+    return "\n".join(map(terminal_safe, lines))
+
+
 def format_subtree_restore(report: SubtreeRestore) -> str:
-    """Format the figures of a subtree restore. For a preview, omit those that its plan shows."""
+    """Format the figures of a subtree restore. For a preview, omit those that its plan shows, and name some kept."""
     figures = {
         "created": report.created.count,
         "overwritten": report.overwritten.count,
@@ -80,6 +112,8 @@ def format_subtree_restore(report: SubtreeRestore) -> str:
     lines = [
         f"  {count(n, 'znode')} {what}" for what, n in figures.items() if n or what == "created"
     ]
+    if report.kept.count and not report.applied:
+        lines.append(paragraph(f"Kept: {report.kept.describe()}", "  "))
     title = "Partly restored" if report.recreated.count else "Restored"
     title = f"{title} {terminal_safe(report.path)}:" if report.applied else "Not in the plan:"
     return "\n".join([title, *lines]) if lines else ""
@@ -126,7 +160,16 @@ def _change_row(change: Change) -> tuple[str, ...]:
     )
 
 
-def _format_deletion(deletion: Deletion, command: str) -> str:
+def _describe_value(value: Value) -> str:
+    data = count(value.size_bytes, "protected byte") if value.text is None else f'"{value.text}"'
+    return f"{data} (version {value.version}, {format_time(value.time_ms)}, {value.acl})"
+
+
+def _describe_start(start: Start) -> str:
+    return f"{count(start.znodes, 'delete')} since {format_time(start.time_ms)}"
+
+
+def _format_deletion(deletion: Deletion, commands: Sequence[str]) -> str:
     if deletion.includes_root:
         subject = f"{deletion.path} ({count(deletion.znodes, 'znode')}) was"
     else:
@@ -134,9 +177,16 @@ def _format_deletion(deletion: Deletion, command: str) -> str:
     summary = (
         f"{subject} deleted at {format_time(deletion.time_ms)} "
         f"by {_describe_actor(deletion.actor)}. "
-        f"{f'The grouping is a guess. {deletion.guess} ' if deletion.guess else ''}To restore:"
+        f"{f'The grouping is a guess. {deletion.guess} ' if deletion.guess else ''}"
+        f"{'A restore has since brought back znodes of it. ' if deletion.is_restored else ''}"
     )
-    return f"{paragraph(summary)}\n  {terminal_safe(command)}"
+    if deletion.other_starts:
+        summary += "The log does not show where it began, so choose a command; each shows its values first. "
+    summary += "If it began then:" if deletion.other_starts else "To restore:"
+    lines = [paragraph(summary), f"  {terminal_safe(commands[0])}"]
+    for start, command in zip(deletion.other_starts, commands[1:], strict=True):
+        lines += [f"If it was the {_describe_start(start)}:", f"  {terminal_safe(command)}"]
+    return "\n".join(lines)
 
 
 def _describe_actor(actor: Actor) -> str:

@@ -28,15 +28,19 @@ PlanOption = Annotated[
 ]
 
 
-def approve(plan: Plan, *, yes: bool, digest: str = "") -> None:
-    """Show a plan on standard error, and exit unless the user confirms it. An empty plan needs no confirmation."""
+def approve(plan: Plan, *, yes: bool, digest: str = "", details: str = "") -> None:
+    """Show a plan and any `details` on standard error, and exit unless the user confirms it.
+
+    An empty plan needs no confirmation.
+    """
     if digest and digest != plan.digest:
         print_text(format_plan(plan), file=sys.stderr)
         fail(
             f"nothing was changed, because the plan is now {plan.digest}, not {digest}",
             hint="review the new plan with --dry-run",
         )
-    confirm(format_plan(plan), "Proceed?", yes=yes or bool(digest) or not plan.steps)
+    effect = "\n".join(filter(None, [format_plan(plan), details]))
+    confirm(effect, "Proceed?", yes=yes or bool(digest) or not plan.steps)
 
 
 def confirm(effect: str, question: str, *, yes: bool) -> None:

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from dataclasses import replace as with_fields
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 import typer
 
@@ -20,13 +20,14 @@ from raftkeeper.cli.connection import DEFAULT_SERVERS, Credentials, with_node_de
 from raftkeeper.cli.directory_owner import check_new_directory, explain_root_files
 from raftkeeper.cli.history import Sources, SourcesGroup, parse_time, parse_zxid
 from raftkeeper.cli.history_options import TIME_FORMATS
-from raftkeeper.cli.history_text import format_subtree_restore, format_whole_restore
+from raftkeeper.cli.history_text import format_choices, format_subtree_restore, format_whole_restore
 from raftkeeper.cli.node_options import AddressOption, ConfigOption, check_address
 from raftkeeper.cli.output import fail, fit_terminal, format_fields, print_result, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import Server
+from raftkeeper.headroom.memory_guard import guard_memory
 from raftkeeper.history import HistoryError, Point, ZxidRange
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError, load_config
@@ -338,15 +339,21 @@ def _restore_live(
                 former_acls=live.former_acls,
                 open_parents=live.open_parents,
             )
+        report, plan = planned.report, planned.plan
+        details = format_choices(planned, state.last if isinstance(state, ZxidRange) else 0)
+        # A plan can have millions of steps, so whatever lists them is prepared before the first change.
+        with guard_memory():
+            result = _describe_plan(planned) if as_json else {}
+            listing = [format_plan(plan, in_full=True), details] if dry_run and not as_json else []
+            if not dry_run:
+                planned.check_memory()
+                approve(plan, yes=live.yes, digest=live.digest, details=details)
         if not dry_run:
-            approve(planned.plan, yes=live.yes, digest=live.digest)
             with progress_bar("Writing znodes"):
                 planned.execute()
-    report, plan = planned.report, planned.plan
-    text = format_subtree_restore(report)
-    if dry_run:
-        text = "\n".join(filter(None, [format_plan(plan, in_full=True), text]))
-    result = history.to_json(report) | {"plan": plan.as_json()}
+        del planned, plan, earlier  # The output takes their place in memory.
+    text = "\n".join(filter(None, [*listing, format_subtree_restore(report)]))
+    result = history.to_json(report) | result
     # Undoing one deletion returns nothing else to an older state.
     if report.applied and not isinstance(state, ZxidRange):
         print_with_next_step(result, text, as_json=as_json)
@@ -360,6 +367,18 @@ def _restore_live(
             else "they are ephemeral; run the command again when their sessions have ended",
             exit_code=EXIT_INCOMPLETE,
         )
+
+
+def _describe_plan(planned: history.Restore) -> dict[str, Any]:
+    return {
+        "plan": planned.plan.as_json(),
+        "values": {path: history.to_json(value) for path, value in planned.values.items()},
+        "other_values": {
+            path: [history.to_json(value) for value in values]
+            for path, values in planned.other_values.items()
+        },
+        "other_starts": [history.to_json(start) for start in planned.other_starts],
+    }
 
 
 def _skip_reason(settings: Config) -> str:

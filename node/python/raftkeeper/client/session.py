@@ -100,6 +100,8 @@ class Server:
     tls: ssl.SSLContext | None = None
     fetch_token: Callable[[str], bytes] | None = None
     """A callback that takes a member's host and returns its superuser token. It blocks, and may raise AdminError."""
+    fetch_member_token: Callable[[int], bytes] | None = None
+    """The same by member ID, for addresses that do not tell which member answers, such as a forwarded port."""
     timeout_s: float = 10.0
     """The time that `client.znodes` waits for a connection or a response."""
     session_timeout_ms: int = 30_000

@@ -8,8 +8,9 @@ functions block, so an asyncio program must run them in a thread.
     with load_point(source, deletion.path, deletion.zxids) as earlier:
         Restore(earlier, lambda purpose: source.client_target(purpose=purpose)).execute()
 
-`sources` reads a member's snapshots and log, `replay` applies them, `deletions` groups deletes, `earlier` loads what to
-restore, and `restore` writes it by a plan (ADR 30). This package never runs in a node.
+`sources` reads a member's snapshots and log, `replay` applies them, `deletions` groups deletes, `starts` finds where
+each group may have begun, `earlier` loads what to restore, and `restore` writes it by a plan (ADR 30). This package
+never runs in a node.
 """
 
 from raftkeeper.history.changes import read_history
@@ -22,6 +23,8 @@ from raftkeeper.history.model import (
     HistoryError,
     OutsideWindow,
     Point,
+    Start,
+    Value,
     Window,
     ZxidRange,
     to_json,
@@ -49,7 +52,9 @@ __all__ = [
     "Point",
     "Restore",
     "Source",
+    "Start",
     "SubtreeRestore",
+    "Value",
     "Window",
     "ZxidRange",
     "check_restorable",

@@ -12,6 +12,7 @@ from raftkeeper.history.model import Actor, Change, History, Point, check_path
 from raftkeeper.history.replay import Replayer, bases_until, try_members, work_directory
 from raftkeeper.history.sources import MemberHistory, Source, longest_first
 from raftkeeper.progress import Progress, no_progress
+from raftkeeper.protocol import wire
 from raftkeeper.protocol.paths import is_within
 
 
@@ -70,7 +71,9 @@ def read_history(
             # delete, the suggested restore would be partial.
             finder.add(change)
         window = replace(member.window, last_zxid=replayer.state.zxid)
-        deletions = tuple(group.summarize() for group in finder.finish())
+        deletions = tuple(
+            group.summarize(is_restored=_is_restored(group, replayer)) for group in finder.finish()
+        )
         return History(path, window, tuple(latest), total, deletions, finder.total)
 
     with work_directory(work_dir) as directory:
@@ -98,6 +101,16 @@ def replay_changes(replayer: Replayer, path: str, until: Point | None = None) ->
             yield Change(
                 state.time_ms, zxid, operation, znode, cause, is_ephemeral, actor, before, acl
             )
+
+
+def _is_restored(group: Group, replayer: Replayer) -> bool:
+    """Return whether the first or last znode of the latest run is back. Only a restore keeps a znode's czxid."""
+    run = max(group.runs, key=lambda one: one.last.zxid)
+    for delete in (run.first, run.last):
+        found = replayer.state.read(delete.path)
+        if found and wire.parse_stat(found[2]).czxid < delete.zxid:
+            return True
+    return False
 
 
 @lru_cache(maxsize=4096)

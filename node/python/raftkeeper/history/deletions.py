@@ -6,20 +6,28 @@ not say which deletes belong together.
 A *fragment* is one session's consecutive deletes of the children of one znode. When that znode is deleted too, the
 fragments that were part of emptying it are joined with it, and the result is filed under its parent. Whatever is
 never joined is a deletion of its own. In doubt, fragments are not joined: a second restore can still add them, but
-nothing takes back a finished job that was queued again.
+nothing takes back a finished job that was queued again. For the same reason, `starts` lets the user choose
+where a deletion began.
 """
 
 from collections import Counter, OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, Literal, NamedTuple, get_args
 
 from raftkeeper.history.model import Change, Deletion
-from raftkeeper.protocol.paths import ancestors_of, has_sequence_number, is_within, parent_of
+from raftkeeper.history.path_map import PathMap
+from raftkeeper.history.starts import (
+    PAUSE_MS_MAX,
+    RUNS_MAX,
+    Recreation,
+    Recreations,
+    Run,
+    add_runs,
+    find_starts,
+)
+from raftkeeper.protocol.paths import has_sequence_number, is_within, parent_of
 from raftkeeper.wording import count
-
-PAUSE_MS_MAX: Final = 10_000
-"""Maximum time between two deletes of the same fragment. It is long enough for an election and a reconnect."""
 
 RETRY_MS_MAX: Final = 600_000
 """Maximum time after which a client is assumed to be finishing a recursive delete that was interrupted."""
@@ -30,8 +38,14 @@ CONSUMED_MIN: Final = 10
 SIBLINGS_MAX: Final = 4
 """Maximum number of entries for one fragment. More siblings are reported together, as an emptied parent."""
 
-DELETIONS_MAX: Final = 10
-"""Maximum number of deletions to report. Those that look least like routine are kept."""
+DELETIONS_MAX: Final = 20
+"""Maximum number of deletions to report of the most important kind that was found."""
+
+LESSER_MAX: Final = {"znodes": 5, "routine": 2}
+"""Maximum number of deletions to report of each other kind."""
+
+Kind = Literal["subtree", "znodes", "routine"]
+"""What was deleted, from the most to the least likely accident."""
 
 
 @dataclass(slots=True)
@@ -41,16 +55,19 @@ class Group:
     path: str
     first: Change
     last: Change
-    deletes: list[Change]
-    """Empty unless the finder keeps the deletes."""
+    runs: list[Run]
+    deletes: list[tuple[int, str]]
+    """The zxid before each delete, and its path. Empty unless the finder keeps the deletes."""
+    recreations: list[Recreation] = field(default_factory=list)
+    """The creates of deleted znodes that had been deleted before."""
     includes_root: bool = True
     has_subtree: bool = False
     """Whether a znode was deleted together with its children."""
     is_routine: bool = False
     """Whether the deletes look like consuming a queue."""
+    is_by_writer: bool = False
+    """Whether the session keeps writing the siblings of what it deleted, as an application that cleans up does."""
     znodes: int = 1
-    is_resumed: bool = False
-    """Whether the deletes span several sessions or a pause."""
     is_refilled: bool = False
     """Whether many znodes were created where these were being deleted."""
     excluded: int = 0
@@ -61,26 +78,27 @@ class Group:
     """For each earlier session, the number of parents that it deleted from without looking like a consumer."""
 
     @property
-    def rank(self) -> tuple[bool, ...]:
-        """How much the deletes look like an accident."""
-        return not self.is_routine, self.has_subtree, self.has_subtree and self.includes_root
+    def kind(self) -> Kind:
+        if self.has_subtree and not self.is_routine:
+            return "subtree"
+        return "routine" if self.is_routine or self.is_by_writer else "znodes"
 
     def absorb(self, other: "Group") -> None:
         self.first = min(self.first, other.first, key=lambda change: change.zxid)
         self.last = max(self.last, other.last, key=lambda change: change.zxid)
+        add_runs(self.runs, other.runs)
         self.deletes += other.deletes
+        self.recreations += other.recreations[: RUNS_MAX - len(self.recreations)]
         self.has_subtree |= other.has_subtree
         self.znodes += other.znodes
-        self.is_resumed |= other.is_resumed
         self.is_refilled |= other.is_refilled
         self.excluded += other.excluded
         self.doubtful += other.doubtful
         self.evidence.update(other.evidence)
 
-    def join(self, fragment: "_Fragment", *, is_certain: bool = False) -> None:
+    def join(self, fragment: "_Fragment") -> None:
         self.absorb(fragment.merge())
         self.has_subtree = True
-        self.is_resumed |= not is_certain
         self.is_refilled |= fragment.is_refilled or fragment.own_creates > 0
 
     def absorb_under(self, parent: str, other: "Group") -> None:
@@ -88,7 +106,7 @@ class Group:
         self.path, self.includes_root = parent, False
         self.is_routine &= other.is_routine
 
-    def summarize(self) -> Deletion:
+    def summarize(self, *, is_restored: bool = False) -> Deletion:
         guesses = []
         if not self.includes_root:
             guesses.append(
@@ -96,20 +114,16 @@ class Group:
                 if self.is_routine
                 else "These deletes are grouped only because one session made them in a row."
             )
-        if self.is_resumed:
-            guesses.append(
-                "This joins deletes across a pause or across sessions of the same client."
-            )
         if self.is_refilled:
             guesses.append("Znodes were created meanwhile, so this may include finished work.")
         if self.excluded:
             guesses.append(
                 f"This excludes {count(self.excluded, 'znode')} under it, deleted by seemingly unrelated work."
             )
-        first, last = self.first, self.last
+        start, *others = find_starts(self.runs, self.recreations)
         return Deletion(
-            *(self.path, self.includes_root, self.znodes, first.time_ms),
-            *(first.previous_zxid, last.zxid, last.actor, " ".join(guesses)),
+            *(self.path, self.includes_root, start.znodes, start.time_ms, start.restore_zxid),
+            *(self.last.zxid, self.last.actor, " ".join(guesses), tuple(others), is_restored),
         )
 
 
@@ -171,6 +185,16 @@ class _Parent:
     creates: int = 0
 
 
+class _Writes(NamedTuple):
+    """One session's creates and sets of the children of one znode."""
+
+    total: int
+    last_ms: int
+
+
+_NO_WRITES: Final = _Writes(0, 0)
+
+
 class DeletionFinder:
     """Groups the deletes in a log into deletions. Call `add` for each change in order, then `finish`."""
 
@@ -186,12 +210,13 @@ class DeletionFinder:
         """The number of wanted deletions, including those that `finish` omits."""
         self._is_wanted = is_wanted
         self._keeps_deletes = keeps_deletes
-        self._parents: dict[str, _Parent] = {}
+        self._parents = PathMap[_Parent]()
         self._recent: OrderedDict[_Fragment, None] = OrderedDict()
         """The fragments that may still be joined, ordered by their last delete."""
-        self._writers: OrderedDict[tuple[int, str], int] = OrderedDict()
-        """The time at which a session last created or set a child of a znode, by session and path, oldest first."""
-        self._best: list[Group] = []
+        self._writers: OrderedDict[tuple[int, str], _Writes] = OrderedDict()
+        """The recent writes to the children of a znode, by session and path, oldest first."""
+        self._recreations = Recreations(RETRY_MS_MAX)
+        self._best: dict[Kind, list[Group]] = {kind: [] for kind in get_args(Kind)}
 
     def add(self, change: Change) -> None:
         """Process the next change in log order. Only deletes requested by a client are counted."""
@@ -200,10 +225,13 @@ class DeletionFinder:
             if change.time_ms - oldest.last.time_ms <= RETRY_MS_MAX:
                 break
             self._close(oldest)
-        while self._writers and change.time_ms - next(iter(self._writers.values())) > RETRY_MS_MAX:
+        while self._writers:
+            if change.time_ms - next(iter(self._writers.values())).last_ms <= RETRY_MS_MAX:
+                break
             self._writers.popitem(last=False)
         if change.is_ephemeral or not is_within(change.path, self._root):
             return
+        recreation = self._recreations.add(change)
         if change.operation != "delete":
             self._add_write(change)
         elif change.cause == "cleanup":
@@ -213,28 +241,43 @@ class DeletionFinder:
                     group.is_routine |= fragment.is_refilled
                     self._file(group, parent_of(change.path))
         else:
-            self._file(self._join(change), parent_of(change.path))
+            self._file(self._join(change, recreation), parent_of(change.path))
 
     def finish(self) -> list[Group]:
         """Return the deletions that look least like routine: deleted subtrees first, and the newest of a kind first."""
         while self._recent:
             self._close(next(iter(self._recent)))
-        return sorted(self._best, key=lambda group: (group.rank, group.last.zxid), reverse=True)
+        found: list[Group] = []
+        for kind, groups in self._best.items():
+            while found and len(groups) > LESSER_MAX[kind]:
+                _drop_least(groups)
+            found += sorted(
+                groups,
+                key=lambda one: (one.has_subtree and one.includes_root, one.last.zxid),
+                reverse=True,
+            )
+        return found
 
     def _add_write(self, change: Change) -> None:
         session, path = change.actor.session, parent_of(change.path)
-        self._writers[session, path] = change.time_ms
-        self._writers.move_to_end((session, path))
+        writes = self._writers.pop((session, path), _NO_WRITES)
+        self._writers[session, path] = _Writes(writes.total + 1, change.time_ms)
         if change.operation == "create":
-            for ancestor in ancestors_of(change.path):
-                if parent := self._parents.get(ancestor):
-                    parent.creates += ancestor == path
-                    if fragment := parent.latest.get(session):
-                        fragment.own_creates += 1
+            if parent := self._parents.get(path):
+                parent.creates += 1
+            for ancestor in self._parents.above(change.path):
+                if fragment := ancestor.latest.get(session):
+                    fragment.own_creates += 1
 
-    def _join(self, change: Change) -> Group:
+    def _join(self, change: Change, recreation: Recreation | None) -> Group:
         """Return the group of a deleted znode and of the deletes that emptied it."""
-        group = Group(change.path, change, change, [change] if self._keeps_deletes else [])
+        runs = [Run(change, change, self._recreations.count)]
+        deletes = [(change.previous_zxid, change.path)] if self._keeps_deletes else []
+        group = Group(
+            change.path, change, change, runs, deletes, [recreation] if recreation else []
+        )
+        writes = self._writers.get((change.actor.session, parent_of(change.path)), _NO_WRITES)
+        group.is_by_writer = writes.total >= CONSUMED_MIN
         group.is_routine = has_sequence_number(change.path)
         fragments = self._take_fragments(change.path)
         latest_zxid = max((one.last.zxid for one in fragments), default=0)
@@ -264,7 +307,7 @@ class DeletionFinder:
             if is_consumer and not is_certain:
                 group.doubtful.append(fragment)
             else:
-                group.join(fragment, is_certain=is_certain)
+                group.join(fragment)
         return group
 
     def _file(self, group: Group, path: str) -> None:
@@ -273,7 +316,8 @@ class DeletionFinder:
             # The siblings of the root are not seen, so its deletions must not be merged under its parent.
             self._report(_Fragment(path, group.last, 0, [group]))
             return
-        parent, session = self._parents.setdefault(path, _Parent()), group.last.actor.session
+        parent = self._parents.get(path) or self._parents.add(path, _Parent())
+        session = group.last.actor.session
         fragment = parent.latest.get(session)
         if (
             fragment is None
@@ -282,18 +326,20 @@ class DeletionFinder:
         ):
             fragment = parent.latest[session] = _Fragment(path, group.last, parent.creates)
             parent.fragments[fragment] = self._recent[fragment] = None
-            for ancestor in [*ancestors_of(path)][:-1]:
-                above = self._parents.get(ancestor)
-                if outer := above and above.latest.get(session):
-                    if group.first.time_ms - outer.last.time_ms <= PAUSE_MS_MAX:
-                        outer.inner = fragment
-                    break
+            # Every path has the root in common, so its fragment is no sign of one recursive delete.
+            root = self._parents.get("/")
+            above = [one for one in self._parents.above(path) if session in one.latest]
+            if above and above[-1] is not root:
+                outer = above[-1].latest[session]
+                if group.first.time_ms - outer.last.time_ms <= PAUSE_MS_MAX:
+                    outer.inner = fragment
         fragment.add(group)
         fragment.is_refilled = 2 * (parent.creates - fragment.creates_before) >= fragment.children
         self._recent.move_to_end(fragment)
 
     def _take_fragments(self, path: str) -> list[_Fragment]:
-        fragments = list(self._parents.pop(path, _Parent()).fragments)
+        parent = self._parents.pop(path)
+        fragments = list(parent.fragments) if parent else []
         for fragment in fragments:
             del self._recent[fragment]
         return fragments
@@ -317,7 +363,7 @@ class DeletionFinder:
         if parent.latest.get(session) is fragment:
             del parent.latest[session]
         if not parent.fragments:
-            del self._parents[fragment.parent]
+            self._parents.pop(fragment.parent)
         return fragment
 
     def _report(self, fragment: _Fragment) -> None:
@@ -332,20 +378,19 @@ class DeletionFinder:
                     self._report(doubtful)
             if self._is_wanted(group):
                 group.is_routine |= fragment.is_refilled and not group.includes_root
-                self._keep(group)
+                self.total += 1
+                best = self._best[group.kind]
+                best.append(group)
+                if len(best) > DELETIONS_MAX:
+                    _drop_least(best)
 
-    def _keep(self, group: Group) -> None:
-        """Add a deletion to the best ones. However many clients work under one parent, they leave room for others."""
 
-        def parent(one: Group) -> str:
-            return parent_of(one.path) if one.includes_root else one.path
-
-        self.total += 1
-        self._best.append(group)
-        if len(self._best) > DELETIONS_MAX:
-            crowds = Counter(map(parent, self._best))
-            ranks = [
-                (not one.is_routine, crowds[parent(one)] <= SIBLINGS_MAX, one.rank, one.znodes)
-                for one in self._best
-            ]
-            del self._best[ranks.index(min(ranks))]
+def _drop_least(groups: list[Group]) -> None:
+    """Remove the smallest and oldest deletion. However many clients work under one parent, others keep their place."""
+    parents = [parent_of(one.path) if one.includes_root else one.path for one in groups]
+    crowds = Counter(parents)
+    ranks = [
+        (one.znodes / max(crowds[parent], SIBLINGS_MAX), one.last.zxid)
+        for one, parent in zip(groups, parents, strict=True)
+    ]
+    del groups[ranks.index(min(ranks))]

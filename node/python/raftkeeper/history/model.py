@@ -3,15 +3,19 @@
 import re
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
-from typing import Any, Literal, Self
+from typing import Any, Final, Literal, Self
 
-from raftkeeper.protocol.wire import format_hex
+from raftkeeper.protocol.acls import is_as_private
+from raftkeeper.protocol.wire import OPEN_ACL, Stat, decode_acl, format_hex, format_permissions
 from raftkeeper.transfer.findings import SubtreeRestore
 from raftkeeper.wording import parse_duration
 
 Operation = Literal["create", "delete", "set", "set_acl"]
 Cause = Literal["request", "multi", "import", "session_closed", "session_expired", "cleanup"]
 """The kind of log record that changed a znode. `cleanup` deletes an empty container or an expired TTL znode."""
+
+VALUE_BYTES_MAX: Final = 200
+"""How much of a value a preview shows."""
 
 _ZXID = re.compile(r"0x[0-9a-fA-F]{1,16}|\d{1,19}")
 _PATH = re.compile("/|(/[^/\0\ud800-\udfff]+)+")
@@ -150,6 +154,17 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
+class Start:
+    """A point at which a deletion may have begun."""
+
+    restore_zxid: int
+    """The zxid just before the first delete."""
+    time_ms: int
+    znodes: int
+    """The number of deletes from this point on."""
+
+
+@dataclass(frozen=True, slots=True)
 class Deletion:
     """Deletes in one subtree that appear to belong together, such as a recursive delete."""
 
@@ -167,10 +182,43 @@ class Deletion:
     """The client that made the last delete."""
     guess: str = ""
     """Sentences that explain what is uncertain about the grouping, if anything."""
+    other_starts: tuple[Start, ...] = ()
+    """The other points at which the deletion may have begun, the latest first. Only the user can tell."""
+    is_restored: bool = False
+    """Whether a restore has since brought back znodes of this deletion."""
 
     @property
     def zxids(self) -> ZxidRange:
         return ZxidRange(self.restore_zxid, self.last_zxid)
+
+    def zxids_from(self, start: Start) -> ZxidRange:
+        return ZxidRange(start.restore_zxid, self.last_zxid)
+
+
+@dataclass(frozen=True, slots=True)
+class Value:
+    """A summary of an earlier value, for a preview. Previews end up in logs, so only public data is included."""
+
+    text: str | None
+    """The start of the data, or None unless anyone may read it."""
+    size_bytes: int
+    version: int
+    time_ms: int
+    """When the value was written."""
+    acl: str
+    """The ACL, without password hashes."""
+
+    @classmethod
+    def of(cls, data: bytes | None, acl: bytes, stat: Stat) -> Self:
+        text = None
+        if is_as_private(OPEN_ACL, acl):
+            text = (data or b"")[:VALUE_BYTES_MAX].decode(errors="backslashreplace")
+            text += "…" if stat.data_length > VALUE_BYTES_MAX else ""
+        entries = ",".join(
+            f"{scheme}:{name.partition(':')[0] if scheme == 'digest' else name}:{format_permissions(permissions)}"
+            for permissions, scheme, name in decode_acl(acl, "backslashreplace")
+        )
+        return cls(text, stat.data_length, stat.version, stat.mtime, entries)
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,7 +237,7 @@ class History:
     """The number of deletions found, including those that `deletions` omits."""
 
 
-def to_json(value: Window | History | SubtreeRestore) -> dict[str, Any]:
+def to_json(value: Window | History | Start | Value | SubtreeRestore) -> dict[str, Any]:
     """Convert a result to JSON values. Zxids and session IDs become hex strings, because they exceed 53 bits."""
 
     def convert(fields: list[tuple[str, Any]]) -> dict[str, Any]:

@@ -1,7 +1,8 @@
 """Restores the state at a point in history into a running ensemble, a data directory or a backup."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import heapq
+from collections.abc import Awaitable, Callable, Container, Sequence
 from dataclasses import replace as with_fields
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -12,15 +13,15 @@ from raftkeeper.backup.repository import BackupError, check_name, open_repositor
 from raftkeeper.backup.restoring import RestoreTarget, check_unused, create_member
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import Server, Session
-from raftkeeper.headroom.memory_guard import guard_memory
+from raftkeeper.headroom.memory_guard import MemoryGuard, guard_memory
 from raftkeeper.history.earlier import Earlier
-from raftkeeper.history.model import HistoryError, Point, check_path
+from raftkeeper.history.model import HistoryError, Point, Value, check_path
 from raftkeeper.history.replay import RebuiltState, rebuild, work_directory
 from raftkeeper.history.sources import Source
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.addresses import format_address
-from raftkeeper.protocol.plans import EnsembleRef, Plan
+from raftkeeper.protocol.plans import EnsembleRef, Plan, Step
 from raftkeeper.protocol.system_paths import is_reserved
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.transfer.findings import SubtreeRestore
@@ -32,12 +33,18 @@ T = TypeVar("T")
 
 CONNECT_TIMEOUT_S: Final = 30.0
 
+VALUES_MAX: Final = 10
+"""Number of znodes whose values a preview shows, besides those that have other values."""
+
 RESUME_HINT: Final = (
     "some znodes may already be restored; run the same command again for a new plan"
 )
 
 FindTarget = Callable[[str], Server]
-"""Returns the settings for a superuser's session. The argument is the session's purpose, for the timeline."""
+"""Returns the settings for a superuser's session. The argument is the session's purpose, for the timeline.
+
+Read-only users see the timeline, so a purpose never names a path.
+"""
 
 
 class Restore:
@@ -71,6 +78,10 @@ class Restore:
         self._merge = merge = SubtreeMerge(
             earlier.tree, self.report, mode, former_acls=former_acls, open_parents=open_parents
         )
+        self.values: dict[str, Value] = {}
+        """What some of the steps write. Znodes with `other_values` come first."""
+        self.other_values = earlier.other_values
+        self.other_starts = earlier.other_starts
         origin = earlier.origin
 
         async def compare(session: Session, target: EnsembleRef) -> EnsembleRef:
@@ -82,15 +93,21 @@ class Restore:
             # A lagging member could still show znodes that have been deleted, which would then not be restored.
             await session.send_batch([wire.path_request(wire.SYNC, "/")])
             await merge.compare(TreeReader(session, Dialect(reveals_types=True)))
+            for path in _choose_examples(merge.steps, earlier.other_values):
+                data, head = await merge.read_restored(path)
+                self.values[path] = Value.of(data, head.acl, head.stat)
             return target
 
-        with guard_memory():
-            target = _run(find_target(f"preview {earlier.path}"), compare)
         title = f"Restore {earlier.path} {earlier.description}{', with former ACLs' if former_acls else ''}"
-        foreign = (
-            () if origin.cluster_id == target.cluster_id else ("The source is another ensemble.",)
-        )
-        self.plan = Plan(title, "znode", target, merge.steps, origin, foreign + merge.warnings)
+        with guard_memory():
+            target = _run(find_target("preview a restore"), compare)
+            is_foreign = origin.cluster_id != target.cluster_id
+            foreign = ("The source is another ensemble.",) if is_foreign else ()
+            self.plan = Plan(title, "znode", target, merge.steps, origin, foreign + merge.warnings)
+
+    def check_memory(self) -> None:
+        """Raise InsufficientResources if the steps would take a member in this container to its memory alarm."""
+        MemoryGuard().check(self._merge.growth_bytes)
 
     def execute(self) -> None:
         """Execute `plan`. Steps whose znodes have changed are skipped, and make the restore fail."""
@@ -103,7 +120,8 @@ class Restore:
             await self._merge.apply(await Importer.begin(session, self.report.zxid))
 
         if self.plan.steps:
-            _run(self._find_target(f"restore {self.report.path}"), apply, RESUME_HINT)
+            self.check_memory()
+            _run(self._find_target("restore znodes"), apply, RESUME_HINT)
         if self._merge.failures:
             lines = "\n".join(self._merge.failures.lines())
             raise HistoryError(f"some znodes could not be restored:\n{lines}", hint=RESUME_HINT)
@@ -227,6 +245,13 @@ def check_restorable(path: str) -> None:
     check_path(path)
     if is_reserved(path):
         raise HistoryError(f"cannot restore {path}, because the server manages this path")
+
+
+def _choose_examples(steps: Sequence[Step], preferred: Container[str]) -> list[str]:
+    """Return the written znodes that are `preferred`, and then those that a plan lists first."""
+    written = [step.subject for step in steps if step.action in {"create", "overwrite"}]
+    first = sorted(path for path in written if path in preferred)
+    return [*dict.fromkeys(first + heapq.nsmallest(VALUES_MAX, written))]
 
 
 def _summarize(state: RebuiltState, znodes: int, *, applied: bool) -> dict[str, Any]:

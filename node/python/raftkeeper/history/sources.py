@@ -10,7 +10,7 @@ from typing import Final, Protocol
 
 from raftkeeper.backup.inspection import Inspection, InspectionError, Inspector
 from raftkeeper.client.admin import AdminClient, AdminError, split_endpoint
-from raftkeeper.client.session import Server
+from raftkeeper.client.session import Server, UnusableServer
 from raftkeeper.diagnostics.fanout import probe
 from raftkeeper.headroom.resource_checks import check_work_directory
 from raftkeeper.history.model import HistoryError, Window
@@ -118,6 +118,8 @@ class EnsembleSource:
         identities: tuple[tuple[str, str], ...] = (),
         tls: ssl.SSLContext | None = None,
         purpose: str = "",
+        *,
+        addresses: str = "",
     ) -> Server:
         """Return the settings for connecting to a serving member as a superuser, with a token from the admin API.
 
@@ -126,6 +128,7 @@ class EnsembleSource:
                 authentication.
             tls: The TLS context for the client port, or None for plaintext.
             purpose: What the session will do, for the member's timeline.
+            addresses: Where to connect instead of the address that a member advertises.
 
         Raises:
             HistoryError: No member accepts clients on a port of this kind.
@@ -137,6 +140,18 @@ class EnsembleSource:
                 "none of the given members accepts clients, so a subtree cannot be restored",
                 hint="check the quorum with `raftkeeper status`",
             )
+        if addresses:
+            endpoints = {member.member_id: endpoint for endpoint, member in described}
+
+            def fetch_member_token(member_id: int) -> bytes:
+                if member_id not in endpoints:
+                    raise UnusableServer(
+                        f"member {member_id} answers on the client port, but its admin API is not reachable",
+                        "add its admin address to --endpoints, or use the client port of another member",
+                    )
+                return self._client.superuser_token(endpoints[member_id], purpose)
+
+            return Server(addresses, identities, tls, fetch_member_token=fetch_member_token)
         endpoint, member = serving[0]
         port = member.client_port if tls is None else member.client_tls_port
         if not port:

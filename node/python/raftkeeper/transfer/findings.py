@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from raftkeeper.transfer.reconciliation import Reconciliation
+from raftkeeper.wording import count
 
 RESTORE_PATHS_MAX: Final = 100
 """Maximum number of paths that a `PathList` stores. Further paths are only counted."""
@@ -294,6 +295,11 @@ class PathList:
         if len(self.paths) < RESTORE_PATHS_MAX:
             self.paths.append(path)
 
+    def describe(self) -> str:
+        """Return the count and a few of the paths, for a message."""
+        names = ", ".join(sorted(self.paths)[:3])
+        return f"{count(self.count, 'znode')} ({names}{', ...' if self.count > 3 else ''})"
+
 
 @dataclass(slots=True)
 class SubtreeRestore:
@@ -312,10 +318,7 @@ class SubtreeRestore:
     recreated: PathList = field(default_factory=PathList)
     """Znodes that were deleted and created again, and are left without their former data or ACL."""
     kept: PathList = field(default_factory=PathList)
-    """Other current znodes that differ from the restored state but are left unchanged.
-
-    Descendants of these znodes may be omitted from the list.
-    """
+    """Other current znodes that differ from the restored state but are left unchanged."""
     ephemerals_skipped: PathList = field(default_factory=PathList)
     """Ephemeral znodes that existed at the restore point but are now gone. They are never restored."""
     unchanged: int = 0

@@ -87,13 +87,19 @@ def connected_as_superuser(
 
 
 async def _authorize(server: Server, session: Session) -> None:
-    if server.fetch_token is not None:
+    async def present(fetch: Callable[[], bytes]) -> None:
         try:
-            fetched = await asyncio.to_thread(server.fetch_token, session.endpoint[0])
+            fetched = await asyncio.to_thread(fetch)
         # The member may be restarting. Convert the error to OSError, which the caller retries.
         except AdminError as error:
             raise OSError(str(error)) from error
         await session.send_batch([wire.auth_request("token", fetched)])
+
+    if server.fetch_token is not None:
+        await present(partial(server.fetch_token, session.endpoint[0]))
+    if server.fetch_member_token is not None:
+        member_id = json.loads((await read_status(session)).settings)["id"]
+        await present(partial(server.fetch_member_token, member_id))
     status = await read_status(session)
     path, local = Path(status.token_file), session.local_server
     if not status.is_superuser and local is not None and (token := read_token(path, local)):

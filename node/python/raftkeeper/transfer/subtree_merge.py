@@ -8,7 +8,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import chain
 from typing import Final, Literal, NamedTuple, Protocol
 
 from raftkeeper.client.errors import ClientError
@@ -29,10 +29,12 @@ from raftkeeper.transfer.findings import PathList, PathReport, SubtreeRestore
 from raftkeeper.transfer.importer import Importer, Write, check_fits, read_status
 from raftkeeper.transfer.reading import PIECE_BYTES, Dialect, TreeReader
 from raftkeeper.transfer.walk import CHUNK_ZNODES, Visit, Walk, visit_all
-from raftkeeper.wording import count
 
 Mode = Literal["create", "overwrite", "replace"]
 """What a merge may do: create missing znodes, also overwrite differing ones, or also delete newer ones."""
+
+ZNODE_BYTES: Final = 160
+"""An upper estimate of a member's memory for one znode, without its name and data."""
 
 _ADVANCE: Final = "advance the sequence counter of"
 
@@ -63,7 +65,7 @@ class OpenParents(ClientError):
             else "first set the former ACL again (`raftkeeper acl set`)"
         )
         super().__init__(
-            f"cannot restore {root}: the current ACL of {_name_some(parents)} would let other "
+            f"cannot restore {root}: the current ACL of {parents.describe()} would let other "
             "clients list or delete the restored children, so nothing was changed",
             f"{fix}; to accept the current ACL, run `raftkeeper restore` with --open-parents",
         )
@@ -144,7 +146,13 @@ class SubtreeMerge:
         self._report = report
         self._mode = mode
         self._former_acls = former_acls
-        self._writes: list[_Write] = []
+        self.growth_bytes = 0
+        """An estimate of the memory that the steps add to each member."""
+        self._phases: dict[tuple[int, int], list[Step]] = defaultdict(list)
+        """The steps, grouped so that those of one phase do not depend on each other."""
+        self._updates: dict[str, _Write] = {}
+        """The details of each step other than a create. There can be millions of creates, so theirs are read again."""
+        self._request_bytes_max = 0
         self._open_parents = open_parents
         self._parents: dict[str, _Parent] = {}
         self._opened: dict[str, bool] = {}
@@ -154,25 +162,19 @@ class SubtreeMerge:
     @property
     def steps(self) -> tuple[Step, ...]:
         """The writes that `compare` has decided on."""
-
-        def precondition(write: _Write) -> int:
-            if write.action == "create":
-                parent = self._parents.get(parent_of(write.path))
-                return parent.czxid if parent else 0
-            return write.head.stat.czxid if write.action == _ADVANCE else write.stamp
-
-        return tuple(Step(one.action, one.path, precondition(one)) for one in self._writes)
+        return tuple(chain.from_iterable(self._phases.values()))
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """The ways in which the result will differ from the earlier state, other than by ordinary later writes."""
         return tuple(
-            text.format(_name_some(found)) for text, found in self._warnings.items() if found.count
+            text.format(found.describe()) for text, found in self._warnings.items() if found.count
         )
 
     async def compare(self, target: TreeReader) -> None:
         """Decide what to write. Raise ClientError if a znode cannot be read or restored safely."""
         root = self._report.path
+        self._request_bytes_max = (await read_status(target.session)).request_bytes_max
         is_new = False
         for path in reversed([*ancestors_of(root)]):
             entered = await self._compare(target, [Visit(path, is_new)])
@@ -191,20 +193,24 @@ class SubtreeMerge:
                 await self._find_newer(target, {p: names[p] for p in names if not entered[p]})
             for path, children in names.items():
                 walk.enter(path, children, is_new=entered[path])
+                if not children:
+                    self._parents.pop(path, None)
 
         await visit_all(walk, visit)
         if self.failures:
             raise ClientError("cannot read some znodes:\n" + "\n".join(self.failures.lines()))
         self._check_parents()
-        status = await read_status(target.session)
-        for write in self._writes:
-            if write.action in {"create", "overwrite"}:
-                check_fits(write.path, write.head, status.request_bytes_max)
+
+    async def read_restored(self, path: str) -> tuple[bytes, ZnodeMetadata]:
+        """Return the data of a znode in the earlier state, and the metadata that restoring it would write."""
+        write = self._updates.get(path) or (await self._read_creates([path]))[0]
+        contents = await self._earlier.reader.contents([path], self.failures)
+        return wire.parse_data(contents[path]), write.head
 
     def _check_parents(self) -> None:
         """Raise OpenParents if a znode would be created under a parent that has become open."""
-        used = {parent_of(write.path) for write in self._writes if write.action == "create"}
-        opened = {path: is_fixable for path, is_fixable in self._opened.items() if path in used}
+        used = (parent_of(step.subject) for step in self.steps if step.action == "create")
+        opened = {path: self._opened[path] for path in used if path in self._opened}
         if not opened:
             return
         paths = PathList()
@@ -213,38 +219,56 @@ class SubtreeMerge:
         raise OpenParents(self._report.path, paths, needs_overwrite=all(opened.values()))
 
     async def apply(self, importer: Importer) -> None:
-        """Execute the steps. Those whose znode has changed are skipped, and added to `failures`."""
+        """Execute the steps. Those whose znode has changed are skipped, and added to `failures`.
 
-        def phase(write: _Write) -> tuple[int, int]:
-            depth = write.path.rstrip("/").count("/")
-            return {_ADVANCE: (0, 0), "delete": (2, -depth)}.get(write.action, (1, depth))
-
+        Only a chunk of the steps is prepared at a time, so the memory in use does not grow.
+        """
         target = TreeReader(importer.session, Dialect(reveals_types=True))
         unrestored: set[str] = set()
-        for _, group in groupby(sorted(self._writes, key=phase), phase):
-            level = list(group)
-            for piece in _pieces([write.head for write in level]):
-                # The children of a recreated or unrestored znode would end up under an ACL that was not shown.
-                parents = {
-                    one.path: parent_of(one.path) for one in level[piece] if one.action == "create"
-                }
-                heads = await _heads(target, [*self._parents.keys() & parents.values()])
-                unrestored.update(
-                    path
-                    for path, head in heads.items()
-                    if head.stat.czxid != self._parents[path].czxid or self._exposes(path, head.acl)
-                )
-                failed = {
-                    path: "its parent was not restored, or was recreated or opened after the plan was made"
-                    for path, parent in parents.items()
-                    if parent in unrestored
-                }
-                writes = [one for one in level[piece] if one.path not in failed]
-                failed |= await self._send(importer, target, writes) if writes else {}
-                for path, reason in failed.items():
-                    self.failures.add(path, reason)
-                if level[0].action != _ADVANCE:
-                    unrestored.update(failed)
+        for _, steps in sorted(self._phases.items()):
+            for start in range(0, len(steps), CHUNK_ZNODES):
+                paths = [step.subject for step in steps[start : start + CHUNK_ZNODES]]
+                writes = [self._updates[path] for path in paths if path in self._updates]
+                writes += await self._read_creates([p for p in paths if p not in self._updates])
+                for piece in _pieces([write.head for write in writes]):
+                    await self._apply(importer, target, writes[piece], unrestored)
+
+    async def _apply(
+        self, importer: Importer, target: TreeReader, writes: Sequence[_Write], unrestored: set[str]
+    ) -> None:
+        # The children of a recreated or unrestored znode would end up under an ACL that was not shown.
+        parents = {one.path: parent_of(one.path) for one in writes if one.action == "create"}
+        heads = await _heads(target, [one for one in {*parents.values()} if one in self._parents])
+        unrestored.update(
+            path
+            for path, head in heads.items()
+            if head.stat.czxid != self._parents[path].czxid or self._exposes(path, head.acl)
+        )
+        failed = {
+            path: "its parent was not restored, or was recreated or opened after the plan was made"
+            for path, parent in parents.items()
+            if parent in unrestored
+        }
+        remaining = [one for one in writes if one.path not in failed]
+        failed |= await self._send(importer, target, remaining) if remaining else {}
+        for path, reason in failed.items():
+            self.failures.add(path, reason)
+        if writes[0].action != _ADVANCE:
+            unrestored.update(failed)
+
+    async def _read_creates(self, paths: list[str]) -> list[_Write]:
+        """Return the creates that `compare` decided on. They depend only on the earlier state, which is constant."""
+        heads = await _heads(self._earlier.reader, paths)
+        return [self._create(path, self._with_later_counter(path, heads[path])) for path in paths]
+
+    def _create(self, path: str, head: ZnodeMetadata) -> _Write:
+        # A restored parent's sequence counter already accounts for its children.
+        flags = records.UPDATE_PARENT if parent_of(path) in self._parents else records.NEW_CHILD
+        acl = self._choose_acl(path, head.acl)
+        return _Write("create", path, None, ZnodeMetadata(acl, head.stat, head.counter), flags)
+
+    def _with_later_counter(self, path: str, head: ZnodeMetadata) -> ZnodeMetadata:
+        return _with_counter(head, max(head.creations, self._earlier.later_counters.get(path, 0)))
 
     async def _compare(self, target: TreeReader, visits: Sequence[Visit]) -> dict[str, bool]:
         """Compare one chunk. Return the znodes whose children matter, each with whether it will be created."""
@@ -257,17 +281,13 @@ class SubtreeMerge:
             path for path, head in earlier.items() if not head.stat.children and selected is None
         }
         leaves -= {path for path, head in existing.items() if head.stat.children}
-        for path, has_new_parent in visits:
-            head, current = earlier[path], existing.get(path)
-            counter = max(head.creations, self._earlier.later_counters.get(path, 0))
-            head = _with_counter(head, counter)
+        for path, _ in visits:
+            head, current = self._with_later_counter(path, earlier[path]), existing.get(path)
             if head.stat.is_ephemeral:
                 (report.kept if current else report.ephemerals_skipped).add(path)
             elif current is None:
-                # A restored parent's sequence counter already accounts for its children.
-                flags = records.NEW_CHILD if has_new_parent else records.UPDATE_PARENT
-                head = head._replace(acl=self._choose_acl(path, head.acl))
-                self._add(_Write("create", path, None, head, flags), report.created)
+                self._add(self._create(path, head), head.acl)
+                report.created.add(path)
                 entered[path] = True
             elif current.stat.is_ephemeral:
                 report.recreated.add(path)
@@ -280,17 +300,16 @@ class SubtreeMerge:
                     is_recreated = _is_recreated(head.stat, current.stat)
                     self._parents[path] = _Parent(current.stat.czxid, head.acl, is_recreated)
                     if self._exposes(
-                        path, self._writes[-1].head.acl if overwrites else current.acl
+                        path, self._updates[path].head.acl if overwrites else current.acl
                     ):
                         self._opened[path] = is_wanted and self._mode == "create"
                 if overwrites:
                     continue
                 # The counter of a recreated znode restarted at 0. Raise it, so that new sequential children do not
                 # reuse the names of restored ones.
-                if current.creations < counter:
-                    self._writes.append(
-                        _Write(_ADVANCE, path, current, _with_counter(current, counter))
-                    )
+                if current.creations < head.counter:
+                    advanced = _with_counter(current, head.counter)
+                    self._add(_Write(_ADVANCE, path, current, advanced), current.acl)
         return {path: is_new for path, is_new in entered.items() if path not in leaves}
 
     def _exposes(self, parent: str, acl: bytes) -> bool:
@@ -307,16 +326,20 @@ class SubtreeMerge:
         is_truncated = is_same_write and then.data_length > now.data_length
         may_overwrite = self._mode != "create" or is_truncated
         is_reused = is_recreated and has_sequence_number(path)
+        former_acl = head.acl
         if may_overwrite:
             head = head._replace(acl=self._choose_acl(path, head.acl, current.acl))
         is_same = has_data and (head.acl, then.owner) == (current.acl, now.owner)
         if is_same and (may_overwrite or not is_reused):
             report.unchanged += 1
+            if head.acl != former_acl:
+                self._warnings[_STRICTER_ACL].add(path)
             return False
         if is_reused:
             self._warnings[_REUSED_NAME].add(path)
         if may_overwrite:
-            self._add(_Write("overwrite", path, current, head), report.overwritten)
+            self._add(_Write("overwrite", path, current, head), former_acl)
+            report.overwritten.add(path)
         else:
             (report.recreated if is_recreated else report.kept).add(path)
         return may_overwrite
@@ -324,10 +347,10 @@ class SubtreeMerge:
     def _choose_acl(self, path: str, former: bytes, *current: bytes) -> bytes:
         """Return the first of a znode's ACLs that admits no reader whom one of the others excludes."""
         acls = [former, *current, *sorted(self._earlier.later_acls.get(path, ()))]
+        if self._former_acls or len(set(acls)) == 1:
+            return former
         for acl in acls:
-            if self._former_acls or all(is_as_private(acl, other) for other in acls):
-                if acl != former:
-                    self._warnings[_STRICTER_ACL].add(path)
+            if all(is_as_private(acl, other) for other in acls):
                 return acl
         raise ClientError(
             f"cannot restore {path}: its former and its later ACL each admit a reader whom the other excludes, "
@@ -335,9 +358,28 @@ class SubtreeMerge:
             hint="to restore the former ACL anyway, run `raftkeeper restore` with --former-acls",
         )
 
-    def _add(self, write: _Write, counted_in: PathList) -> None:
-        self._writes.append(write)
-        counted_in.add(write.path)
+    def _add(self, write: _Write, former_acl: bytes) -> None:
+        action, path, current, head, _ = write
+        depth = path.rstrip("/").count("/")
+        phase, precondition = (1, depth), write.stamp
+        if action == "delete":
+            phase = 2, -depth
+        elif action == _ADVANCE:
+            phase, precondition = (0, 0), head.stat.czxid
+        else:
+            check_fits(path, head, self._request_bytes_max)
+            if current:
+                self.growth_bytes += max(0, head.stat.data_length - current.stat.data_length)
+            else:
+                name = path.rpartition("/")[2]
+                self.growth_bytes += ZNODE_BYTES + len(name) + head.stat.data_length
+        if current:
+            self._updates[path] = write
+        elif parent := self._parents.get(parent_of(path)):
+            precondition = parent.czxid
+        if head.acl != former_acl:
+            self._warnings[_STRICTER_ACL].add(path)
+        self._phases[phase].append(Step(action, path, precondition))
 
     async def _find_same_data(
         self,
@@ -372,14 +414,15 @@ class SubtreeMerge:
             for parent, names in (await target.names([*earlier], self.failures)).items()
             for path in _join(parent, sorted(set(names).difference(earlier[parent])))
         ]
-        if self._mode != "replace":
-            for path in pending:
-                self._report.kept.add(path)
-            return
         found: dict[str, ZnodeMetadata] = {}  # ordered so that parents come before their children
         while chunk := pending[-CHUNK_ZNODES:]:
             del pending[-CHUNK_ZNODES:]
-            found |= (heads := await _heads(target, chunk))
+            heads = await _heads(target, chunk)
+            if self._mode == "replace":
+                found |= heads
+            else:
+                for path in heads:
+                    self._report.kept.add(path)
             parents = [path for path, head in heads.items() if head.stat.children]
             for parent, names in (await target.names(parents, self.failures)).items():
                 pending += _join(parent, names)
@@ -389,7 +432,8 @@ class SubtreeMerge:
                 protected.add(parent_of(path))
                 self._report.kept.add(path)
             else:
-                self._add(_Write("delete", path, head, head), self._report.deleted)
+                self._add(_Write("delete", path, head, head), head.acl)
+                self._report.deleted.add(path)
 
     async def _send(
         self, importer: Importer, target: TreeReader, writes: Sequence[_Write]
@@ -490,8 +534,3 @@ def _pieces(heads: Sequence[ZnodeMetadata]) -> Iterator[slice]:
 def _join(parent: str, names: Sequence[str]) -> list[str]:
     paths = (child_path(parent, name) for name in names)
     return [path for path in paths if not is_reserved(path)]
-
-
-def _name_some(found: PathList) -> str:
-    names = ", ".join(sorted(found.paths)[:3])
-    return f"{count(found.count, 'znode')} ({names}{', ...' if found.count > 3 else ''})"

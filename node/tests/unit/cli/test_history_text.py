@@ -36,7 +36,7 @@ HISTORY = History(
 def output_lines(monkeypatch: pytest.MonkeyPatch, *, columns: int, is_terminal: bool) -> list[str]:
     monkeypatch.setenv("COLUMNS", str(columns))
     monkeypatch.setattr(sys.stdout, "isatty", lambda: is_terminal)
-    return format_history(HISTORY, ["raftkeeper restore /shop --zxid 0x14"], {}).splitlines()
+    return format_history(HISTORY, [["raftkeeper restore /shop --zxid 0x14"]], {}).splitlines()
 
 
 def test_history_is_grouped_by_session_on_a_narrow_terminal(

@@ -1,10 +1,13 @@
 """Tests that individual znode deletes are grouped into recursive deletions."""
 
+import time
+
 import pytest
 
 from raftkeeper.history import Actor, Change
-from raftkeeper.history.deletions import DELETIONS_MAX, PAUSE_MS_MAX, RETRY_MS_MAX, DeletionFinder
+from raftkeeper.history.deletions import DELETIONS_MAX, LESSER_MAX, RETRY_MS_MAX, DeletionFinder
 from raftkeeper.history.model import Cause, Operation
+from raftkeeper.history.starts import PAUSE_MS_MAX, RUNS_MAX, STARTS_MAX
 
 
 class Changes:
@@ -76,7 +79,7 @@ def test_deletes_separated_by_a_long_pause_are_reported_separately() -> None:
 
 
 @pytest.mark.parametrize(("session", "user"), [(1, ""), (2, ""), (2, "deploy")])
-def test_delete_that_the_same_client_finishes_later_is_joined_as_a_guess(
+def test_delete_that_the_same_client_finishes_later_is_offered_with_both_starts(
     session: int, user: str
 ) -> None:
     changes = Changes()
@@ -84,7 +87,61 @@ def test_delete_that_the_same_client_finishes_later_is_joined_as_a_guess(
     changes.now_ms += PAUSE_MS_MAX + 1
     changes.add("/app/b/2", "/app/b", "/app", session=session, user=user)
     assert changes.deletions() == [("/app", True, 6, 0)]
-    assert "joins deletes" in changes.found[0].guess
+    assert [(one.restore_zxid, one.znodes) for one in changes.found[0].other_starts] == [(3, 3)]
+
+
+@pytest.mark.parametrize("session", [1, 2])
+@pytest.mark.parametrize("earlier", [["/app/old"], ["/app/x", "/app/y"], ["/app/x/1", "/app/x"]])
+def test_siblings_that_were_deleted_by_hand_are_not_in_the_first_choice(
+    earlier: list[str], session: int
+) -> None:
+    changes = Changes()
+    changes.add(*earlier)
+    changes.now_ms += PAUSE_MS_MAX + 1
+    changes.add("/app/db", "/app", session=session)
+    assert changes.deletions() == [("/app", True, 2, len(earlier))]
+    assert [one.restore_zxid for one in changes.found[0].other_starts] == [0]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "creator", "finisher", "starts"),
+    [
+        (["/app/db"], 2, 1, [0, 2]),
+        (["/app/a", "/app/db"], 2, 3, [0, 3]),
+        (["/app/db"], 2, 3, [2, 0]),
+        (["/app/a", "/app/db"], 1, 1, [3, 0]),
+    ],
+    ids=["during the delete", "before it is run again", "by separate commands", "by the deleter"],
+)
+def test_recreated_znode_gives_two_starts(
+    earlier: list[str], creator: int, finisher: int, starts: list[int]
+) -> None:
+    changes = Changes()
+    changes.add(*earlier)
+    changes.add("/app/db", operation="create", session=creator)
+    changes.add("/app/db", "/app", session=finisher)
+    changes.deletions()
+    (found,) = changes.found
+    assert [one.restore_zxid for one in (found, *found.other_starts)] == starts
+
+
+def test_recreation_elsewhere_gives_no_second_start() -> None:
+    changes = Changes()
+    changes.add("/other", "/app/db", session=2, user="app")
+    changes.add("/app/a")
+    changes.add("/other", "/app/db", operation="create", session=2, user="app")
+    changes.add("/app/db", "/app")
+    assert changes.deletions()[0] == ("/app", True, 3, 2)
+    assert changes.found[0].other_starts == ()
+
+
+def test_script_with_a_session_for_each_delete_is_offered_whole() -> None:
+    changes = Changes()
+    for session in range(1, 3 * RUNS_MAX):
+        changes.add(f"/app/{session}", session=session, user="script")
+    changes.add("/app", session=3 * RUNS_MAX, user="script")
+    assert changes.deletions() == [("/app", True, 3 * RUNS_MAX, 0)]
+    assert len(changes.found[0].other_starts) == STARTS_MAX - 1
 
 
 @pytest.mark.parametrize(
@@ -189,4 +246,37 @@ def test_consumers_do_not_hide_a_smaller_accident() -> None:
         changes.add(*jobs(10 * session, 10 * session + 10), session=session)
     found = changes.deletions()
     assert found[:2] == [("/app/config", True, 2, 0), ("/settings", True, 1, 2)]
-    assert (len(found), changes.finder.total) == (DELETIONS_MAX, 100)
+    assert (len(found), changes.finder.total) == (2 + LESSER_MAX["routine"], 100)
+
+
+def test_single_znodes_do_not_displace_subtrees() -> None:
+    changes = Changes()
+    for session in range(1, DELETIONS_MAX + 1):
+        changes.add(f"/tree{session}/child", f"/tree{session}", session=session)
+        changes.add(f"/other{session}/leaf", session=session + 100)
+    found = [path for path, *_ in changes.deletions()]
+    assert found[:DELETIONS_MAX] == [f"/tree{n}" for n in range(DELETIONS_MAX, 0, -1)]
+    assert len(found) == DELETIONS_MAX + LESSER_MAX["znodes"]
+
+
+def test_cleanup_of_an_application_leaves_room_for_an_accident() -> None:
+    changes = Changes()
+    changes.add("/config/flag", session=2)
+    for table in range(30):
+        parts = [f"/clickhouse/{table}/parts/all_{n}_{n}_0" for n in range(12)]
+        changes.add(*parts, operation="create")
+        changes.now_ms += PAUSE_MS_MAX + 1
+        changes.add(*parts[:8])
+    found = changes.deletions()
+    assert (found[0][0], len(found)) == ("/config/flag", 1 + LESSER_MAX["routine"])
+
+
+def test_time_grows_with_the_length_of_paths_and_not_their_depth() -> None:
+    changes = Changes()
+    path = "/a" * 100_000  # Copying each prefix would take 10 GB for each change.
+    started_s = time.process_time()
+    for _ in range(3):
+        changes.add(f"{path}/x")
+        changes.add(f"{path}/y", operation="create")
+    assert len(changes.deletions()) == 3
+    assert time.process_time() - started_s < 5

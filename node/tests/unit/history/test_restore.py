@@ -191,7 +191,10 @@ def test_suggested_restore_returns_exactly_the_lost_znodes(
         (suggested,) = (one for one in deletions if one.last_zxid == last_zxid)
         assert suggested.restore_zxid >= zxid_before
         assert len(lost) == 1 or suggested is deletions[0]
-        report, merge = admin.restore(suggested.path, suggested.zxids)
+        # A new session just after a recreation may be a second command, so the user has to choose the start.
+        offered = [suggested.zxids, *map(suggested.zxids_from, suggested.other_starts)]
+        zxids = min(offered, key=lambda one: one.before) if reconnects else suggested.zxids
+        report, merge = admin.restore(suggested.path, zxids)
         assert (report.created.count, len(merge.failures), merge.warnings) == (len(lost), 0, ())
         assert admin.tree() == expected
         # `tree` omits the zxids that a restore advances. Of the survivors, only the victim's parent may change.
@@ -199,6 +202,79 @@ def test_suggested_restore_returns_exactly_the_lost_znodes(
             now = admin.read(path)[2]
             assert now.mzxid == stat.mzxid
             assert now.pzxid > stat.pzxid if path == parent_of(victim) else now == stat
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_one_of_the_offered_starts_restores_the_state_before_the_accident(
+    admin: App, seed: int
+) -> None:
+    """The model is a copy of each znode, taken when the recursive delete first removes it."""
+    chance, member = random.Random(seed), admin.member
+    user, application = App(member, "user"), App(member, "application")
+    acls = [acl("world:anyone:cdrwa", f"ip:10.0.0.{number}:r") for number in range(3)]
+    leaves = ["/app/db", "/app/flags", "/app/old", "/app/config/a", "/app/config/b"]
+    for path in ("/app", "/app/config", *leaves):
+        application.create(path, b"first", chance.choice(acls))
+    for path in chance.sample(leaves, chance.randrange(4)):
+        user = App(member, "user") if chance.random() < 0.5 else user
+        user.delete(path)
+        member.now_ms += chance.choice([0, 15_000])
+        if chance.random() < 0.6:
+            writer = chance.choice([user, application])
+            writer.create(path, b"second", chance.choice(acls))
+            writer.set(path, chance.randbytes(3))
+    if chance.random() < 0.5:
+        user = App(member, "user")
+    else:
+        member.now_ms += 15_000
+    member.snapshot()
+    before, lost = member.engine.last_zxid, dict[str, object]()
+    recreations = chance.randrange(3)
+    for path in deletion_order(user, "/app"):
+        znode = admin.tree(path)
+        lost = znode | lost if user.delete(path) else lost
+        if path in leaves and recreations and chance.random() < 0.4:
+            recreations -= 1
+            application.create(path, b"default")
+            if chance.random() < 0.3:  # The user runs the command again.
+                user, member.now_ms = App(member, "user"), member.now_ms + 15_000
+
+    deletion = read_history(member, "/").deletions[0]
+    offered = [deletion.zxids, *map(deletion.zxids_from, deletion.other_starts)]
+    assert ZxidRange(before, deletion.last_zxid) in offered
+    assert not deletion.is_restored
+    admin.restore("/app", ZxidRange(before, deletion.last_zxid))
+    assert admin.tree("/app") == lost
+    assert read_history(member, "/").deletions[0].is_restored
+
+
+def test_each_start_knows_the_value_that_the_other_would_restore(admin: App) -> None:
+    application = App(admin.member)
+    admin.create("/app")
+    admin.create("/app/db", b"real")
+    admin.delete("/app/db")
+    application.create("/app/db", b"secret", ALICE)
+    admin.delete("/app/db", "/app")
+    (deletion,) = read_history(admin.member, "/app").deletions
+    (other,) = map(deletion.zxids_from, deletion.other_starts)
+    for zxids, other_zxids, expected in (
+        (deletion.zxids, other, (None, 6, "digest:alice:cdrwa")),
+        (other, deletion.zxids, ("real", 4, "world:anyone:cdrwa")),
+    ):
+        with load_point(admin.member, "/app", zxids) as earlier:
+            (value,) = earlier.other_values["/app/db"]
+            assert (value.text, value.size_bytes, value.acl) == expected
+            assert [one.restore_zxid for one in earlier.other_starts] == [other_zxids.before]
+
+
+def test_null_and_empty_values_are_restored_as_they_were(admin: App) -> None:
+    admin.create("/app")
+    body = wire.string("/app/null") + b"\xff" * 4 + wire.OPEN_ACL + bytes(4)
+    admin.call(wire.request(wire.CREATE, body))
+    admin.delete("/app/null", "/app")
+    admin.undo()
+    reads = [admin.call(wire.read_request(wire.GET_DATA, path)) for path in ("/app/null", "/app")]
+    assert [reply.body[:4] for reply in reads] == [b"\xff" * 4, bytes(4)]
 
 
 @pytest.mark.parametrize("asked", ["/", "/config"])

@@ -9,9 +9,10 @@ from typing import Final, TypeVar, get_args
 from aiohttp import web
 
 from raftkeeper.client.admin import AdminClient
-from raftkeeper.console.context import CONSOLE, PageError, read_form, read_path
+from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError, read_form, read_path
 from raftkeeper.console.formats import shorten
 from raftkeeper.console.rendering import link, redirect, render
+from raftkeeper.headroom.memory_guard import guard_memory
 from raftkeeper.history import (
     EnsembleSource,
     HistoryError,
@@ -22,7 +23,6 @@ from raftkeeper.history import (
     load_point,
     read_history,
 )
-from raftkeeper.protocol.plans import Plan
 from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.transfer.subtree_merge import Mode, OpenParents
 from raftkeeper.wording import count
@@ -86,12 +86,14 @@ async def _restore(
     path, point = read_path(request), _parse_point(fields)
     mode: Mode = next((one for one in get_args(Mode) if one == fields.get("mode")), "create")
     client = request.app[CONSOLE].options.client
-
+    identities = client.identities + request[SIGN_IN].identities
     problem = ""
 
-    def run(source: EnsembleSource) -> tuple[Plan, SubtreeRestore]:
+    def run(source: EnsembleSource) -> Restore:
         nonlocal mode, problem
-        find_target = partial(source.client_target, client.identities, client.tls)
+        find_target = partial(
+            source.client_target, identities, client.tls, addresses=client.addresses
+        )
         with load_point(source, path, point) as earlier:
             try:
                 planned = Restore(earlier, find_target, mode)
@@ -103,30 +105,53 @@ async def _restore(
                 # An error page could not offer the way out.
                 mode, problem = "overwrite", OPEN_PARENTS
                 planned = Restore(earlier, find_target, mode)
-            if planned.plan.digest == digest:
+            with guard_memory():
+                is_confirmed = planned.plan.digest == digest
+            if is_confirmed:
                 planned.execute()
-        return planned.plan, planned.report
+            else:
+                planned.check_memory()
+        return planned
 
-    plan, report = await _replay(request, run)
-    restored = f"Restored {count(report.created.count + report.overwritten.count, 'znode')}"
-    if report.applied and not plan.warnings:
-        return redirect(request, link("tree", path=path), f"{restored} under {shorten(path)}.")
-    is_stale = digest is not None and not report.applied
+    planned = await _replay(request, run)
+    report = planned.report
+    if report.applied and not planned.plan.warnings:
+        message = f"{_describe_result(report)} under {shorten(path)}."
+        return redirect(request, link("tree", path=path), message)
+    if digest is not None and not report.applied:
+        problem = "Nothing was restored, because the subtree has changed. Check the new plan."
+    with guard_memory():
+        return _render_dialog(request, planned, point, mode, problem)
+
+
+def _render_dialog(
+    request: web.Request, planned: Restore, point: Point | ZxidRange, mode: Mode, problem: str
+) -> web.Response:
+    # An age such as 15m would mean another point by the time of the confirmation.
+    state, starts = {"point": hex(planned.report.zxid)}, {}
+    if isinstance(point, ZxidRange):
+        state = {"deletion": str(point)}
+        starts = {str(ZxidRange(one.restore_zxid, point.last)): one for one in planned.other_starts}
     return render(
         request,
         "dialogs/restore.html",
-        plan=plan,
-        report=report,
-        restored=restored,
+        planned=planned,
+        restored=_describe_result(planned.report),
         mode=mode,
-        # An age such as 15m would mean another point by the time of the confirmation.
-        state={"deletion": str(point)}
-        if isinstance(point, ZxidRange)
-        else {"point": hex(report.zxid)},
-        problem="Nothing was restored, because the subtree has changed. Check the new plan."
-        if is_stale
-        else problem,
+        state=state,
+        starts=starts,
+        problem=problem,
     )
+
+
+def _describe_result(report: SubtreeRestore) -> str:
+    restored = count(report.created.count + report.overwritten.count, "znode")
+    deleted = count(report.deleted.count, "newer znode")
+    if not report.deleted.count:
+        return f"Restored {restored}"
+    if report.created.count or report.overwritten.count:
+        return f"Restored {restored} and deleted {deleted}"
+    return f"Deleted {deleted}"
 
 
 async def _replay(request: web.Request, function: Callable[[EnsembleSource], T]) -> T:

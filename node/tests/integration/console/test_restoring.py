@@ -1,0 +1,143 @@
+"""Browser tests of the history page and the restore dialog, behind a forwarded port with TLS."""
+
+import asyncio
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.security import CREATOR_ALL_ACL
+from playwright.sync_api import expect
+
+from harness.cluster import Node
+from harness.console import run_console
+from harness.deleted_subtree import owner_client
+from harness.tcp_proxy import TcpProxy
+
+from .browser import DESKTOP, Tab, launch_chromium
+
+pytestmark = pytest.mark.slow
+
+
+@contextmanager
+def forwarded(host: str, port: int) -> Iterator[TcpProxy]:
+    loop, proxy = asyncio.new_event_loop(), TcpProxy((host, port))
+    thread = threading.Thread(target=loop.run_forever)
+    thread.start()
+    try:
+        yield asyncio.run_coroutine_threadsafe(proxy.__aenter__(), loop).result()
+    finally:
+        asyncio.run_coroutine_threadsafe(proxy.close(), loop).result()
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join()
+        loop.close()
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    with Node(tmp_path_factory.mktemp("node"), tls=True, admin=True) as node:
+        yield node
+
+
+@pytest.fixture(scope="module")
+def proxy(node: Node) -> Iterator[TcpProxy]:
+    with forwarded(node.host, node.tls_port) as proxy:
+        yield proxy
+
+
+@pytest.fixture(scope="module")
+def signed_in(node: Node, proxy: TcpProxy) -> Iterator[Tab]:
+    certificate = node.authority.issue("console", node.directory / "console.pem")
+    flags = (
+        f"--server={proxy.address}",
+        f"--ca={node.authority.file}",
+        f"--certificate={certificate}",
+    )
+    with launch_chromium() as browser, run_console(node, *flags) as next_link:
+        page = browser.new_page(viewport=DESKTOP)  # type: ignore[arg-type]
+        page.goto(next_link())
+        expect(page.get_by_role("heading", name="Overview")).to_be_visible()
+        yield Tab(page, page.url)
+
+
+@pytest.fixture
+def tab(signed_in: Tab) -> Iterator[Tab]:
+    yield signed_in
+    problems, signed_in.problems[:] = list(signed_in.problems), []
+    assert problems == []
+
+
+@pytest.fixture
+def client(node: Node) -> Iterator[KazooClient]:
+    with owner_client(node.address) as client:
+        yield client
+
+
+def test_value_is_restored_and_edited_through_the_forwarded_port(
+    tab: Tab, client: KazooClient, proxy: TcpProxy
+) -> None:
+    client.create("/site/logo", bytes(500_000), makepath=True)
+    client.create("/site/password", b"hunter2", acl=CREATOR_ALL_ACL)
+    client.delete("/site", recursive=True)
+    tab.open("history?path=/site")
+    tab.click("Restore…", "button")
+    expect(tab.rows("Values").filter(has_text="/site/password")).to_contain_text(
+        "7 protected bytes"
+    )
+    assert "hunter2" not in tab.page.content()
+    passed_bytes = proxy.forward.passed_bytes
+    tab.click("Restore", "button")
+    expect(tab.page.get_by_text("Restored 3 znodes")).to_be_visible()
+    assert proxy.forward.passed_bytes - passed_bytes > 500_000
+    assert client.get("/site/password")[0] == b"hunter2"
+
+    tab.open("tree?path=/site")
+    tab.click("Edit value", "button")
+    tab.page.get_by_role("textbox", name="Value").fill("edited")
+    tab.click("Save", "button")
+    expect(tab.page.get_by_text("Saved the value.")).to_be_visible()
+    assert client.get("/site")[0] == b"edited"
+    tab.open("history?path=/")
+    expect(tab.rows("Deletions").filter(has_text="/site")).to_contain_text("Restored")
+
+
+def test_user_chooses_between_the_values_of_a_recreated_znode(
+    tab: Tab, client: KazooClient, node: Node
+) -> None:
+    client.create("/app/db", b"first value", makepath=True)
+    client.delete("/app/db")
+    with owner_client(node.address) as application:
+        application.create("/app/db", b"second value")
+    client.delete("/app", recursive=True)
+    tab.open("history?path=/app")
+    expect(tab.rows("Deletions")).to_contain_text(["Unclear start"])
+    tab.click("Restore…", "button")
+    restored = tab.rows("Values").filter(has_text="/app/db")
+    other = tab.rows("Values").filter(has_text="not restored")
+    expect(restored).to_contain_text("first value")
+    expect(other).to_contain_text("second value")
+    tab.review("restore-ambiguous")
+    tab.page.get_by_role("button", name="2 deletes since").click()
+    expect(restored).to_contain_text("second value")
+    expect(other).to_contain_text("first value")
+    tab.click("Restore", "button")
+    expect(tab.page.get_by_text("Restored 2 znodes")).to_be_visible()
+    assert client.get("/app/db")[0] == b"second value"
+
+
+def test_newer_znodes_are_named_and_their_deletion_is_counted(
+    tab: Tab, client: KazooClient
+) -> None:
+    client.create("/shop")
+    zxid = client.last_zxid
+    client.create("/shop/orders/1", makepath=True)
+    tab.open("history?path=/shop")
+    tab.page.get_by_label("Restore point").fill(hex(zxid))
+    tab.click("Preview restore", "button")
+    expect(tab.rows("Newer znodes")).to_have_text(["/shop/orders", "/shop/orders/1"])
+    tab.click("Also overwrite and delete", "button")
+    expect(tab.rows("Affected znodes")).to_have_count(2)
+    tab.click("Restore", "button")
+    expect(tab.page.get_by_text("Deleted 2 newer znodes under /shop.")).to_be_visible()
+    assert client.get_children("/shop") == []
