@@ -128,11 +128,12 @@ async def test_imported_volumes_are_adopted_only_by_an_import_from_their_source(
     world: World,
 ) -> None:
     world.want(replicas=1, bootstrap={"import": {"ensemble": {"servers": ["typo:2181"]}}})
+    record = {"importer": "pod/1", "phase": "copying", "znodes": 5, "message": ""}
+    world.keepers.import_record = record
     await world.run_until("Job zoo-import")
     world.want(bootstrap=IMPORT)
     await world.run_until("Job zoo-import")
-    record = {"importer": "pod/1", "phase": "complete", "znodes": 5, "message": ""}
-    world.keepers.held, world.keepers.import_record = False, record
+    world.keepers.held, world.keepers.import_record = False, record | {"phase": "complete"}
     await world.settle("")
 
     await create_again(world, {"import": {"ensemble": {"servers": ["other:2181"]}}})
