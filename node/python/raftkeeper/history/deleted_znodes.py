@@ -38,7 +38,7 @@ class DeletedZnodes:
     """The time of the first delete."""
     other_starts: tuple[Start, ...]
     other_values: dict[str, list[Value]]
-    """For znodes that were deleted more than once, the values that another start may restore."""
+    """For znodes that were deleted more than once, the values that are not restored."""
 
 
 class SavedZnodes:
@@ -123,10 +123,15 @@ def read_deleted(
     group = _find_group(member, path, zxids, directory, progress)
     release_free_memory()
     deletes, other_starts = group.deletes, _other_starts(group.summarize(), zxids)
-    recreated = {one.path for one in group.recreations[:RECREATED_MAX]}
-    base = bases_until(member, Point(zxid=group.first.previous_zxid))[-1]
-    replayer = Replayer(member, base, directory, progress)
-    replayer.run(Point(zxid=group.first.previous_zxid))
+    recreations = group.recreations[:RECREATED_MAX]
+    recreated = {one.path for one in recreations}
+    # A former value is shown even if its delete was counted as another deletion.
+    unrelated = {(one.former_zxid, one.path) for one in recreations}.difference(deletes)
+    deletes += unrelated
+    deletes.sort(reverse=True)
+    first = Point(zxid=deletes[-1][0])
+    replayer = Replayer(member, bases_until(member, first)[-1], directory, progress)
+    replayer.run(first)
     file.seek(0)  # An attempt with another member may have written to it.
     state, saved = replayer.state, SavedZnodes(file)
     later, other_values = LaterChanges(saved), defaultdict[str, list[Value]](list)
@@ -143,12 +148,11 @@ def read_deleted(
                 later.add(change)
 
     state.record_sequence_counters()
-    deletes.sort(reverse=True)
     while deletes:
         zxid, deleted = deletes.pop()
         if zxid > state.zxid:
             replay(Point(zxid=zxid))
-        if zxid >= zxids.before and deleted not in saved:
+        if zxid >= zxids.before and deleted not in saved and (zxid, deleted) not in unrelated:
             for one in saved.save(state, deleted):
                 later.forget(one)
             if deleted in saved:

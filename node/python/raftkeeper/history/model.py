@@ -56,15 +56,20 @@ class Point:
         return cls(zxid=zxid)
 
     @classmethod
-    def parse_time(cls, text: str, now_ms: int) -> Self:
-        """Parse an ISO 8601 time with a UTC offset, or an age such as `15m`. Raise ValueError if it is invalid."""
+    def parse_time(cls, text: str, now_ms: int, *, assumes_utc: bool = False) -> Self:
+        """Parse an ISO 8601 time with a UTC offset, or an age such as `15m`. Raise ValueError if it is invalid.
+
+        The offset may be written as ` UTC`. With `assumes_utc`, a time of day without an offset is in UTC.
+        """
         # Require a unit, because a plain number could be a zxid, a date or a Unix time.
         if (age_ms := parse_duration(text)) is not None:
             return cls(time_ms=max(0, now_ms - age_ms))
         try:
-            moment = datetime.fromisoformat(text)
+            moment = datetime.fromisoformat(re.sub(r" UTC\Z", "Z", text))
         except ValueError:
             moment = None
+        if moment is not None and moment.tzinfo is None and assumes_utc and ":" in text:
+            moment = moment.replace(tzinfo=UTC)
         # Require a UTC offset, because guessing the time zone could silently restore a state that is hours
         # away from the intended one.
         if moment is None or moment.tzinfo is None:

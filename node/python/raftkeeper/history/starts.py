@@ -36,7 +36,8 @@ class Recreation(NamedTuple):
     zxid: int
     session: int
     path: str
-    deleted_zxid: int
+    former_zxid: int
+    """The last zxid at which the former znode existed."""
 
 
 class Recreations:
@@ -56,14 +57,14 @@ class Recreations:
         if change.time_ms - self._since_ms > self._window_ms:
             self._since_ms, self._deleted_before, self._deleted = change.time_ms, self._deleted, {}
         if change.operation == "delete":
-            self._deleted[path] = change.zxid
+            self._deleted[path] = change.previous_zxid
             return self._live.pop(path, None)
         if change.operation == "create":
-            deleted_zxid = self._deleted.pop(path, 0) or self._deleted_before.pop(path, 0)
+            former_zxid = self._deleted.pop(path, self._deleted_before.pop(path, None))
             # A restore brings back the same znode.
-            if deleted_zxid and change.cause != "import":
+            if former_zxid is not None and change.cause != "import":
                 self.count += 1
-                self._live[path] = Recreation(change.zxid, change.actor.session, path, deleted_zxid)
+                self._live[path] = Recreation(change.zxid, change.actor.session, path, former_zxid)
         return None
 
 
@@ -109,7 +110,7 @@ def add_runs(runs: list[Run], others: Sequence[Run]) -> None:
 def find_starts(runs: Sequence[Run], recreations: Sequence[Recreation]) -> list[Start]:
     """Return the possible starts of a deletion: the most likely one, and then the others from the latest back."""
     runs = sorted(runs, key=lambda run: run.first.zxid)
-    recreations = [one for one in recreations if one.deleted_zxid >= runs[0].first.zxid]
+    recreations = [one for one in recreations if one.former_zxid >= runs[0].first.previous_zxid]
 
     def between(earlier: Run, later: Run) -> list[Recreation]:
         return [one for one in recreations if earlier.last.zxid <= one.zxid <= later.first.zxid]

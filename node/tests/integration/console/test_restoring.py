@@ -141,3 +141,9 @@ def test_newer_znodes_are_named_and_their_deletion_is_counted(
     tab.click("Restore", "button")
     expect(tab.page.get_by_text("Deleted 2 newer znodes under /shop.")).to_be_visible()
     assert client.get_children("/shop") == []
+
+    tab.open("history?path=/shop")
+    shown = tab.rows("Changes").filter(has_text="/shop/orders/1").last.locator("time").inner_text()
+    tab.page.get_by_label("Restore point").fill(shown)
+    tab.click("Preview restore", "button")
+    expect(tab.rows("Affected znodes")).to_have_count(2)

@@ -13,6 +13,7 @@ from tests.unit.migration.fake_server import (
 )
 
 from raftkeeper._engine import Engine
+from raftkeeper.backup import subtree
 from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.backup.repository import BackupError
@@ -65,6 +66,19 @@ def test_extracted_subtree_preserves_stat_fields(populated: Engine, tmp_path: Pa
     assert names(part, "/zookeeper") == ["config", "quota"]
     assert names(part, "/app/queue") == ["4"]
     assert stat(part, "/app/queue") == before
+
+
+def test_subtrees_that_exceed_one_request_are_excluded_in_parts(
+    populated: Engine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(subtree, "SUBTREE_ZNODES_MAX", 2)
+    monkeypatch.setattr(subtree, "BATCH_SUBTREES", 2)
+    client = EngineClient(populated)
+    for path in ("/x", "/x/a", "/x/a/1", "/x/a/2", "/x/b", "/x/c", "/y", "/z"):
+        assert not client.call(wire.create_request(path, wire.Znode(b"", wire.OPEN_ACL))).error
+    meta = SnapshotMeta(populated.applied_index, 1, populated.last_zxid, b"{}", bytes(16))
+    part = read_snapshot(extract_subtree(populated, meta, "/app", tmp_path / "part"))
+    assert names(EngineClient(part.engine), "/") == ["app", "zookeeper"]
 
 
 @pytest.mark.parametrize("path", ["/none", "/zookeeper/quota", "app", "/app/"])

@@ -32,3 +32,12 @@ def test_invalid_zxid_is_rejected(text: str) -> None:
 def test_invalid_path_is_rejected(path: str) -> None:
     with pytest.raises(HistoryError, match="invalid path"):
         check_path(path)
+
+
+@pytest.mark.parametrize("text", ["2027-01-05 19:30:00", "2027-01-05 19:30:00.000"])
+def test_time_is_accepted_as_the_console_shows_it(text: str) -> None:
+    expected = Point.parse_time("2027-01-05T19:30:00Z", 0)
+    assert Point.parse_time(f"{text} UTC", 0) == expected
+    assert Point.parse_time(text, 0, assumes_utc=True) == expected
+    with pytest.raises(ValueError, match="UTC offset"):
+        Point.parse_time(text, 0)

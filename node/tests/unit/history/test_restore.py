@@ -267,6 +267,21 @@ def test_each_start_knows_the_value_that_the_other_would_restore(admin: App) -> 
             assert [one.restore_zxid for one in earlier.other_starts] == [other_zxids.before]
 
 
+def test_value_that_another_deletion_removed_is_shown_but_not_restored(admin: App) -> None:
+    owner = App(admin.member, "owner")
+    owner.create("/app")
+    owner.create("/app/db", b"former")
+    owner.create("/app/a")
+    owner.delete("/app/db")
+    owner.create("/app/db", b"latest")
+    admin.delete("/app/a", "/app/db", "/app")
+    deletion, _ = read_history(admin.member, "/app").deletions
+    with load_point(admin.member, "/app", deletion.zxids) as earlier:
+        assert [one.text for one in earlier.other_values["/app/db"]] == ["former"]
+    admin.restore("/app", ZxidRange(0, deletion.last_zxid))
+    assert admin.read("/app/db")[0] == b"latest"
+
+
 def test_null_and_empty_values_are_restored_as_they_were(admin: App) -> None:
     admin.create("/app")
     body = wire.string("/app/null") + b"\xff" * 4 + wire.OPEN_ACL + bytes(4)

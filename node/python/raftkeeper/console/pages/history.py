@@ -75,7 +75,8 @@ def _parse_point(fields: Mapping[str, str]) -> Point | ZxidRange:
             return ZxidRange.parse(fields["deletion"])
         if text.startswith("0x"):
             return Point.parse_zxid(text)
-        return Point.parse_time(text, SystemClock.wall_ms())
+        # Every page shows its times in UTC.
+        return Point.parse_time(text, SystemClock.wall_ms(), assumes_utc=True)
     except ValueError as error:
         raise PageError(400, "Invalid restore point", str(error)) from None
 
