@@ -1,16 +1,22 @@
 """Refuses a configuration in which the certificate of any client also makes it a member or an administrator.
 
 That is so if the peer or admin port trusts a CA of the clients, and asks for nothing but a certificate. The CAs are
-compared by their contents, because two files often hold the same one.
+compared by their keys, because two files often hold the same one.
 """
 
 import ssl
 from pathlib import Path
+from typing import Final
 
 from raftkeeper.server.ports.reloading_files import UNUSABLE, watched
 from raftkeeper.server.ports.tls import certificates_in
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError
+
+_LONG_FORM: Final = 0x80
+_VERSION_TAG: Final = 0xA0
+_PUBLIC_KEY_FIELD: Final = 5
+"""The key follows the serial number, the algorithm, the issuer, the validity and the subject."""
 
 
 def check_authorities(config: Config) -> None:
@@ -57,7 +63,8 @@ def _admits(ca_file: str, client_ca_file: str) -> bool:
     if ca_file == client_ca_file:
         return True
     trusted, of_clients = _read(Path(ca_file)), _read(Path(client_ca_file))
-    if set(trusted) & set(of_clients):
+    # A renewed CA is another certificate with the same key.
+    if set(map(_public_key, trusted)) & set(map(_public_key, of_clients)):
         return True
     # A client can send its intermediate CA along. Roots are not compared by name, because unrelated ones share names.
     issuers = {issuer for subject, issuer in _names(of_clients) if issuer != subject}
@@ -81,3 +88,30 @@ def _names(certificates: tuple[bytes, ...]) -> list[tuple[object, object]]:
     except UNUSABLE:
         return []
     return [(one["subject"], one["issuer"]) for one in context.get_ca_certs()]
+
+
+def _public_key(certificate: bytes) -> bytes:
+    """Return the subjectPublicKeyInfo of a DER certificate (RFC 5280, 4.1), or the certificate if it is malformed.
+
+    The ssl module does not report keys, and the node needs no other X.509 parser.
+    """
+    try:
+        _, whole = _split_der(certificate)[0]
+        _, signed = _split_der(whole)[0]
+        fields = [content for tag, content in _split_der(signed) if tag != _VERSION_TAG]
+        return fields[_PUBLIC_KEY_FIELD]
+    except IndexError:
+        return certificate
+
+
+def _split_der(data: bytes) -> list[tuple[int, bytes]]:
+    """Return the tag and the content of each consecutive DER element. Raise IndexError if one lacks its length."""
+    elements, position = [], 0
+    while position < len(data):
+        tag, length, start = data[position], data[position + 1], position + 2
+        if length & _LONG_FORM:
+            start += length - _LONG_FORM
+            length = int.from_bytes(data[position + 2 : start])
+        position = start + length
+        elements.append((tag, data[start:position]))
+    return elements

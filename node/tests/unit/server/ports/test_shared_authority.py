@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 import trustme
 
+from harness.cluster.certificates import openssl
 from raftkeeper.server.ports.shared_authority import check_authorities
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
@@ -85,6 +86,18 @@ def test_shared_authority_is_accepted_if_it_is_not_enough(
     tmp_path: Path, flag: str, flags: dict[str, str]
 ) -> None:
     check(tmp_path, [ROOT], flag, [ROOT], flags)
+
+
+@pytest.mark.parametrize("key_type", list(trustme.KeyType))
+def test_renewed_authority_is_refused(tmp_path: Path, key_type: trustme.KeyType) -> None:
+    first = trustme.CA(key_type=key_type)
+    key = first.private_key_pem.bytes()
+    (both := tmp_path / "first.pem").write_bytes(first.cert_pem.bytes() + key)
+    openssl("x509", "-in", both, "-signkey", both, "-days", 2, "-out", tmp_path / "renewed.pem")
+    renewed = trustme.CA.from_pem((tmp_path / "renewed.pem").read_bytes(), key)
+    assert renewed.cert_pem.bytes() != first.cert_pem.bytes()
+    with pytest.raises(ConfigError, match="any client"):
+        check(tmp_path, [first], "--peer-tls-ca", [renewed], PEER)
 
 
 def test_same_path_is_refused_where_the_file_is_not_readable(tmp_path: Path) -> None:
