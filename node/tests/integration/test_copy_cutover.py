@@ -98,7 +98,9 @@ def test_whole_tree_is_refused_while_an_unlisted_member_has_an_idle_client(
     for member in ensemble.members:
         member.environment["RAFTKEEPER__CLIENT__ADDRESS"] = member.address
     with ensemble:
-        listed, unlisted, _ = ensemble.members
+        listed, unlisted, third = ensemble.members
+        third.stop()  # The other members' counts hold without its answer.
+        wait_until(lambda: listed.is_ready() and unlisted.is_ready(), "the others serve")
         with kazoo_client(unlisted.address):
             assert cut_over(listed.address, target) == 1
             assert "1 other connection" in capsys.readouterr().err

@@ -11,6 +11,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from random import Random
@@ -121,9 +122,11 @@ class Container(Server):
         shutil.rmtree(self.data_directory)
         self.log_path.unlink()
 
-    def write_zookeeper_data(self, *paths: str) -> None:
+    def write_zookeeper_data(self, *paths: str, membership: str = "") -> None:
         """Write the data files of a ZooKeeper server that contains the znodes at `paths`."""
         model = zookeeper_files.Server()
+        config = model.tree["/zookeeper/config"]
+        model.tree["/zookeeper/config"] = replace(config, data=membership.encode())
         snapshot = zookeeper_files.snapshot(model.tree.items(), {}, model.acls)
         for path in paths:
             model.begin()
@@ -232,6 +235,14 @@ def test_zookeeper_data_conversion_fails_if_the_log_volume_is_missing(make: Make
     shutil.rmtree(node.log_directory)
     assert "Mount the volume with the log" in node.refusal()
     assert not (node.data_directory / "raftkeeper").exists()
+    assert not node.marked()
+
+
+def test_single_node_does_not_convert_one_copy_of_an_ensemble(make: Make) -> None:
+    node = make("official")
+    servers = "".join(f"server.{n}=zk-{n}:2888:3888:participant\n" for n in (1, 2, 3))
+    node.write_zookeeper_data("/a", membership=servers)
+    assert "at least 2 of the source's voters" in node.refusal()
     assert not node.marked()
 
 

@@ -27,6 +27,7 @@ from raftkeeper.migration.container.stop_mark import mark_superseded
 from raftkeeper.migration.container.variants import Notify
 from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.migration.conversion.detection import check_stopped
+from raftkeeper.migration.conversion.majority import explain_missing_majority
 from raftkeeper.migration.conversion.report import Report
 from raftkeeper.migration.conversion.source import Loaded, new_state
 from raftkeeper.migration.conversion.targets import FIRST_TERM
@@ -125,7 +126,7 @@ class Volume:
         elif is_standalone and source is not None:
             with respond_to_probes(self.config):
                 notify(f"converting ZooKeeper's data in {self.data_dir}")
-                self._convert(source, self._load(source), notify)
+                self._convert_alone(source, notify)
         elif not is_standalone and (source is not None or convert_from):
             self._migrate_member(source, convert_from, notify)
         else:
@@ -251,6 +252,16 @@ class Volume:
             )
         check_stopped(source)
         return source.load(lambda _: None, verify_digest=True)
+
+    def _convert_alone(self, source: ZookeeperSource, notify: Notify) -> None:
+        loaded = self._load(source)
+        if problem := explain_missing_majority([loaded.standing], None):
+            raise ConversionError(
+                f"{self.data_dir} belongs to a member of an ensemble, but this node has no ZOO_SERVERS: {problem}. "
+                f"Restore ZOO_SERVERS. For a single node, run `raftkeeper data convert --to {self._target}` with the "
+                f"voters' directories, and move {_quote(self._old_directories())} elsewhere"
+            )
+        self._convert(source, loaded, notify)
 
     def _convert(self, source: ZookeeperSource, loaded: Loaded, notify: Notify) -> None:
         report = Report.of(source.server, loaded).as_text()

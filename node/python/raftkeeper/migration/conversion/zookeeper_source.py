@@ -226,8 +226,8 @@ class ZookeeperSource:
         snapshots = self.directories[0]
         data_dir = snapshots.parent if snapshots.name == VERSION_DIRECTORY else snapshots
         member = read_own_number(data_dir)
-        # A standalone server that started from an export has a high epoch, but none of a member's files.
-        is_standalone = not epoch or (member is None and not self._epoch_file.exists())
+        # A standalone server that started from an export has a high epoch, but no epoch file. Images give it a myid.
+        is_standalone = not (epoch and self._epoch_file.exists())
         text = membership.decode(errors="replace")
         return find_standing(text, member, is_standalone=is_standalone)
 

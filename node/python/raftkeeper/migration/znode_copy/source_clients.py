@@ -51,11 +51,12 @@ async def count_other_connections(server: Server, source: TreeReader, own: int) 
     loop = asyncio.get_running_loop()
     deadline = loop.time() + DISCONNECT_S
     while True:
-        # Two addresses may lead to one server, so use only one list. The members' has each server exactly once.
+        # Two addresses may lead to one server, so never add the lists. The members' has each server exactly once.
         counts = await _ask_counts(members) if members else [None]
+        total = sum(filter(None, counts))
         if None in counts:
-            counts = await _ask_counts(server)
-        others = max(sum(filter(None, counts)) - own, 0)
+            total = max(total, sum(filter(None, await _ask_counts(server))))
+        others = max(total - own, 0)
         if not others or loop.time() >= deadline:
             return others
         await asyncio.sleep(RETRY_S)

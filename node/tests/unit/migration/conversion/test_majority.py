@@ -68,8 +68,11 @@ def test_conversion_needs_a_majority_of_the_voters(
     assert ("--acknowledge-data-loss" in capsys.readouterr().err) != is_converted
 
 
-def test_standalone_server_that_began_from_an_export_needs_no_flag(tmp_path: Path) -> None:
-    source = write_member(tmp_path / "old", "", None)
+@pytest.mark.parametrize("myid", [None, 1])
+def test_standalone_server_that_began_from_an_export_needs_no_flag(
+    tmp_path: Path, myid: int | None
+) -> None:
+    source = write_member(tmp_path / "old", "", myid)
     (tmp_path / "old/version-2/currentEpoch").unlink()
     assert main(["data", "convert", source, "--to", str(tmp_path / "new")]) == 0
 
