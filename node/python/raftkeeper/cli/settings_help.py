@@ -38,8 +38,8 @@ Common settings:
   --log-level LEVEL           debug, info, warning or error. Default: {log.level}.
   --admin-token-file FILE     Enable the admin API with the tokens in this file.
   --ensemble-members LIST     Initial members: 1=a:2888,2=b:2888,3=c:2888.
+                              A new ensemble needs `raftkeeper data init`.
   --ensemble-member ID        This node's ID in --ensemble-members.
-  --ensemble-bootstrap true   Create the ensemble if it does not exist.
   --peer-secret-file FILE     Secret with which members authenticate each other.
 
   Run `raftkeeper config reference` for all settings and their flags.

@@ -115,7 +115,7 @@ async def find_identity(
         if bootstraps
         else "to be added to an ensemble",
     )
-    if config.is_founder and not is_permitted and recovery is None:
+    if config.is_founder and not (is_permitted or settings.join) and recovery is None:
         log.warning(
             "ensemble.not_initialized",
             reason=f"{config.storage.data_dir} holds no data, and has no permission to create an ensemble",
