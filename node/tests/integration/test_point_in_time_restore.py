@@ -4,6 +4,7 @@ import json
 import os
 import pty
 import shlex
+import subprocess
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
@@ -120,6 +121,19 @@ def test_recursive_delete_is_found_and_undone_with_the_printed_command(
     _, acl, stat = restored[f"{incident.path}/credentials"]
     assert stat.czxid > incident.backup_zxid
     assert (stat.version, stat.aversion, len(acl)) == (1, 1, 2)
+
+
+def test_printed_command_works_for_a_name_with_invisible_characters(
+    ensemble: AdminEnsemble,
+) -> None:
+    path = "/it's\N{NO-BREAK SPACE}a\\x41 $HOME\N{ZERO WIDTH NON-JOINER}é"
+    with owner_client(ensemble.hosts(1)) as client:
+        client.create(path)
+        client.delete(path)
+    lines = run("history", path, "--endpoints", ensemble.endpoint(1)).splitlines()
+    (command,) = (one for one in lines if "raftkeeper restore" in one)
+    words = subprocess.check_output(["bash", "-c", f"printf '%s\\n' {command}"], encoding="utf-8")
+    assert "1 znode created" in run(*words.splitlines()[1:], "--yes")
 
 
 def test_ambiguous_deletion_gets_a_command_for_each_start(ensemble: AdminEnsemble) -> None:

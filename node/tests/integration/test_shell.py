@@ -287,6 +287,7 @@ def test_recursive_delete_validates_its_arguments_before_deleting_anything(
     assert "does not match" in run(root, "delete", "-r", "-v", "7", "/a").stderr
     assert "cannot be deleted" in run(node.address, "delete", "-r", "/").stderr
     assert run(root, "delete", "-r", "").exit_code == 1
+    assert "connect without it" in run(root, "delete", "-r", "/").stderr
     for with_unset_variable in ("/a/", "/a//b"):
         assert "empty znode name" in run(root, "delete", "-r", with_unset_variable).stderr
     assert script(root, "ls /a") == ["[b]"]

@@ -18,7 +18,7 @@ from raftkeeper.cli.history_text import (
     format_history,
     format_windows,
 )
-from raftkeeper.cli.output import fail, paragraph, print_result, progress_bar
+from raftkeeper.cli.output import fail, join_command, paragraph, print_result, progress_bar
 from raftkeeper.client.admin import (
     AdminError,
 )
@@ -111,9 +111,9 @@ def show_history(
     for deletion, fields in zip(found.deletions, document["deletions"], strict=True):
         ranges = [deletion.zxids, *map(deletion.zxids_from, deletion.other_starts)]
         choices = [_restore_command(deletion.path, zxids, sources.options) for zxids in ranges]
-        restore_commands.append(choices)
+        restore_commands.append(list(map(join_command, choices)))
         for choice, command in zip([fields, *fields["other_starts"]], choices, strict=True):
-            choice["restore_command"] = command
+            choice["restore_command"] = shlex.join(command)
     for row, change in zip(document["changes"], changed, strict=False):
         row["diff"] = diffs[change.zxid, change.path]
     print_result(document, format_history(found, restore_commands, diffs), as_json=as_json)
@@ -149,7 +149,7 @@ def read_earlier(
     return data, stat
 
 
-def _restore_command(path: str, zxids: ZxidRange, options: SourceOptions) -> str:
+def _restore_command(path: str, zxids: ZxidRange, options: SourceOptions) -> list[str]:
     given = {
         "--deletion": str(zxids),
         "--from-data-dir": options.from_data_dir,
@@ -161,4 +161,4 @@ def _restore_command(path: str, zxids: ZxidRange, options: SourceOptions) -> str
         "--admin-key": options.admin_files.key,
     }
     arguments = [word for flag, value in given.items() if value for word in (flag, str(value))]
-    return shlex.join(["raftkeeper", "restore", path, *arguments])
+    return ["raftkeeper", "restore", path, *arguments]

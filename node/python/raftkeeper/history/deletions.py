@@ -299,8 +299,7 @@ class DeletionFinder:
                 is_writer = (actor.session, change.path) in self._writers
                 is_same_client &= is_same_session or not is_writer
             if fragment.is_settled or not (is_certain or is_same_client):
-                group.excluded += fragment.znodes
-                self._report(fragment)
+                self._exclude(fragment, group)
                 continue
             if not (is_certain or fragment.is_routine):
                 group.evidence[actor.session] += 1 if is_flat else 2
@@ -366,6 +365,11 @@ class DeletionFinder:
             self._parents.pop(fragment.parent)
         return fragment
 
+    def _exclude(self, fragment: _Fragment, group: Group) -> None:
+        """Report a fragment on its own, and count it and all that it excludes as missing from `group`."""
+        self._report(fragment)
+        group.excluded += sum(one.znodes + one.excluded for one in fragment.groups)
+
     def _report(self, fragment: _Fragment) -> None:
         for group in fragment.groups:
             while group.doubtful:
@@ -374,8 +378,7 @@ class DeletionFinder:
                 if group.evidence[doubtful.last.actor.session] > 1 and not doubtful.is_refilled:
                     group.join(doubtful)
                 else:
-                    group.excluded += doubtful.znodes
-                    self._report(doubtful)
+                    self._exclude(doubtful, group)
             if self._is_wanted(group):
                 group.is_routine |= fragment.is_refilled and not group.includes_root
                 self.total += 1

@@ -164,6 +164,15 @@ def test_finished_jobs_under_a_deleted_root_are_not_joined(
     assert f"excludes {total} znodes" in changes.found[0].guess
 
 
+def test_excluded_znodes_include_those_that_an_excluded_subtree_excludes() -> None:
+    changes = Changes()
+    changes.add("/app/a/1", "/app/a/2", session=2, user="ann")
+    changes.add("/app/a/3", "/app/a", session=3, user="bob")
+    changes.add("/app/b", "/app", user="eve")
+    assert changes.deletions()[0][:3] == ("/app", True, 2)
+    assert "excludes 4 znodes" in changes.found[0].guess
+
+
 def test_container_that_the_leader_removes_does_not_split_a_recursive_delete() -> None:
     changes = Changes()
     changes.add("/app/box/1", "/app/box/2")

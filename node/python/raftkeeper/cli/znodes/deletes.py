@@ -109,9 +109,13 @@ def _delete_subtree(
     # Except in the interactive shell, reject an empty path component. Otherwise "/app/$NAME" with an unset variable
     # would delete all of /app.
     if context.front_end is not FrontEnd.PROMPT and (argument.endswith("/") or "//" in argument):
+        remedy = (
+            f"if you mean the chroot {client.server_path(path)}, connect without it and pass that path"
+            if path == "/"
+            else f"if you mean {path}, pass exactly that path"
+        )
         raise ClientError(
-            f"{argument} contains an empty znode name, so nothing was deleted; "
-            f"if you mean {path}, pass exactly that path"
+            f"{argument} contains an empty znode name, so nothing was deleted; {remedy}"
         )
 
     # ZooKeeper's deleteall ignores versions, and scripts rely on it to delete subtrees that are in use.
