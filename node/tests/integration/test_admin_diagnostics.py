@@ -162,6 +162,29 @@ def test_reader_role_cannot_see_paths_below_an_acl_protected_znode(
         assert "secret" not in repr(response)
 
 
+@pytest.mark.slow
+def test_missing_path_is_hidden_only_if_it_may_have_been_deleted_since_the_request(
+    client: KazooClient, reader: Caller
+) -> None:
+    client.create("/polled")
+    client.create("/busy/closed/secret", makepath=True)
+    client.set_acls("/busy/closed", ALICE_ONLY)
+
+    def is_listed(path: str, shown: str) -> bool:
+        for read in [client.exists_async(path) for _ in range(50)]:
+            read.get()
+        return shown in [one.path for one in reader(routes.HOT_PATHS, limit=500).paths]
+
+    missing = "/polled/missing/leaf"
+    wait_until(lambda: is_listed(missing, missing), "the missing path is shown", interval_s=0.5)
+    wait_until(lambda: is_listed("/busy/closed/secret", "/busy/closed/<hidden>"))
+    client.delete("/busy/closed", recursive=True)
+    assert "secret" not in repr(reader(routes.HOT_PATHS, limit=500))
+    client.delete("/busy")
+    client.create("/busy")
+    assert "secret" not in repr(reader(routes.HOT_PATHS, limit=500))
+
+
 def test_deep_path_is_redacted_beyond_the_acl_check_limit(
     client: KazooClient, reader: Caller
 ) -> None:

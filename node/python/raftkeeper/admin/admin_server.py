@@ -83,7 +83,7 @@ def build_application(
         **HistoryApi(node).handlers(),
         **MemberApi(node, series).handlers(),
         **MembershipApi(node).handlers(),
-        **SessionsApi(node).handlers(),
+        **SessionsApi(node, series).handlers(),
         **SnapshotApi(node).handlers(),
         **TreeApi(node).handlers(),
     }

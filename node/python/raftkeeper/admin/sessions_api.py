@@ -9,6 +9,7 @@ from raftkeeper.admin.api_messages import bad_request
 from raftkeeper.admin.errors import AdminApiError, Code
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
+from raftkeeper.admin.time_series import TimeSeries
 from raftkeeper.admin.tree_access import TreeAccess, when_consistent
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models import sessions as models
@@ -23,8 +24,9 @@ if TYPE_CHECKING:
 class SessionsApi:
     """Handles the session, activity and throttle endpoints of one node."""
 
-    def __init__(self, node: NodeAccess) -> None:
+    def __init__(self, node: NodeAccess, series: TimeSeries) -> None:
         self._node = node
+        self._series = series
 
     def handlers(self) -> Handlers:
         return {
@@ -138,10 +140,13 @@ class SessionsApi:
     async def _hot_paths(self, call: Call[models.ActivityQuery]) -> models.HotPaths:
         inspector = self._node.inspector()
         access, found = TreeAccess(inspector, call), inspector.hot_paths(limit=call.params.limit)
+        since_zxid = self._series.zxid_before(
+            self._node.view.clock.now_us() - 1000 * found["window_ms"]
+        )
 
         async def describe(row: "_engine.Hot") -> models.HotPath:
             return models.HotPath(
-                path=await access.visible_path(row["name"]),
+                path=await access.visible_path(row["name"], since_zxid),
                 reads=row["reads"],
                 writes=row["writes"],
                 bytes=row["bytes"],
@@ -175,7 +180,9 @@ class SessionsApi:
             models.SlowRequest(
                 time_ms=self._wall_ms(row["time_us"]),
                 operation=row["operation"],
-                path=await access.visible_path(row["path"]),
+                path=await access.visible_path(
+                    row["path"], self._series.zxid_before(row["time_us"] - row["latency_us"])
+                ),
                 session=format_hex(row["session"]),
                 address=row["address"],
                 latency_ms=row["latency_us"] / 1000,

@@ -55,6 +55,7 @@ class TimeSeries:
     def __init__(self, view: NodeView) -> None:
         self._view = view
         self._samples: deque[Sample] = deque(maxlen=SAMPLES_KEPT)
+        self._zxids: deque[tuple[int, int]] = deque(maxlen=SAMPLES_KEPT)
         self._previous: tuple[int, list[Durations]] | None = None
 
     async def run(self) -> None:
@@ -62,12 +63,17 @@ class TimeSeries:
         while True:
             if self._view.parts is not None:
                 self.sample(self._view.parts)
+                self._zxids.append((self._view.clock.now_us(), self._view.parts.engine.last_zxid))
             await asyncio.sleep(INTERVAL_MS / 1000)
 
     def read(self, since_ms: int) -> Series:
         """Return the samples taken after a Unix time."""
         samples = tuple(sample for sample in self._samples if sample.time_ms > since_ms)
         return Series(interval_ms=INTERVAL_MS, samples=samples)
+
+    def zxid_before(self, time_us: int) -> int:
+        """Return a zxid that the member had applied by a monotonic time, or 0 if none is known."""
+        return next((zxid for at_us, zxid in reversed(self._zxids) if at_us <= time_us), 0)
 
     def sample(self, parts: NodeParts) -> None:
         """Record the load since the previous call. The first call only establishes the baseline."""

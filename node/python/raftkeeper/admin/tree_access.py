@@ -3,7 +3,7 @@
 import asyncio
 import base64
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 from raftkeeper.admin.api_messages import bad_request
 from raftkeeper.admin.errors import AdminApiError, Code
@@ -11,7 +11,7 @@ from raftkeeper.admin.routing import Call
 from raftkeeper.protocol.admin_models.route import Role
 from raftkeeper.protocol.admin_models.tree import HIDDEN, Watch
 from raftkeeper.protocol.admin_routes import ZNODE_AUTH
-from raftkeeper.protocol.wire import format_hex
+from raftkeeper.protocol.wire import Stat, format_hex, take_stat
 
 if TYPE_CHECKING:
     from raftkeeper._engine import Inspector, WatchInfo
@@ -62,7 +62,7 @@ class TreeAccess:
 
     def __init__(self, inspector: "Inspector", call: Call[Any]) -> None:
         self._inspector = inspector
-        self._readable: dict[str, bool] = {}
+        self._found: dict[str, Stat | Literal["missing", "hidden"]] = {}
         self._ancestor_characters = 0
         self.identities = call.identities = _identities_of(inspector, call)
 
@@ -84,19 +84,26 @@ class TreeAccess:
         except ValueError as error:
             raise bad_request(str(error)) from error
 
-    async def visible_path(self, path: str) -> str:
+    async def visible_path(self, path: str, since_zxid: int | None = None) -> str:
         """Return `path` with the components that the caller may not see replaced by HIDDEN.
 
         A component is visible if the caller can read all of its ancestors. Components below a
         deleted znode are also hidden, because that znode's ACL is no longer known.
+
+        For the path of a request, `since_zxid` is a zxid from before it. If an ancestor was already missing
+        then, the path named no znode, so it is visible.
         """
         if SUPERUSER in self.identities or len(path) <= 1:
             return path
-        end = 0
+        end, parent = 0, None
         while end >= 0:
-            if not await self._is_readable(path[:end] or "/"):
+            found = await self._look_up(path[:end] or "/")
+            if isinstance(found, Stat):
+                end, parent = path.find("/", end + 1), found
+            elif found == "missing" and parent and _has_kept_children(parent, since_zxid):
+                break
+            else:
                 return f"{path[:end]}/{HIDDEN}"
-            end = path.find("/", end + 1)
         return path
 
     async def describe_watch(self, watch: "WatchInfo") -> Watch:
@@ -107,19 +114,31 @@ class TreeAccess:
             kinds=tuple(watch["kinds"]),
         )
 
-    async def _is_readable(self, path: str) -> bool:
+    async def _look_up(self, path: str) -> Stat | Literal["missing", "hidden"]:
+        """Return the Stat of a znode that the caller may read. Beyond the limits, every znode is hidden."""
         self._ancestor_characters += len(path)
         if self._ancestor_characters > ANCESTOR_CHARACTERS_MAX:
-            return False
-        if path not in self._readable and len(self._readable) < ACL_CHECKS_MAX:
+            return "hidden"
+        if path not in self._found and len(self._found) < ACL_CHECKS_MAX:
             try:
-                await when_consistent(lambda: self._inspector.znode(path, self.identities))
-                self._readable[path] = True
-            except (FileNotFoundError, PermissionError, ValueError):
-                self._readable[path] = False
-            if len(self._readable) % ACL_CHECKS_PER_TURN == 0:
+                znode = await when_consistent(lambda: self._inspector.znode(path, self.identities))
+                self._found[path], _ = take_stat(znode["stat"], 0)
+            except FileNotFoundError:
+                self._found[path] = "missing"
+            except (PermissionError, ValueError):
+                self._found[path] = "hidden"
+            if len(self._found) % ACL_CHECKS_PER_TURN == 0:
                 await asyncio.sleep(0)
-        return self._readable.get(path, False)
+        return self._found.get(path, "hidden")
+
+
+def _has_kept_children(stat: Stat, since_zxid: int | None) -> bool:
+    """Return whether a znode has certainly lost no child after `since_zxid`."""
+    if since_zxid is None:
+        return False
+    # The child version counts creations and deletions, except that of the root, which starts with uncounted children.
+    has_lost_none = 0 < stat.czxid <= since_zxid and stat.cversion == stat.children
+    return has_lost_none or stat.pzxid <= since_zxid
 
 
 def _identities_of(inspector: "Inspector", call: Call[Any]) -> tuple[tuple[str, str], ...]:

@@ -1,13 +1,15 @@
 """HTTP handlers that describe znodes. They check ACLs and never return znode data."""
 
 import asyncio
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from raftkeeper.admin.api_messages import long_work
 from raftkeeper.admin.errors import ConcurrencyLimit
 from raftkeeper.admin.node_access import NodeAccess
 from raftkeeper.admin.routing import Call, Handlers
-from raftkeeper.admin.tree_access import TreeAccess
+from raftkeeper.admin.tree_access import SUPERUSER, TreeAccess
 from raftkeeper.progress import Progress, ProgressTracker
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.tree import (
@@ -23,6 +25,7 @@ from raftkeeper.protocol.admin_models.tree import (
     Znode,
     ZnodeQuery,
 )
+from raftkeeper.protocol.problems import CHILD_LIST_WARNING_FRACTION, JAVA_LIST_BYTES_MAX
 from raftkeeper.protocol.wire import format_hex, format_permissions, take_stat
 
 if TYPE_CHECKING:
@@ -30,6 +33,8 @@ if TYPE_CHECKING:
 
 SCANS_MAX = 2
 """Maximum number of concurrent scans that measure the size of a subtree. Each scan visits the whole subtree."""
+
+LONG_LIST_BYTES = CHILD_LIST_WARNING_FRACTION * JAVA_LIST_BYTES_MAX
 
 
 class TreeApi:
@@ -93,22 +98,34 @@ class TreeApi:
     async def _usage(self, call: Call[UsageQuery]) -> Usage:
         tracker = ProgressTracker(self._node.view.clock.now_us)
         work, timeout_s = f"the scan of {call.params.path}", call.params.timeout_ms / 1000
+        access = TreeAccess(self._node.inspector(), call)
         with self._scans:
             async with long_work(call.request, work, tracker, timeout_s):
-                usage = await self._scan(call, tracker)
+                usage = await self._scan(call, access, access.identities, tracker)
+                lists = [ChildListUsage(**row) for row in usage["child_lists"]]
+                if _may_hide_long_list(usage) and SUPERUSER not in access.identities:
+                    # A list that breaks its clients is reported even if its path must be hidden.
+                    whole = await self._scan(call, access, (SUPERUSER,), tracker)
+                    lists += await _hidden_long_lists(whole, lists, access)
+        lists.sort(key=lambda one: -one.response_bytes)
         return Usage(
             total=SubtreeUsage(**usage["total"]),
             subtrees=tuple(SubtreeUsage(**row) for row in usage["subtrees"]),
-            child_lists=tuple(ChildListUsage(**row) for row in usage["child_lists"]),
+            child_lists=tuple(lists[: call.params.limit]),
         )
 
-    async def _scan(self, call: Call[UsageQuery], progress: Progress) -> "_engine.Usage":
+    async def _scan(
+        self,
+        call: Call[UsageQuery],
+        access: TreeAccess,
+        identities: tuple[tuple[str, str], ...],
+        progress: Progress,
+    ) -> "_engine.Usage":
         query, inspector = call.params, self._node.inspector()
-        access = TreeAccess(inspector, call)
         scan = await access.read(
             query.path,
             lambda: inspector.scan_usage(
-                query.path, access.identities, limit=query.limit, depth_max=query.depth
+                query.path, identities, limit=query.limit, depth_max=query.depth
             ),
         )
         steps = 0
@@ -119,6 +136,25 @@ class TreeApi:
                 raise asyncio.CancelledError  # The caller has disconnected.
             await asyncio.sleep(0)
         return usage
+
+
+def _may_hide_long_list(usage: "_engine.Usage") -> bool:
+    """Return whether the znodes outside the listed child lists are enough to fill a long one."""
+    total = usage["total"]
+    has_unlisted = total["znodes"] - 1 > sum(row["children"] for row in usage["child_lists"])
+    return has_unlisted and total["total_bytes"] - total["data_bytes"] >= LONG_LIST_BYTES
+
+
+async def _hidden_long_lists(
+    whole: "_engine.Usage", listed: Sequence[ChildListUsage], access: TreeAccess
+) -> list[ChildListUsage]:
+    """Return the long child lists of an unrestricted scan that are not in `listed`, as the caller may see them."""
+    paths = {one.path for one in listed}
+    return [
+        replace(ChildListUsage(**row), path=await access.visible_path(row["path"]))
+        for row in whole["child_lists"]
+        if row["response_bytes"] >= LONG_LIST_BYTES and row["path"] not in paths
+    ]
 
 
 def _describe_stat(encoded: bytes, kind: str) -> Stat:

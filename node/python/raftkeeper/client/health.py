@@ -79,7 +79,7 @@ class Health(StrEnum):
 
     HEALTHY = "healthy"
     UNKNOWN = "unknown"
-    """Serving, with no known problem, but a member that was reached did not reveal its problems."""
+    """No problem is known, but a member that was reached did not reveal its own, or a majority did not respond."""
     DEGRADED = "degraded"
     """Serving, but with at least one problem."""
     UNAVAILABLE = "unavailable"
@@ -412,6 +412,10 @@ def assess_health(
     The first problem is the headline, so a cause comes before its symptoms (ADR 45). `cluster_ids` has the cluster ID
     that each address has reported.
     """
+    unchecked = _find_unchecked(members)
+    if unchecked and not any(member.responded for member in members):
+        # A member that rejects the request is running, and may well be serving.
+        return Assessment(Health.UNKNOWN, unchecked[0].message, tuple(unchecked))
     is_serving = any(member.state and member.state.is_serving for member in members)
     problems = [problem for member in members for problem in _list_problems(member, members)]
     stalled = [member for member in members if has_stalled_disk(member.id, problems)]
@@ -454,7 +458,8 @@ def assess_health(
     if split := _find_split(cluster_ids or {}):
         # Every other finding assumes one ensemble, and may be a symptom.
         problems.insert(0, split)
-    unchecked = _find_unchecked(members)
+    if not problems and not unchecked:
+        unchecked = _find_silent_majority(members)
     if unchecked and not problems:
         return Assessment(Health.UNKNOWN, unchecked[0].message, tuple(unchecked))
     problems += unchecked
@@ -509,6 +514,23 @@ def _find_unchecked(members: Sequence[MemberCondition]) -> list[Problem]:
         )
         for why, who in names.items()
     ]
+
+
+def _find_silent_majority(members: Sequence[MemberCondition]) -> list[Problem]:
+    """Return a problem if too few voters responded to confirm a quorum.
+
+    The leader's word is not enough. It counts a voter as in sync for a while after that voter has failed.
+    """
+    voters = {member.name for member in members if member.voter}
+    silent = voters - {member.name for member in members if member.responded}
+    reached, quorum = len(voters) - len(silent), len(voters) // 2 + 1
+    if not silent or reached >= quorum:
+        return []
+    message = (
+        f"only {reached} of {len(voters)} voters responded, and a quorum needs {quorum}; "
+        f"not reached: {', '.join(sorted(silent))}"
+    )
+    return [Problem(runbook=Runbook.NOT_CHECKED, message=message)]
 
 
 def _find_split(cluster_ids: Mapping[str, str]) -> Problem | None:
@@ -597,7 +619,7 @@ def _explain_outage(
     voters = {member.name: member for member in members if member.voter}.values()
     # The leader reports only on members that it is in contact with. Their client ports may be closed.
     relayed = {one.member_id for member in members for one in member.problems if one.member_id}
-    reached = sum(voter.responded or voter.id in relayed for voter in voters)
+    reached = sum(bool(v.responded or v.why_unchecked or v.id in relayed) for v in voters)
     quorum = len(voters) // 2 + 1
     votes = f"{reached} of {count(len(voters), 'voter')}, {quorum} needed"
     # Only a member that has a leader reports that it is held or drained.

@@ -77,7 +77,7 @@ class Console:
         self.sign_ins = SignIns(announce)
         self.scheduler = Scheduler(SystemClock())
         self.http_connections_evicted = 0
-        self.diagnostics = Diagnostics(options.admin)
+        self.diagnostics = Diagnostics(options.admin, is_shared=options.read_only)
         self.session_pool = SessionPool(options.client, self._client_addresses)
         self.replay_lock = asyncio.Lock()
         self.overview: Overview | None = None

@@ -1,5 +1,6 @@
 """The template filters that format numbers, times and paths."""
 
+import re
 from datetime import UTC, datetime
 from itertools import islice
 from typing import Final
@@ -30,6 +31,11 @@ def shorten(text: str, length_max: int = PATH_CHARACTERS_MAX) -> str:
     """Replace the middle of a long name with an ellipsis."""
     half = length_max // 2
     return text if len(text) <= length_max else f"{text[:half]}…{text[-half:]}"
+
+
+def show_spaces(path: str) -> str:
+    """Replace the spaces that a page would not show, which are at either end of a name or next to another one."""
+    return re.sub(r"(?<![^/ ]) | (?![^/ ])", "\N{OPEN BOX}", path)
 
 
 def sentence(text: str) -> str:

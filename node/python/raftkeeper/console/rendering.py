@@ -17,6 +17,7 @@ from raftkeeper.client.errors import ZnodeError
 from raftkeeper.console import formats
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
 from raftkeeper.console.values import reveal
+from raftkeeper.diagnostics.load import may_be_cut
 from raftkeeper.diagnostics.reports import Report
 from raftkeeper.history import HistoryError
 from raftkeeper.protocol.paths import child_path, parent_of
@@ -32,11 +33,13 @@ FILTERS: Final[dict[str, Callable[..., object]]] = {
     "child_path": child_path,
     "duration": wording.duration,
     "hex": format_hex,
+    "may_be_cut": may_be_cut,
     "number": formats.number,
     "parent_path": parent_of,
     "plural": wording.count,
     "sentence": formats.sentence,
     "shorten": formats.shorten,
+    "show_spaces": formats.show_spaces,
     "size": wording.format_size,
     "timestamp": formats.timestamp,
 }
@@ -53,9 +56,10 @@ def render(
 ) -> web.Response:
     """Render a template with `values` and the variables that the layout needs."""
     console, sign_in = request.app[CONSOLE], request.get(SIGN_IN)
-    notice = ""
+    notice, notice_tone = "", ""
     if sign_in is not None and not is_htmx(request):
-        notice, sign_in.notice = sign_in.notice, ""
+        notice, notice_tone = sign_in.notice, sign_in.notice_tone
+        sign_in.notice, sign_in.notice_tone = "", "good"
     html = TEMPLATES.get_template(template).render(
         static_version=console.static_files.version,
         read_only=console.is_read_only,
@@ -63,6 +67,7 @@ def render(
         now_ms=SystemClock.wall_ms(),
         csrf_token="" if sign_in is None else sign_in.csrf_token,
         notice=notice,
+        notice_tone=notice_tone,
         query=request.query,
         own_url=link(request.path.rpartition("/")[2] or "./", **request.query),
         **values,
@@ -83,16 +88,18 @@ def redirect(request: web.Request, url: str, notice: str = "") -> web.Response:
     return web.Response(status=303, headers={"Location": url})
 
 
-def reload_page(request: web.Request, notice: str) -> web.Response:
-    """Make htmx reload the current page after a dialog is submitted, and show `notice` on the reloaded page."""
-    request[SIGN_IN].notice = notice
+def reload_page(request: web.Request, notice: str, report: Report | None = None) -> web.Response:
+    """Make htmx reload the current page after a dialog is submitted, and show `notice` on the reloaded page.
+
+    If members are missing from the action's `report`, the notice is a warning that names them.
+    """
+    sign_in = request[SIGN_IN]
+    sign_in.notice = notice
+    if report is not None and report.failures:
+        members = ", ".join(str(one.member_id or one.endpoint) for one in report.failures)
+        sign_in.notice += f" These members did not confirm the change: {members}."
+        sign_in.notice_tone = "warning"
     return web.Response(headers={"HX-Refresh": "true"})
-
-
-def describe_failures(report: Report) -> str:
-    """Return a sentence naming the members that did not confirm an action, or an empty string if all did."""
-    members = ", ".join(str(failure.member_id or failure.endpoint) for failure in report.failures)
-    return members and f" These members did not confirm the change: {members}."
 
 
 def is_htmx(request: web.Request) -> bool:
@@ -102,8 +109,9 @@ def is_htmx(request: web.Request) -> bool:
 @web.middleware
 async def show_errors(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Catch exceptions from a handler and show them as a full page, dialog or fragment, depending on the request."""
+    target = request.headers.get("HX-Target", "")
     try:
-        return await handler(request)
+        response = await handler(request)
     except PageError as error:
         failure = error
     except (AdminError, HistoryError, InsufficientResources, ZnodeError) as error:
@@ -114,7 +122,10 @@ async def show_errors(request: web.Request, handler: Handler) -> web.StreamRespo
         exception = format_without_message(error)
         log.error("console.internal_error", page=route_of(request), exception=exception)
         failure = PageError(500, "Internal error", "The console's log has the details.")
-    target = request.headers.get("HX-Target", "")
+    else:
+        # The page of an outage polls its own URL, and reloads once that is a page again.
+        is_back = target == "retry" and response.content_type == "text/html"
+        return web.Response(headers={"HX-Refresh": "true"}) if is_back else response
     if target == "dialog" and request.method == "POST":
         response = render(request, "dialogs/problem.html", error=failure)
         response.headers["HX-Retarget"] = "#dialog-problem"

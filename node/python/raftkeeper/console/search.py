@@ -1,11 +1,16 @@
 """Substring search over the names and data of the znodes in a subtree, limited in time and size."""
 
 import asyncio
+import gzip
+import io
+import zlib
 from collections import deque
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Final
 
 from raftkeeper.client.admin import AdminError
+from raftkeeper.console.values import GZIP_MAGIC
 from raftkeeper.console.znodes import Znodes
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.protocol import wire
@@ -17,8 +22,8 @@ MATCHES_MAX: Final = 100
 DURATION_S_MAX: Final = 5.0
 PAGE_SIZE: Final = 200
 BATCH_BYTES_MAX: Final = 2 << 20
-"""Maximum total size of the znode data fetched in one batch. Znodes with more data than this are not searched."""
-CONTEXT_BYTES: Final = 40
+"""Maximum total size of the znode data fetched in one batch. Larger values are skipped, also after decompression."""
+CONTEXT_CHARACTERS: Final = 40
 
 
 @dataclass(slots=True)
@@ -29,7 +34,7 @@ class SearchResult:
     """Maps each matching path to an excerpt of its data around the match, or to '' if only the name matches."""
     searched: int = 0
     skipped: int = 0
-    """The number of znodes that the caller may not read, or whose value is too large."""
+    """The number of znodes that the caller may not read, or whose value is too large or is corrupt gzip."""
     is_complete: bool = False
 
 
@@ -43,8 +48,7 @@ async def search_subtree(
     # the back of the queue, so a znode with many children cannot use up the whole search limit.
     pages: deque[tuple[str, str | None]] = deque([(root, None)])
     while pages:
-        is_full = result.searched >= ZNODES_MAX or len(result.matches) >= MATCHES_MAX
-        if is_full or loop.time() > deadline:
+        if result.searched >= ZNODES_MAX or loop.time() > deadline:
             return result
         parent, cursor = pages.popleft()
         try:
@@ -65,6 +69,9 @@ async def search_subtree(
                 pages.append((path, None))
         if znodes is not None:
             await _search_values(znodes, children, text, result)
+        if len(result.matches) > MATCHES_MAX:
+            result.matches = dict(islice(result.matches.items(), MATCHES_MAX))
+            return result
         if page.cursor is not None:
             pages.append((parent, page.cursor))
     result.is_complete = True
@@ -77,9 +84,32 @@ async def _search_values(
     lengths = {path: child.stat.data_length for path, child in children.items() if child.stat}
     result.skipped += sum(length > BATCH_BYTES_MAX for length in lengths.values())
     paths = [path for path, length in lengths.items() if 0 < length <= BATCH_BYTES_MAX]
-    needle = text.encode(errors="replace").lower()
     for batch in wire.split_by_size([lengths[path] for path in paths], BATCH_BYTES_MAX):
-        for path, data in zip(paths[batch], await znodes.read_many(paths[batch]), strict=True):
-            if data and (at := data.lower().find(needle)) >= 0:
-                excerpt = data[max(0, at - CONTEXT_BYTES) : at + len(needle) + CONTEXT_BYTES]
-                result.matches[path] = excerpt.decode(errors="replace")
+        values = dict(zip(paths[batch], await znodes.read_many(paths[batch]), strict=True))
+        await asyncio.to_thread(_match_values, values, text.casefold(), result)
+
+
+def _match_values(values: dict[str, bytes | None], needle: str, result: SearchResult) -> None:
+    for path, data in values.items():
+        content = _decompress(data or b"")
+        if content is None:
+            result.skipped += 1
+            continue
+        text = content.decode(errors="replace")
+        folded = text.casefold()
+        if (at := folded.find(needle)) >= 0:
+            # Folding can lengthen a text, and the position then holds only for the folded one.
+            shown = text if len(text) == len(folded) else folded
+            start = max(0, at - CONTEXT_CHARACTERS)
+            result.matches[path] = shown[start : at + len(needle) + CONTEXT_CHARACTERS]
+
+
+def _decompress(data: bytes) -> bytes | None:
+    """Return a value's content, or None if it is gzip that is corrupt or expands beyond the limit."""
+    if not data.startswith(GZIP_MAGIC):
+        return data
+    try:
+        content = gzip.GzipFile(fileobj=io.BytesIO(data)).read(BATCH_BYTES_MAX + 1)
+    except (OSError, EOFError, zlib.error):
+        return None
+    return content if len(content) <= BATCH_BYTES_MAX else None

@@ -15,13 +15,20 @@ from yarl import URL
 from raftkeeper.admin.api_messages import route_of
 from raftkeeper.admin.http_port import protect
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError
-from raftkeeper.console.rendering import is_htmx, redirect
+from raftkeeper.console.rendering import is_htmx, link, redirect, render
 from raftkeeper.console.sign_in import LIFETIME_S
 from raftkeeper.protocol.addresses import is_loopback
 from raftkeeper.server.basics import limits
 
 COOKIE: Final = "raftkeeper"
 _COOKIE_VALUE: Final = re.compile(rf"\b{COOKIE}=([\w-]+)")
+BROWSER_COOKIE: Final = "raftkeeper-browser"
+"""Identifies the browser to the login page, which cannot see the cookies of its earlier sign-ins."""
+_BROWSER_VALUE: Final = re.compile(rf"\b{BROWSER_COOKIE}=([0-9a-f]{{32}})\b")
+SHARED_PAGE: Final = re.compile(
+    r"(tree|search|lock|usage|history|sessions?|ended|activity|events|runbook)(\?[!-~]*)?"
+)
+"""The URLs that a sign-in may lead to. Any site can link to them, so dialogs and downloads are not among them."""
 LOGIN_BYTES_MAX: Final = 4096
 """Maximum size of a request body before sign-in."""
 
@@ -65,6 +72,8 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
         if is_change:
             await _receive_form(request, LOGIN_BYTES_MAX)
         return await handler(request)
+    if isinstance(request.match_info.http_exception, web.HTTPNotFound):
+        return render(request, "not_found.html", status=404, root=_path_to_root(request))
     if request.match_info.http_exception is not None:
         raise request.match_info.http_exception
     key = request.match_info.get("key", "")
@@ -76,7 +85,10 @@ async def check_request(request: web.Request, handler: Handler) -> web.StreamRes
             # Leaving the page would discard what the user has typed into the dialog.
             hint = "Copy what you have typed, and sign in with a new link."
             raise PageError(401, "You are signed out", "Nothing was changed.", hint)
-        return redirect(request, from_root(request, "login"))
+        wanted = request.raw_path.partition("?")[2]
+        wanted = f"{page}?{wanted}" if wanted else page
+        login = link("login", next=wanted if SHARED_PAGE.fullmatch(wanted) else None)
+        return redirect(request, from_root(request, login))
     request[SIGN_IN] = sign_in
     protect(request)
     await console.observe()
@@ -117,17 +129,33 @@ def from_root(request: web.Request, url: str) -> str:
     return f"../{url}" if "key" in request.match_info else url
 
 
-def write_cookie(request: web.Request, response: web.StreamResponse, key: str, value: str) -> None:
-    """Set the cookie of the sign-in with this key, or delete it if `value` is empty."""
+def _path_to_root(request: web.Request) -> str:
+    """Return the URL of the console's root, relative to a request that matched no route."""
+    url = request.app[CONSOLE].options.public_url
+    path = request.raw_path.partition("?")[0]
+    prefix = url.raw_path if url is not None and path.startswith(url.raw_path) else "/"
+    return "../" * path.removeprefix(prefix).count("/") or "./"
+
+
+def identify_browser(request: web.Request) -> str:
+    """Return the value of a login request's BROWSER_COOKIE, or a new one."""
+    match = _BROWSER_VALUE.search(request.headers.get("Cookie", ""))
+    return match[1] if match else secrets.token_hex(16)
+
+
+def write_cookie(
+    request: web.Request, response: web.StreamResponse, name: str, value: str, path: str
+) -> None:
+    """Set a cookie for `path` below the console's root, or delete it if `value` is empty."""
     console = request.app[CONSOLE]
     url = console.options.public_url
     if url is not None and request.headers.get("Origin") != str(url.origin()):
         url = None
     response.set_cookie(
-        COOKIE,
+        name,
         value,
         max_age=LIFETIME_S if value else 0,
-        path=f"{'/' if url is None else url.raw_path}{key}/",
+        path=f"{'/' if url is None else url.raw_path}{path}",
         secure=url is not None and url.scheme == "https",
         httponly=True,
         samesite="Strict",

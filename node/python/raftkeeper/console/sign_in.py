@@ -19,9 +19,11 @@ SIGN_INS_MAX: Final = 64
 
 @dataclass(slots=True)
 class SignIn:
-    """The state of one signed-in browser."""
+    """The state of one sign-in."""
 
     expires_at_s: float
+    browser: str
+    """A value that all sign-ins of one browser share. It grants no access."""
     key: str = field(default_factory=lambda: secrets.token_hex(12))
     """The path segment under which this browser's pages are."""
     csrf_token: str = field(default_factory=secrets.token_urlsafe)
@@ -29,6 +31,7 @@ class SignIn:
     """The (scheme, credential) pairs that the user added. They are kept in memory and never sent to the browser."""
     notice: str = ""
     """A flash message about the last action, shown once on the next page."""
+    notice_tone: str = "good"
 
 
 class SignIns:
@@ -55,7 +58,7 @@ class SignIns:
         self._token_expires_at_s = self._now_s() + LINK_LIFETIME_S
         self._announce(token)
 
-    def redeem(self, token: str) -> tuple[str, str] | None:
+    def redeem(self, token: str, browser: str) -> tuple[str, str] | None:
         """Exchange the current token for a sign-in's key and cookie value. Return None if `token` is not valid."""
         is_current = secrets.compare_digest(_digest(token), self._token_digest)
         if not is_current or self._now_s() >= self._token_expires_at_s:
@@ -63,7 +66,7 @@ class SignIns:
         self.issue_token()
         if len(self._by_cookie_digest) >= SIGN_INS_MAX:
             del self._by_cookie_digest[next(iter(self._by_cookie_digest))]
-        cookie, sign_in = secrets.token_urlsafe(), SignIn(self._now_s() + LIFETIME_S)
+        cookie, sign_in = secrets.token_urlsafe(), SignIn(self._now_s() + LIFETIME_S, browser)
         self._by_cookie_digest[_digest(sign_in.key + cookie)] = sign_in
         return sign_in.key, cookie
 
@@ -72,6 +75,14 @@ class SignIns:
         found = self._by_cookie_digest.get(_digest(key + cookie))
         is_valid = found is not None and found.key == key and self._now_s() < found.expires_at_s
         return found if is_valid else None
+
+    def sign_out(self, sign_in: SignIn) -> None:
+        """End every sign-in of the browser that has `sign_in`."""
+        self._by_cookie_digest = {
+            digest: other
+            for digest, other in self._by_cookie_digest.items()
+            if other.browser != sign_in.browser
+        }
 
 
 def _digest(secret: str) -> bytes:

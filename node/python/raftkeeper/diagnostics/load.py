@@ -24,7 +24,7 @@ from raftkeeper.diagnostics.reports import (
     SourceLoad,
     ThrottlesReport,
 )
-from raftkeeper.diagnostics.sessions import collect_sessions
+from raftkeeper.diagnostics.session_list import rank_connected
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.member import SERIES_MS, SeriesQuery
 from raftkeeper.protocol.admin_models.route import NoParameters
@@ -43,6 +43,16 @@ PATHS_PER_MEMBER_MIN = 50
 
 A path can be the busiest in the ensemble without being the busiest on any single member.
 """
+
+
+RECORDED_PATH_BYTES_MAX = 256
+"""Members record only this much of a request's path (`NAME_BYTES_MAX` in the engine), in whole characters."""
+
+
+def may_be_cut(path: str) -> bool:
+    """Return whether a hot path or the path of a slow request may be only the start of the requested one."""
+    # A character of a path has at most three bytes.
+    return len(path.encode(errors="replace")) + 3 > RECORDED_PATH_BYTES_MAX
 
 
 class SeriesHistory:
@@ -84,7 +94,7 @@ def _since(series: MemberSeries, since_ms: int) -> MemberSeries:
 
 def collect_activity(members: Members, limit: int) -> ActivityReport:
     """Return the busiest sources of load, the hottest paths and the latest slow requests, at most `limit` of each."""
-    clients = collect_sessions(members, SessionsQuery(order="requests", limit=limit))
+    clients = rank_connected(members, SessionsQuery(order="requests", limit=limit))
     hot = members.ask_all(routes.HOT_PATHS, ActivityQuery(limit=max(limit, PATHS_PER_MEMBER_MIN)))
     slow = members.ask_all(routes.SLOW_REQUESTS, ActivityQuery(limit=limit))
     throttles = report_throttles(members.ask_all(routes.THROTTLES, NoParameters()))

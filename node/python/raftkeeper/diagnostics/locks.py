@@ -3,7 +3,8 @@
     recipe       the lock's znodes                                           holder
     curator      _c_<UUID>-lock-N, -latch-N, -__READ__N and -__WRIT__N       the lowest N
     kazoo        <ID>__lock__N and <ID>__rlock__N                            the lowest N
-    sequential   other ephemeral sequential children                         the lowest N
+    sequential   other ephemeral sequential children, if their names or      the lowest N
+                 watches are those of a lock
     ephemeral    one ephemeral znode, which the waiters watch                its owner
     semaphore    kazoo: <ID>, with the waiters in <path>-__lock__            every lease
                  Curator: leases/_c_<UUID>-lease-N, with the waiters in locks
@@ -14,16 +15,18 @@ In a read-write lock, all readers ahead of the first writer in the queue hold th
 import posixpath
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import Members, merge_failures
-from raftkeeper.diagnostics.reports import Contender, LockReport, Recipe
+from raftkeeper.diagnostics.reports import Contender, LockReport, Recipe, ZnodeReport
 from raftkeeper.diagnostics.sessions import find_sessions
 from raftkeeper.diagnostics.znodes import collect_children, collect_znode, find_watches
 from raftkeeper.protocol.admin_models.fields import PAGE_ROWS_MAX
-from raftkeeper.protocol.admin_models.tree import Child, ChildrenQuery, Stat, Znode
+from raftkeeper.protocol.admin_models.tree import Child, ChildrenQuery, Stat, Watch, Znode
+from raftkeeper.protocol.paths import parent_of
 from raftkeeper.wording import count
 
 PAGES_MAX = 10
@@ -42,6 +45,11 @@ _SEQUENTIAL = re.compile(r"(?P<prefix>.*)(?P<sequence>[0-9]{10})", re.DOTALL)
 _CURATOR = re.compile(r"(_c_[0-9a-f-]{37})(lock-|latch-|lease-|__READ__|__WRIT__)")
 _KAZOO = re.compile(r"[0-9a-f]{32}__r?lock__")
 _KAZOO_LEASE = re.compile(r"[0-9a-f]{32}")
+_LOCK_WORDS = re.compile(
+    r"(?<![a-z])(lock|mutex|latch|lease|leader|elect|candidate|(read|write|n|x)[-_])|lock[-_]?\d{10}$",
+    re.IGNORECASE,
+)
+"""The words in the paths of locks and elections. ZooKeeper's own recipes use the prefixes `n_` and `x-`."""
 _SHARED_SUFFIXES = ("__READ__", "__rlock__", "read-", "lease-")
 
 
@@ -59,6 +67,8 @@ def collect_lock(members: Members, path: str, limit: int) -> LockReport:
     """Return a report on the lock at `path`, with session and watch details for up to `limit` holders and waiters."""
     root = collect_znode(members, path)
     watches = list(root.znode.watches)
+    if root.znode.kind == "ephemeral" and _is_contender(members, path):
+        return _collect_lock_of(members, root, limit)
     if root.znode.kind == "ephemeral":
         queue = queue_of_ephemeral(root.znode)
     else:
@@ -66,6 +76,7 @@ def collect_lock(members: Members, path: str, limit: int) -> LockReport:
         queue = _find_semaphore(members, path, children) or queue_of_children(path, children, total)
         for contender in (*queue.holders, *queue.waiters)[:WATCH_CHECKS_MAX]:
             watches += find_watches(members, contender.path or path) or ()
+        queue = confirm_lock(queue, watches)
     holders, waiters = queue.holders[:limit], queue.waiters[:limit]
     ids = [one.session_id for one in (*holders, *waiters) if one.session_id]
     sessions, failures = find_sessions(members, ids)
@@ -76,6 +87,10 @@ def collect_lock(members: Members, path: str, limit: int) -> LockReport:
         session = sessions.get(contender.session_id or "")
         return replace(contender, session=session, watching=tuple(dict.fromkeys(paths)))
 
+    others = tuple(watch for watch in dict.fromkeys(watches) if watch.session not in contending)
+    notes = queue.notes
+    if len(others) > limit:
+        notes += (f"Only {limit:,} of {len(others):,} other watches are listed.",)
     return LockReport(
         collected_ms=root.collected_ms,
         failures=merge_failures(root.failures, failures),
@@ -85,11 +100,85 @@ def collect_lock(members: Members, path: str, limit: int) -> LockReport:
         waiters=tuple(map(complete, waiters)),
         holder_count=len(queue.holders),
         waiter_count=len(queue.waiters),
-        other_watches=tuple(w for w in dict.fromkeys(watches) if w.session not in contending)[
-            :limit
-        ],
-        notes=queue.notes,
+        other_watches=others[:limit],
+        notes=notes,
     )
+
+
+def _is_contender(members: Members, path: str) -> bool:
+    """Return whether an ephemeral znode has the name of a queue's entry or a lease, and so is no lock by itself."""
+    name = posixpath.basename(path)
+    if _KAZOO_LEASE.fullmatch(name):
+        return True
+    if not (match := _SEQUENTIAL.fullmatch(name)):
+        return False
+    try:
+        parent = collect_znode(members, parent_of(path)).znode
+    except AdminError as error:
+        if error.code != "NO_AUTH":
+            raise
+        return True
+    # A name such as order-2026120100 ends with a number that the parent has not issued.
+    return int(match["sequence"]) <= parent.stat.cversion
+
+
+def _collect_lock_of(members: Members, contender: ZnodeReport, limit: int) -> LockReport:
+    """Return the report on the lock that an ephemeral znode contends for."""
+    path = contender.znode.path
+    parent = parent_of(path)
+    try:
+        # The first in a semaphore's internal queue holds only that queue's lock, and still waits for a lease.
+        semaphore = parent.removesuffix("-__lock__")
+        if posixpath.basename(parent) in {"leases", "locks"}:
+            semaphore = parent_of(parent)
+        report = None
+        if semaphore != parent:
+            with suppress(AdminError):
+                report = collect_lock(members, semaphore, limit)
+        if report is None or report.recipe != "semaphore":
+            report = collect_lock(members, parent, limit)
+    except AdminError as error:
+        if error.code != "NO_AUTH":
+            raise
+        return LockReport(
+            collected_ms=contender.collected_ms,
+            failures=contender.failures,
+            path=path,
+            recipe="unknown",
+            holders=(),
+            waiters=(),
+            holder_count=0,
+            waiter_count=0,
+            other_watches=(),
+            notes=("This znode may be part of a queue, which the ACL of its parent hides.",),
+        )
+    note = (
+        f"{posixpath.basename(path)} is one client's znode, so this is a report on {report.path}."
+    )
+    return replace(report, notes=(note, *report.notes))
+
+
+def confirm_lock(queue: Queue, watches: Sequence[Watch]) -> Queue:
+    """Return `queue`, unless it has sequential znodes of no known recipe and nothing shows that they form a lock.
+
+    The instances in a service registry are ephemeral and sequential too. In a lock, the path has a telling word, or
+    a waiter watches a znode ahead of it while the holder watches none of the others.
+    """
+    if queue.recipe != "sequential" or _LOCK_WORDS.search(queue.holders[0].path or ""):
+        return queue
+    first = queue.holders[0]
+    paths = {one.path for one in queue.holders + queue.waiters}
+    watchers = {w.session for w in watches if w.path in paths and w.path != first.path}
+    watchers_of_first = {w.session for w in watches if w.path == first.path}
+    is_awaited = any(one.session_id in watchers_of_first for one in queue.waiters)
+    if is_awaited and first.session_id not in watchers:
+        return queue
+    note = (
+        "The children are ephemeral and sequential, but neither their names nor their watches show a lock. "
+        "They may be a service registry. In a lock, the holder would be "
+        f"{posixpath.basename(first.path or '')}."
+    )
+    return Queue("unknown", (), (), (note,))
 
 
 def queue_of_ephemeral(znode: Znode) -> Queue:
@@ -112,8 +201,6 @@ def queue_of_ephemeral(znode: Znode) -> Queue:
         )
     if znode.watch_count > len(znode.watches):
         notes.append(f"Only {len(znode.watches):,} of {znode.watch_count:,} watches were examined.")
-    if _SEQUENTIAL.fullmatch(znode.path):
-        notes.append("This znode is sequential. If it is part of a queue, the lock is its parent.")
     return Queue("ephemeral", (holder,), waiters, tuple(notes))
 
 
@@ -154,6 +241,8 @@ def queue_of_children(path: str, children: Sequence[Child], total: int) -> Queue
         notes.append("A holder's znode is not ephemeral, so it holds the lock until it is deleted.")
     if any("lease-" in posixpath.basename(holder.path or "") for holder in holders):
         notes.append("These are semaphore leases. The newest may still be waiting for a free one.")
+    if hidden := sum(one.since_ms is None for one in queue):
+        notes.append(f"ACLs hide the sessions and watches of {count(hidden, 'znode')}.")
     return Queue(entries[0][1], holders, queue[len(holders) :], tuple(notes))
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from raftkeeper.client.admin import AdminError
 from raftkeeper.client.health import MemberCondition, assess_health
-from raftkeeper.diagnostics.fanout import Fanout, now_ms, to_failure, unknown_address
+from raftkeeper.diagnostics.fanout import ACCESS_DENIED, Fanout, now_ms, to_failure, unknown_address
 from raftkeeper.diagnostics.quorum import check_stop
 from raftkeeper.diagnostics.reports import Failure, MemberState, Overview
 from raftkeeper.protocol import admin_routes as routes
@@ -16,6 +16,8 @@ from raftkeeper.protocol.problems import NOT_IN_SYNC
 Results = Mapping[str, Summary | AdminError]
 """The outcome of a summary request, by endpoint."""
 
+_REJECTED = "the admin token or certificate was rejected"
+
 
 class MemberTracker:
     """Discovers and queries the members.
@@ -23,8 +25,11 @@ class MemberTracker:
     Discovered addresses are remembered, so queries still work if the configured endpoints become unreachable.
     """
 
-    def __init__(self, fanout: Fanout, endpoints: Sequence[str]) -> None:
+    def __init__(
+        self, fanout: Fanout, endpoints: Sequence[str], headers: Mapping[str, str] | None = None
+    ) -> None:
         self._fanout = fanout
+        self._headers = headers
         self._configured = tuple(endpoints)
         self._known: tuple[MemberState, ...] = ()
         # Requests carry the admin token. If any configured endpoint uses TLS, also use TLS for discovered members,
@@ -41,9 +46,14 @@ class MemberTracker:
         def is_enough(result: object) -> bool:
             return until_leader and isinstance(result, Summary) and result.role == "leader"
 
+        def ask(endpoints: Sequence[str]) -> dict[str, Summary | AdminError]:
+            return self._fanout.ask(
+                endpoints, routes.SUMMARY, NoParameters(), self._headers, until=is_enough
+            )
+
         collected_ms, known = now_ms(), self._known
         endpoints = (*self._configured, *(member.endpoint for member in known if member.endpoint))
-        results = self._fanout.ask(endpoints, routes.SUMMARY, NoParameters(), until=is_enough)
+        results = ask(endpoints)
         summaries = [result for result in results.values() if isinstance(result, Summary)]
         responded = {summary.member_id for summary in summaries}
         advertised = {
@@ -55,7 +65,7 @@ class MemberTracker:
         }
         discovered = [endpoint for endpoint in advertised.values() if endpoint not in results]
         if not any(map(is_enough, summaries)):
-            results |= self._fanout.ask(discovered, routes.SUMMARY, NoParameters(), until=is_enough)
+            results |= ask(discovered)
         overview = build_overview(results, advertised, known, collected_ms)
         self._known = overview.members
         return overview
@@ -103,9 +113,14 @@ def build_overview(
         for endpoint, result in results.items()
         if isinstance(result, Summary) and result.member_id
     }
-    health, reason, problems = assess_health(
-        [_condition(member, members, leader, errors) for member in members], cluster_ids
-    )
+    conditions = [_condition(member, members, leader, errors) for member in members] or [
+        MemberCondition(
+            id=None, name=endpoint, voter=False, responded=False, why_unchecked=_REJECTED
+        )
+        for endpoint, error in errors.items()
+        if error.code in ACCESS_DENIED
+    ]
+    health, reason, problems = assess_health(conditions, cluster_ids)
     return Overview(
         collected_ms=collected_ms,
         failures=_failures(members, errors),
@@ -215,13 +230,22 @@ def _condition(
     if leader and summary is leader and not standalone:
         replication = sum(bool(voter.in_sync) for voter in voters), len(voters)
     addresses = {peer.id: peer.address for peer in leader.members} if leader else {}
+    error = None if summary else errors.get(member.endpoint) or unknown_address(member.id)
+    is_rejected = error is not None and error.code in ACCESS_DENIED
+    # Behind a tunnel, every advertised address may refuse, which says nothing about the members.
+    advertised = {peer.admin_address for peer in leader.members} if leader else set()
+    is_direct = any(
+        one.reachable and one.endpoint.rpartition("://")[2] in advertised for one in members
+    )
     return MemberCondition(
         id=member.id,
         name=f"member {member.id}",
         voter=member.voter,
         peer_address=addresses.get(member.id, ""),
         responded=member.reachable,
-        error="" if summary else str(errors.get(member.endpoint) or unknown_address(member.id)),
+        error="" if error is None or is_rejected else str(error),
+        refused=error is not None and error.is_port_closed and is_direct,
+        why_unchecked=_REJECTED if is_rejected else "",
         state=summary.state if summary else None,
         reason=summary.reason if summary else "",
         in_sync=member.in_sync,

@@ -19,6 +19,9 @@ def check_stop(
 
     `leader` is None if the leader did not respond. The stop is then reported as unsafe. `problems` are the
     ensemble's.
+
+    Invariant: a stop is safe only if the other voters that have just responded form a quorum. The leader's verdict
+    may be from before their failure, which it takes a while to notice.
     """
     peers = leader.members if leader else ()
     verdict = next((peer.stop for peer in peers if peer.id == member.id), None)
@@ -31,6 +34,14 @@ def check_stop(
         )
         return StopCheck(member_id=member.id, safe=False, reason=reason, effects=())
     others = [one for one in members if one.id != member.id]
+    voters = sum(one.voter for one in members)
+    responded = sum(one.voter and one.reachable for one in others)
+    if verdict.safe and responded <= voters // 2:
+        reason = (
+            f"{count(responded, 'other voter')} responded to this check, "
+            f"and the quorum is {voters // 2 + 1}"
+        )
+        return StopCheck(member_id=member.id, safe=False, reason=reason, effects=())
     effects = tuple(_effects(member, others)) if verdict.safe else ()
     if verdict.safe and has_stalled_disk(member.id, problems):
         effects += (

@@ -170,6 +170,7 @@ class LockReport(Report):
     """The holders of a lock and its queue."""
 
     path: str
+    """The lock's path. If the requested path is one contender's znode, this is the lock that it contends for."""
     recipe: Recipe
     """The kind of lock. It is "unknown" if the znode has ephemeral children that fit no known recipe."""
     holders: tuple[Contender, ...]
@@ -192,6 +193,8 @@ class EndedSessionsReport(Report):
     """Recently ended sessions, newest first."""
 
     sessions: tuple[EndedSession, ...]
+    is_cut: bool = False
+    """Whether the list has reached its limit, so that older sessions may be missing."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -241,7 +244,7 @@ class DeletedEphemeral:
 
     path: str
     watchers: tuple[str, ...] | None
-    """Other sessions that watch this znode, such as the next waiter for a lock. None if watches were not checked."""
+    """Other sessions that watch this znode or its parent's children. None if watches were not checked."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -330,6 +333,8 @@ class UsageReport(Report):
     child_lists: tuple[ChildList, ...]
     child_list_limit_bytes: int
     state_limit_bytes: int
+    is_restricted: bool = False
+    """Whether ACLs applied. Paths below an unreadable znode then count toward the sizes, but are not listed."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -6,7 +6,16 @@ from dataclasses import asdict
 from typing import Self, TypeVar
 
 from raftkeeper.client.admin import Access, znode_auth
-from raftkeeper.diagnostics import bundle, load, locks, reports, sessions, timeline, znodes
+from raftkeeper.diagnostics import (
+    bundle,
+    load,
+    locks,
+    reports,
+    session_list,
+    sessions,
+    timeline,
+    znodes,
+)
 from raftkeeper.diagnostics.fanout import Fanout, Members, no_response
 from raftkeeper.diagnostics.membership import MemberTracker, query_order
 from raftkeeper.diagnostics.poller import Poller
@@ -32,7 +41,7 @@ class Diagnostics:
     rejected. Its `code` is UNREACHABLE or an admin API error code, such as NO_NODE or NO_AUTH.
     """
 
-    def __init__(self, access: Access, *, refresh_s: float = 1.0) -> None:
+    def __init__(self, access: Access, *, refresh_s: float = 1.0, is_shared: bool = False) -> None:
         """Create the client without contacting any member.
 
         Args:
@@ -40,9 +49,13 @@ class Diagnostics:
                 The other members are discovered.
             refresh_s: How long callers share one result of `overview`, `series`, `activity` or
                 `events`, so that more viewers do not add load.
+            is_shared: Whether the overview is for viewers without the token's rights. Its problems
+                then name only the paths that an anonymous client may see.
         """
         self._fanout = Fanout(access)
-        self._tracker = MemberTracker(self._fanout, access.endpoints)
+        self._tracker = MemberTracker(
+            self._fanout, access.endpoints, znode_auth() if is_shared else None
+        )
         self._endpoints = access.endpoints
         self._poller = Poller()
         self._series = load.SeriesHistory()
@@ -137,15 +150,15 @@ class Diagnostics:
         cursor: str | None = None,
         limit: int = 50,
     ) -> reports.SessionsReport:
-        """List sessions, optionally only those from one IP address.
+        """List sessions, optionally only those whose IP address is `address` or starts with it.
 
         With `order="id"`, all sessions are listed, and `cursor` selects the page. Any other order ranks the
-        connected sessions by that metric, highest first.
+        sessions by that metric, highest first. Those without a connection have no load.
         """
         query = session_models.SessionsQuery(
             order=order, address=address, cursor=cursor, limit=limit
         )
-        return sessions.collect_sessions(self._members(), query)
+        return session_list.list_sessions(self._members(), query)
 
     def ended_sessions(
         self, *, terminated: bool = False, limit: int = 50
@@ -202,10 +215,12 @@ class Diagnostics:
     ) -> reports.ThrottlesReport:
         """Limit the request rate of a session or an IP address.
 
-        The limit is set on all members, because a client can reconnect to any of them.
+        The limit is set on all members, because a client can reconnect to any of them. Each enforces it separately.
         """
         request = session_models.SetThrottle(
-            target=target, requests_per_second=requests_per_second, duration_ms=duration_ms
+            target=sessions.parse_target(target),
+            requests_per_second=requests_per_second,
+            duration_ms=duration_ms,
         )
         responses = self._members().ask_all(routes.SET_THROTTLE, request)
         self._poller.clear()
@@ -213,7 +228,7 @@ class Diagnostics:
 
     def unthrottle(self, target: str) -> reports.ThrottlesReport:
         """Remove the throttle of a session ID or an IP address from every member."""
-        request = session_models.ThrottleTarget(target=target)
+        request = session_models.ThrottleTarget(target=sessions.parse_target(target))
         responses = self._members().ask_all(routes.REMOVE_THROTTLE, request)
         self._poller.clear()
         return load.report_throttles(responses)

@@ -4,8 +4,10 @@ Every member knows every session and its ephemeral znodes. Only the member that 
 knows its identities, load and watches.
 """
 
+import ipaddress
 import re
 from collections.abc import Callable, Iterable, Sequence
+from functools import cache, partial
 from typing import Literal
 
 from raftkeeper.client.admin import AdminError
@@ -16,18 +18,18 @@ from raftkeeper.diagnostics.reports import (
     DeletedEphemeral,
     Failure,
     SessionReport,
-    SessionsReport,
 )
 from raftkeeper.diagnostics.session_end import explain_end
 from raftkeeper.diagnostics.znodes import find_watches
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.sessions import (
-    Connection,
     EndedSessionsQuery,
     Session,
     SessionQuery,
     SessionsQuery,
 )
+from raftkeeper.protocol.admin_models.tree import Watch
+from raftkeeper.protocol.paths import parent_of
 from raftkeeper.wording import count, duration
 
 IDS_PER_REQUEST = 200
@@ -39,13 +41,6 @@ PREVIEW_WATCH_CHECKS_MAX = 10
 Each lookup costs one request per member.
 """
 
-_RANKS: dict[str, Callable[[Session, Connection], float]] = {
-    "requests": lambda _, connection: connection.requests_per_second,
-    "bytes": lambda _, connection: connection.bytes_per_second,
-    "watches": lambda _, connection: connection.watches,
-    "ephemerals": lambda session, _: session.ephemerals,
-}
-
 
 def parse_id(text: str) -> str:
     """Return a session ID in the API's format.
@@ -55,7 +50,8 @@ def parse_id(text: str) -> str:
     Raises:
         AdminError: The text is not a 64-bit number in either format.
     """
-    if re.fullmatch(r"0[xX][0-9a-fA-F]{1,16}", text):
+    text = text.strip()
+    if re.fullmatch(r"0[xX]0{0,16}[0-9a-fA-F]{1,16}", text):
         return hex(int(text, 16))
     if re.fullmatch(r"-?[0-9]{1,20}", text) and -(2**63) <= int(text) < 2**64:
         return hex(int(text) % 2**64)
@@ -64,6 +60,29 @@ def parse_id(text: str) -> str:
         code="BAD_REQUEST",
         hint="use a hexadecimal ID such as 0x1a2b, or a decimal ID",
     )
+
+
+def parse_address(text: str) -> str | None:
+    """Return the IP address in `text`, or None if it is not one.
+
+    The forms that logs use are accepted too, such as /10.0.3.7:41234 and [::1]:41234.
+    """
+    text = text.strip().removeprefix("/")
+    if match := re.fullmatch(r"([0-9.]+):[0-9]+|\[(.*)\](?::[0-9]+)?", text):
+        text = match[1] or match[2]
+    try:
+        return str(ipaddress.ip_address(text))
+    except ValueError:
+        return None
+
+
+def parse_target(text: str) -> str:
+    """Return the IP address or session ID of a client in the API's format. Raise AdminError if it is neither."""
+    try:
+        return parse_address(text) or parse_id(text)
+    except AdminError:
+        message = f"expected a session ID or an IP address, got {text[:60]!r}"
+        raise AdminError(message, code="BAD_REQUEST") from None
 
 
 def merge_views(views: Iterable[Session]) -> dict[str, Session]:
@@ -94,33 +113,6 @@ def find_sessions(
         views += [view for page in responses.by_member.values() for view in page.sessions]
         failures = merge_failures(failures, responses.failures)
     return merge_views(views), failures
-
-
-def collect_sessions(members: Members, query: SessionsQuery) -> SessionsReport:
-    """List sessions across all members.
-
-    When sorted by ID, the result is one page of all sessions. With any other sort order, it is the top-ranked
-    sessions.
-    """
-    if query.order == "id":
-        responses = members.ask_one(routes.SESSIONS, query)
-        page = responses.best().sessions
-        found, failures = find_sessions(members, [session.id for session in page])
-        sessions = [found.get(session.id, session) for session in page]
-    else:
-        responses = members.ask_all(routes.SESSIONS, query)
-        found = merge_views(s for page in responses.by_member.values() for s in page.sessions)
-        failures, rank = responses.failures, _RANKS[query.order]
-        sessions = sorted(
-            found.values(), key=lambda s: -rank(s, s.connection) if s.connection else 0
-        )
-    return SessionsReport(
-        collected_ms=responses.collected_ms,
-        failures=failures,
-        sessions=tuple(sessions[: query.limit]),
-        total=responses.best().total,
-        cursor=responses.best().cursor,
-    )
 
 
 def collect_session(members: Members, session_id: str, limit: int) -> SessionReport:
@@ -157,10 +149,11 @@ def preview_close(members: Members, session_id: str) -> ClosePreview:
         routes.SESSION, SessionQuery(id=session_id, limit=PREVIEW_ZNODES_MAX)
     )
     session = merge_views(detail.session for detail in responses.by_member.values())[session_id]
+    watches_on = cache(partial(find_watches, members))
     ephemerals = tuple(
         DeletedEphemeral(
             path=path,
-            watchers=_find_watchers(members, path, session_id)
+            watchers=_find_watchers(watches_on, path, session_id)
             if position < PREVIEW_WATCH_CHECKS_MAX
             else None,
         )
@@ -183,11 +176,19 @@ def preview_close(members: Members, session_id: str) -> ClosePreview:
     )
 
 
-def _find_watchers(members: Members, path: str, owner: str) -> tuple[str, ...] | None:
-    watches = find_watches(members, path)
-    if watches is None:
-        return None
-    return tuple(dict.fromkeys(watch.session for watch in watches if watch.session != owner))
+def _find_watchers(
+    watches_on: Callable[[str], Sequence[Watch] | None], path: str, owner: str
+) -> tuple[str, ...] | None:
+    """Return the other sessions that the deletion of `path` notifies, or None if there may be some that are unknown."""
+    parent = parent_of(path)
+    own, of_parent = watches_on(path), watches_on(parent)
+    watches = [*(own or ())] + [
+        watch
+        for watch in of_parent or ()
+        if watch.path == parent and {"children", "persistent"} & {*watch.kinds}
+    ]
+    watchers = tuple(dict.fromkeys(watch.session for watch in watches if watch.session != owner))
+    return None if not watchers and None in (own, of_parent) else watchers
 
 
 def _describe_state(

@@ -3,7 +3,7 @@
 Events are ordered by each member's own clock, so clock skew can reorder events that are close together.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 
 from raftkeeper.diagnostics.fanout import Members, merge_failures
@@ -17,7 +17,7 @@ from raftkeeper.diagnostics.reports import (
 )
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol.admin_models.fields import PAGE_ROWS_MAX
-from raftkeeper.protocol.admin_models.member import Events, EventsQuery
+from raftkeeper.protocol.admin_models.member import Event, Events, EventsQuery
 from raftkeeper.protocol.admin_models.sessions import (
     Disconnect,
     EndedSession,
@@ -40,6 +40,8 @@ AFTER_MS = 10_000
 
 The extra time is needed because a stall that ended the session is often reported only after the stall is over.
 """
+
+_LEADER = "ensemble.leader"
 
 _END_VERBS = {
     "closed": "was closed by its client",
@@ -67,7 +69,11 @@ def collect_timeline(
         pages = events.by_member
         if not kind:
             pages = {member: fold_repeats(page) for member, page in pages.items()}
-        entries = [e for e in merge_events(pages) if kind or e.name != "snapshot.taken"]
+        entries = [
+            entry
+            for entry in merge_events(pages)
+            if entry.kind == kind or (not kind and entry.name != "snapshot.taken")
+        ]
         is_cut = any(page.omitted for page in pages.values())
         failures, collected_ms = events.failures, events.collected_ms
     if kind in {None, "session"}:
@@ -103,10 +109,12 @@ def collect_context(
 def collect_ended_sessions(members: Members, query: EndedSessionsQuery) -> EndedSessionsReport:
     """Return the most recently ended sessions, merging the details that each member knows about them."""
     responses = members.ask_all(routes.ENDED_SESSIONS, query)
+    ended = merge_ended(responses.by_member.values())
     return EndedSessionsReport(
         collected_ms=responses.collected_ms,
         failures=responses.failures,
-        sessions=tuple(merge_ended(responses.by_member.values())[: query.limit]),
+        sessions=tuple(ended[: query.limit]),
+        is_cut=len(ended) >= query.limit,
     )
 
 
@@ -116,7 +124,7 @@ def merge_events(by_member: Mapping[int, Events]) -> list[TimelineEntry]:
     reported.sort(key=lambda pair: (pair[1].time_ms, pair[0], pair[1].sequence))
     entries: list[TimelineEntry] = []
     latest: dict[tuple[str, str], int] = {}
-    for member, event in reported:
+    for member, event in _mark_known_leaders(reported, by_member.keys()):
         position = latest.get((event.name, event.message))
         if position is not None:
             entry = entries[position]
@@ -137,6 +145,31 @@ def merge_events(by_member: Mapping[int, Events]) -> list[TimelineEntry]:
             )
         )
     return entries
+
+
+def _mark_known_leaders(
+    reported: Sequence[tuple[int, Event]], responders: Collection[int]
+) -> Iterator[tuple[int, Event]]:
+    """Yield the (member, event) pairs, with each report of a leader that was elected earlier as a network event.
+
+    A member reports the leader whenever it learns of one, also after its own restart. A term has one election, at the
+    time of the leader's own report, or of the earliest one if the leader did not respond.
+    """
+    elected_ms: dict[object, int] = {}
+    for member, event in reported:
+        leader = event.fields.get("leader")
+        if event.name == _LEADER and (member == leader or leader not in responders):
+            elected_ms.setdefault(event.fields.get("term"), event.time_ms)
+    for member, event in reported:
+        term = event.fields.get("term")
+        is_prompt = term in elected_ms and event.time_ms - elected_ms[term] <= MERGE_WINDOW_MS
+        if event.name != _LEADER or term is None or is_prompt:
+            yield member, event
+        else:
+            message = (
+                f"found the current leader, member {event.fields.get('leader')} of term {term}"
+            )
+            yield member, replace(event, kind="network", name=f"{_LEADER}_found", message=message)
 
 
 def merge_ended(responses: Iterable[EndedSessions]) -> list[EndedSession]:

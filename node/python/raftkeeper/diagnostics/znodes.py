@@ -23,10 +23,7 @@ from raftkeeper.protocol.admin_models.tree import (
     Watch,
     ZnodeQuery,
 )
-from raftkeeper.protocol.problems import CHILD_LIST_WARNING_FRACTION
-
-JAVA_LIST_BYTES_MAX = 0xFFFFF
-"""The default of `jute.maxbuffer`. A Java client drops its connection on a larger response."""
+from raftkeeper.protocol.problems import CHILD_LIST_WARNING_FRACTION, JAVA_LIST_BYTES_MAX
 
 SCAN_TIMEOUT_MS = 60_000
 """How long a usage scan may make no progress."""
@@ -83,6 +80,7 @@ def collect_usage(members: Members, query: UsageQuery, overview: Overview) -> Us
         child_lists=tuple(map(rate_child_list, usage.child_lists)),
         child_list_limit_bytes=JAVA_LIST_BYTES_MAX,
         state_limit_bytes=overview.summary.state_limit_bytes if overview.summary else 0,
+        is_restricted=bool(members.headers) or overview.access != "admin",
     )
 
 

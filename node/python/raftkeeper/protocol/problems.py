@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+JAVA_LIST_BYTES_MAX: Final = 0xFFFFF
+"""The default of `jute.maxbuffer`. A Java client drops its connection on a larger response."""
 CHILD_LIST_WARNING_FRACTION: Final = 0.75
 """The share of a limit at which a child list is reported."""
 COUNTER_WARNING_PERCENT: Final = 75

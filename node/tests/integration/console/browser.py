@@ -28,6 +28,14 @@ def launch_chromium() -> Iterator[Browser]:
         yield playwright.chromium.launch(executable_path=program, args=flags)
 
 
+def sign_in(browser: Browser, link: str) -> Page:
+    page = browser.new_page(viewport=DESKTOP)
+    page.set_default_timeout(TIMEOUT_MS)
+    page.goto(link)
+    expect(page.get_by_role("heading", name="Overview")).to_be_visible()
+    return page
+
+
 class Tab:
     """A browser tab that records errors and requests to other hosts, and counts the user's clicks."""
 

@@ -87,7 +87,7 @@ def test_activity_page_identifies_the_noisy_client_and_can_throttle_it(
         expect(tab.rows("Busiest identities").first).to_contain_text(noisy.user)
         expect(tab.rows("Hottest paths").first).to_contain_text(noisy.path)
         expect(tab.rows("Slow requests").filter(has_text=noisy.slow_path).first).to_be_visible()
-        tab.click("Throttle…", "button")
+        tab.click("Throttle…", "button", within=tab.rows("Busiest clients"))
         tab.click("Throttle", "button")
         expect(tab.rows("Throttles")).to_contain_text([noisy.session_id])
         tab.review("activity")
@@ -256,6 +256,23 @@ def test_overview_tracks_which_members_can_be_stopped(tab: Tab, staged: Incident
             tab.review("no-quorum")
         finally:
             leader.start()
+
+
+def test_action_that_a_member_missed_is_a_warning_and_its_restart_no_election(
+    tab: Tab, staged: Incidents
+) -> None:
+    def elections() -> list[str]:
+        entries = staged.diagnostics.events(kind="election", limit=500).entries
+        return [entry.message for entry in entries if entry.name == "ensemble.leader"]
+
+    with staged.member_down() as member_id:
+        tab.open("sessions?address=192.0.2.1")
+        tab.click("Throttle…", "button")
+        tab.click("Throttle", "button")
+        warning = tab.page.locator("main > .banner.warning")
+        expect(warning).to_contain_text(f"did not confirm the change: {member_id}.")
+    staged.diagnostics.unthrottle("192.0.2.1")
+    assert len(elections()) == len(set(elections()))
 
 
 def test_page_keeps_its_data_and_warns_while_the_console_is_unreachable(tab: Tab) -> None:

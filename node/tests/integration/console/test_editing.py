@@ -7,7 +7,7 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.security import make_acl, make_digest_acl
 from playwright.sync_api import Browser, Locator, Page, expect
-from tests.integration.console.browser import DESKTOP, TIMEOUT_MS, launch_chromium
+from tests.integration.console.browser import launch_chromium, sign_in
 
 from harness.cluster import Node
 from harness.console import run_console
@@ -38,14 +38,6 @@ def browser() -> Iterator[Browser]:
 def page(browser: Browser, node: Node) -> Iterator[Page]:
     with run_console(node) as next_link:
         yield sign_in(browser, next_link())
-
-
-def sign_in(browser: Browser, link: str) -> Page:
-    page = browser.new_page(viewport=DESKTOP)
-    page.set_default_timeout(TIMEOUT_MS)
-    page.goto(link)
-    expect(page.get_by_role("heading", name="Overview")).to_be_visible()
-    return page
 
 
 def open_dialog(page: Page, path: str, button: str) -> Locator:

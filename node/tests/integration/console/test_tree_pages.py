@@ -1,5 +1,6 @@
 """Tests for the console's tree pages and edit forms, using HTTP requests to a console backed by a real node."""
 
+import gzip
 import html
 import re
 import urllib.error
@@ -15,11 +16,13 @@ from harness.console import run_console
 from harness.console_client import ConsoleClient
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
+from harness.raw_client import RawClient
 from raftkeeper.client.errors import ZnodeError
 from raftkeeper.client.session import Server
 from raftkeeper.console.pages.tree import PAGE_SIZE
 from raftkeeper.console.search import MATCHES_MAX
 from raftkeeper.console.znodes import SessionPool, Znodes
+from raftkeeper.protocol import wire
 
 
 class Visitor:
@@ -227,7 +230,8 @@ def test_reader_token_makes_the_console_read_only(node: Node, client: KazooClien
         reader = Visitor(next_link())
         page = reader.get("tree", path="/shared")
         assert "visible" in page
-        assert "Edit value" not in page
+        for text in ("Edit value", "History", "and edit"):
+            assert text not in page + reader.get("tree")
         assert "is read-only" in reader.post("edit", "/shared", value="changed", version="0")
     assert client.get("/shared")[0] == b"visible"
 
@@ -266,7 +270,135 @@ def test_child_list_supports_pagination_filtering_and_search(
     ]
     assert "/wide/item-7<" in visitor.get("search-content", text="value OF item-7.", values="on")
     assert len(names) > MATCHES_MAX
-    assert "stopped at its limit" in visitor.get("search-content", text="ITEM")
+    page = visitor.get("search-content", text="ITEM")
+    assert "stopped at its limit" in page
+    assert page.count('href="tree?path=/wide/') == MATCHES_MAX
+    listed, urls = [], ["tree?path=/wide&filter=ITEM"]
+    while urls:
+        page = visitor.get(html.unescape(urls[0]))
+        listed.append(re.findall(r">(item-\d+)<", page))
+        urls = re.findall(r'href="([^"]+)">Next page', page)
+    assert listed == [names[:100], names[100:200], names[200:]]
+    assert "Page 3" in page
+    for number in (1, 0):
+        page = visitor.get(html.unescape(re.findall(r'href="([^"]+)">Previous page', page)[0]))
+        assert re.findall(r">(item-\d+)<", page) == listed[number]
+
+
+def test_search_ignores_case_in_any_script_and_reads_gzip(
+    visitor: Visitor, client: KazooClient
+) -> None:
+    values = {
+        "plain": "Город Москва".encode(),
+        "packed": gzip.compress(b"x" * 100_000 + "москва".upper().encode()),
+        "corrupt": gzip.compress("Москва".encode())[:-9],
+        "huge": gzip.compress(bytes(3 << 20)),
+    }
+    for name, value in values.items():
+        client.create(f"/cities/{name}", value, makepath=True)
+    page = visitor.get("search-content", path="/cities", text="москва", values="on")
+    assert re.findall(r">/cities/(\w+)<", page) == ["plain", "packed"]
+    assert "Город Москва" in page
+    assert "of 2 unreadable or oversized znodes" in page
+
+
+def test_spaces_that_a_page_would_drop_are_shown(visitor: Visitor, client: KazooClient) -> None:
+    client.create("/spaces/ a  b c ", makepath=True)
+    assert ">␣a␣␣b c␣<" in visitor.get("tree", path="/spaces")
+
+
+def test_usage_reports_a_long_child_list_below_a_protected_znode(
+    visitor: Visitor, client: KazooClient
+) -> None:
+    client.create("/archive/secret-queue", makepath=True)
+    for number in range(12):
+        client.create(f"/archive/secret-queue/{number:0>100000}")
+    client.set_acls("/archive", [make_digest_acl("someone", "else", all=True)])
+    page = visitor.get("usage-content", rescan="1")
+    assert "1 child list is near or above" in html.unescape(page)
+    assert "/archive/&lt;hidden&gt;" in page
+    assert "may not read are hidden" in page
+    assert "secret-queue" not in page
+
+
+def test_overview_of_a_read_only_console_names_no_protected_path() -> None:
+    with (
+        Node(admin=True, client_unsent_bytes_max=2 << 20) as node,
+        kazoo_client(node.address) as client,
+        run_console(node, "--read-only") as next_link,
+    ):
+        client.create("/archive/secret-queue", makepath=True)
+        for number in range(18):
+            client.create(f"/archive/secret-queue/{number:0>100000}")
+        client.set_acls("/archive", [make_digest_acl("someone", "else", all=True)])
+        shared = Visitor(next_link())
+        wait_until(lambda: "/archive/&lt;hidden&gt;" in shared.get(""), "the list is reported")
+
+
+@pytest.mark.parametrize("kinds", ["children", "data"])
+def test_closing_a_session_notifies_those_that_watch_the_parents_children(
+    visitor: Visitor, client: KazooClient, node: Node, kinds: str
+) -> None:
+    with kazoo_client(node.address) as owner:
+        owner.create(f"/members-{kinds}/one", ephemeral=True, makepath=True)
+        read = client.get_children if kinds == "children" else client.get
+        read(f"/members-{kinds}", watch=lambda _: None)
+        page = visitor.get("close", id=str(owner.client_id[0]))
+    assert (hex(client.client_id[0]) in page) == (kinds == "children")
+
+
+def test_lock_view_of_one_znode_shows_its_place_in_the_queue(
+    visitor: Visitor, client: KazooClient
+) -> None:
+    private = [make_digest_acl("someone", "else", all=True)]
+    client.create("/turns")
+    _, waiter = (
+        client.create("/turns/lock-", acl=acl, ephemeral=True, sequence=True)
+        for acl in (private, None)
+    )
+    page = visitor.get("lock", path=waiter)
+    assert "Waiter 1</span> <strong>This znode" in page
+    assert "Hidden by its ACL" in page
+    client.set_acls("/turns", private)
+    assert "Holder" not in visitor.get("lock", path=waiter)
+    for name in ("order-2026120100", "order-2026120101"):
+        path = client.create(f"/order-locks/{name}", ephemeral=True, makepath=True)
+    assert "1 holder, 0 waiters" in visitor.get("lock", path=path)
+
+
+def test_service_registry_is_not_shown_as_a_lock(visitor: Visitor, client: KazooClient) -> None:
+    for _ in range(2):
+        client.create("/services/api/member_", ephemeral=True, sequence=True, makepath=True)
+    assert "Holder" not in visitor.get("tree", path="/services/api")
+    assert "may be a service registry" in visitor.get("lock", path="/services/api")
+
+
+def test_killed_client_is_listed_and_its_cut_lists_say_so(visitor: Visitor, node: Node) -> None:
+    with RawClient(node.port) as killed:
+        killed.handshake(timeout_ms=40_000)
+        for number in range(250):
+            killed.create(f"/left-{number}", flags=wire.EPHEMERAL)
+    session = hex(killed.session)
+    wait_until(lambda: "Disconnected" in visitor.get("session", id=session))
+    for query in ({}, {"address": "127.0"}, {"address": "127.0", "order": "id"}):
+        assert session in visitor.get("sessions", **query)
+    assert session not in visitor.get("sessions", address="10.")
+    assert re.findall(r"id=(0x\w+)", visitor.get("sessions", order="ephemerals"))[0] == session
+    for page in ("session", "close"):
+        assert "Only 100 of 250 are shown" in visitor.get(page, id=session)
+    visitor.post(f"close?id={session}&", "/")
+
+
+def test_hot_path_that_was_cut_has_no_link(visitor: Visitor, client: KazooClient) -> None:
+    def activity() -> str | None:
+        for read in [client.exists_async("/" + "long" * 100) for _ in range(500)]:
+            read.get()
+        page = visitor.get("activity")
+        return page if "/longlong" in page else None
+
+    page = wait_until(activity, "the path is hot")
+    assert ">Cut<" in page
+    assert "path=/longlong" not in page
 
 
 @pytest.mark.slow

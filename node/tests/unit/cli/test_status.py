@@ -88,7 +88,7 @@ def test_status_is_degraded_if_a_member_in_sync_refuses_connections(
     assert status(capsys)[0].startswith("Degraded: member 3 is unreachable (Connection refused)")
 
 
-def test_status_is_healthy_through_a_tunnel_that_reaches_no_advertised_address(
+def test_status_is_unknown_through_a_tunnel_that_reaches_no_advertised_address(
     servers: Servers, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def verdict(address: str) -> str:
@@ -100,7 +100,7 @@ def test_status_is_healthy_through_a_tunnel_that_reaches_no_advertised_address(
     assert verdict("to-2:2181") == "Degraded", "only one of the other two refuses"
     assert verdict("to-1:2181,to-2:2181") == "Degraded", "one refusal says nothing about the others"
     servers["zk-1:2181"] = {"refuses": True}
-    assert verdict("to-2:2181") == "Healthy"
+    assert verdict("to-2:2181") == "Unknown"
     assert verdict("zk-2:2181") == "Degraded", "an advertised address responds"
     leader["synced_followers"] = 1
     assert verdict("to-2:2181") == "Degraded"
@@ -193,6 +193,14 @@ def test_status_is_unknown_if_a_member_does_not_reveal_its_problems(
     report = json.loads("".join(status(capsys, "--json")))
     assert report["health"] == "degraded"
     assert [one["runbook"] for one in report["problems"]] == ["memory-alarm", "not-checked"]
+
+
+def test_status_is_not_healthy_while_a_majority_does_not_respond(
+    servers: Servers, capsys: pytest.CaptureFixture[str]
+) -> None:
+    del servers["zk-1:2181"], servers["zk-3:2181"]
+    assert main(["status", "--server", "zk-2:2181"]) == 0
+    assert capsys.readouterr().out.startswith("Unknown: only 1 of 3 voters responded")
 
 
 def test_status_is_degraded_when_the_leader_is_unreachable(

@@ -18,6 +18,7 @@ from raftkeeper.client.admin import Access
 from raftkeeper.client.session import Server
 from raftkeeper.console.app import SECTIONS, serving
 from raftkeeper.console.options import ConsoleError, ConsoleOptions, parse_public_url
+from raftkeeper.console.rendering import link
 from raftkeeper.console.security import LOGIN_BYTES_MAX, READ_ONLY_FORMS
 from raftkeeper.console.sign_in import LIFETIME_S, LINK_LIFETIME_S, SIGN_INS_MAX, SignIns
 from raftkeeper.server.basics import limits
@@ -72,7 +73,7 @@ async def test_every_route_requires_a_sign_in() -> None:
     async with visit() as visitor:
         for method, page in PROTECTED:
             response = await visitor.send(method, page)
-            assert (response.status, response.headers["Location"]) == (303, "login"), page
+            assert (response.status, URL(response.headers["Location"]).path) == (303, "login"), page
 
 
 async def test_sign_in_link_works_only_once_and_a_new_one_is_issued() -> None:
@@ -92,12 +93,29 @@ async def test_cookie_is_invalid_after_signing_out() -> None:
         assert (await visitor.send("GET", "")).status == 303
 
 
+def test_signing_out_keeps_the_sign_ins_of_other_browsers() -> None:
+    tokens: list[str] = []
+    sign_ins = SignIns(tokens.append)
+    sign_ins.issue_token()
+    made = [sign_ins.redeem(tokens[-1], browser) for browser in "aab"]
+    sign_ins.sign_out(sign_ins.find(*made[1]))
+    assert [bool(sign_ins.find(*one)) for one in made] == [False, False, True]
+
+
+@pytest.mark.parametrize("wanted", ["//example.com", "../x", "download?path=/a", "tree?a=\r\nb"])
+async def test_sign_in_leads_only_to_a_page_of_the_console(wanted: str) -> None:
+    async with visit() as visitor:
+        form = {"token": visitor.links[-1]}
+        response = await visitor.send("POST", link("login", next=wanted), form)
+        assert re.fullmatch("[0-9a-f]{24}/", response.headers["Location"])
+
+
 def test_sign_ins_expire_and_the_oldest_is_evicted_at_the_limit() -> None:
     tokens: list[str] = []
     now_s = 0.0
     sign_ins = SignIns(tokens.append, lambda: now_s)
     sign_ins.issue_token()
-    made = [sign_ins.redeem(tokens[-1]) or ("", "") for _ in range(SIGN_INS_MAX + 1)]
+    made = [sign_ins.redeem(tokens[-1], "a") or ("", "") for _ in range(SIGN_INS_MAX + 1)]
     assert [bool(sign_ins.find(*one)) for one in made] == [False] + [True] * SIGN_INS_MAX
     now_s = LIFETIME_S
     assert sign_ins.find(*made[-1]) is None
@@ -109,7 +127,7 @@ def test_link_expires_and_is_not_replaced_automatically() -> None:
     sign_ins = SignIns(tokens.append, lambda: now_s)
     sign_ins.issue_token()
     now_s = LINK_LIFETIME_S
-    assert (sign_ins.redeem(tokens[0]), len(tokens)) == (None, 1)
+    assert (sign_ins.redeem(tokens[0], "a"), len(tokens)) == (None, 1)
 
 
 async def test_sigusr1_prints_a_new_link() -> None:

@@ -1,9 +1,11 @@
 """Tests of finding a lock's holders and waiters from the znode names that Curator and kazoo create."""
 
+from dataclasses import replace
+
 import pytest
 
-from raftkeeper.diagnostics.locks import Queue, queue_of_children
-from raftkeeper.protocol.admin_models.tree import Child, ZnodeKind
+from raftkeeper.diagnostics.locks import Queue, confirm_lock, queue_of_children
+from raftkeeper.protocol.admin_models.tree import Child, Watch, ZnodeKind
 
 CURATOR = "_c_7f1c2d9e-0b1a-4c3d-8e5f-a6b7c8d9e0f1-"
 KAZOO = "0123456789abcdef0123456789abcdef"
@@ -65,3 +67,26 @@ def test_lock_report_notes_that_only_some_children_were_examined() -> None:
     assert queue_of_children("/lock", [], 9_000).notes == (
         "Only the oldest 0 of 9,000 children were examined.",
     )
+
+
+@pytest.mark.parametrize(
+    ("prefix", "watching", "recipe"),
+    [
+        ("/services/member_", [], "unknown"),
+        ("/blocks/instance-", [], "unknown"),
+        ("/services/member_", [(1, 0), (0, 1)], "unknown"),
+        ("/services/member_", [(1, 0)], "sequential"),
+        ("/locks/orders/", [], "sequential"),
+        ("/app/guid-n_", [], "sequential"),
+    ],
+)
+def test_sequential_znodes_are_a_lock_only_by_their_names_or_watches(
+    prefix: str, watching: list[tuple[int, int]], recipe: str
+) -> None:
+    (one,) = queue("0000000000").holders
+    both = [replace(one, path=f"{prefix}{n:010}", session_id=hex(n)) for n in (0, 1)]
+    watches = [
+        Watch(session=hex(who), address="", path=both[whom].path, kinds=("data",))
+        for who, whom in watching
+    ]
+    assert confirm_lock(Queue("sequential", (both[0],), (both[1],)), watches).recipe == recipe

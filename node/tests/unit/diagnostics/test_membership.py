@@ -282,3 +282,42 @@ def test_member_that_catches_up_comes_before_the_missing_link_to_it() -> None:
     results[2] = replace(results[2], problems=(unlinked,))
     results[3] = replace(results[3], state=ServingState.CATCHING_UP)
     assert [one.member_id for one in observe(results).problems] == [3, 2]
+
+
+def test_leaders_word_is_not_enough_while_a_majority_does_not_respond() -> None:
+    overview = observe(ensemble() | {2: DOWN, 3: DOWN})
+    assert (overview.health, stoppable(overview)) == (Health.UNKNOWN, [])
+    assert overview.reason.startswith("only 1 of 3 voters responded")
+
+
+def test_stop_is_safe_only_if_the_other_voters_that_responded_form_a_quorum() -> None:
+    assert stoppable(observe(ensemble() | {3: DOWN})) == [3]
+    assert stoppable(observe(ensemble(*map(peer, range(1, 6))) | {3: DOWN})) == [1, 2, 3, 4, 5]
+    with_learner = ensemble(*map(peer, (1, 2, 3)), peer(4, role="learner"))
+    assert stoppable(observe(with_learner | {3: DOWN})) == [3, 4]
+
+
+@pytest.mark.parametrize(("host", "health"), [("zk", "degraded"), ("behind-a-tunnel", "healthy")])
+def test_closed_port_is_a_problem_before_the_leader_notices(host: str, health: str) -> None:
+    refused = AdminError("connection refused", code="UNREACHABLE")
+    refused.__cause__ = ConnectionRefusedError()
+    results = ensemble(*(peer(n, admin_address=f"{host}-{n}:8081") for n in (1, 2, 3)))
+    assert observe(results | {3: refused}).health == health
+
+
+@pytest.mark.parametrize("is_known", [False, True])
+def test_rejected_token_is_not_an_outage(*, is_known: bool) -> None:
+    rejected = AdminError("invalid token", code="UNAUTHENTICATED")
+    known = observe(ensemble()).members if is_known else ()
+    overview = observe({1: rejected, 2: rejected, 3: DOWN}, known)
+    assert (overview.health, stoppable(overview)) == (Health.UNKNOWN, [])
+    assert "token or certificate was rejected" in overview.reason
+    assert [one.runbook for one in overview.problems] == ["not-checked"]
+
+
+def test_members_that_reject_the_token_count_toward_the_quorum() -> None:
+    rejected = AdminError("invalid token", code="UNAUTHENTICATED")
+    results = ensemble() | {1: rejected, 3: rejected}
+    assert observe(results).health is Health.UNKNOWN
+    results[2] = replace(results[2], state=ServingState.ELECTING)
+    assert "quorum-lost" not in [one.runbook for one in observe(results).problems]

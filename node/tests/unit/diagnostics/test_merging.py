@@ -7,7 +7,7 @@ import pytest
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.load import merge_paths
 from raftkeeper.diagnostics.session_end import explain_end
-from raftkeeper.diagnostics.sessions import parse_id
+from raftkeeper.diagnostics.sessions import parse_id, parse_target
 from raftkeeper.diagnostics.timeline import merge_ended, merge_events
 from raftkeeper.diagnostics.znodes import rate_child_list
 from raftkeeper.protocol.admin_models.member import Event, Events
@@ -34,6 +34,49 @@ def test_event_that_several_members_report_is_listed_once() -> None:
         (9_000, (3,)),
         (9_001, (3,)),
     ]
+
+
+def leader_reports(*reports: tuple[int, int]) -> Events:
+    """Return a member's reports that member 1 leads, from (time, term) pairs."""
+    (event,) = elections(0).events
+    event = replace(event, name="ensemble.leader")
+    return Events(
+        events=tuple(
+            replace(event, time_ms=time_ms, message=str(term), fields={"leader": 1, "term": term})
+            for time_ms, term in reports
+        )
+    )
+
+
+@pytest.mark.parametrize("first", [1, 2], ids=["leader responds", "leader is down"])
+def test_member_that_learns_of_the_current_leader_reports_no_election(first: int) -> None:
+    pages = {
+        first: leader_reports((1_000, 2), (90_000, 3)),
+        3: leader_reports((1_050, 2), (60_000, 2)),
+    }
+    assert [(e.kind, e.member_ids) for e in merge_events(pages)] == [
+        ("election", (first, 3)),
+        ("network", (3,)),
+        ("election", (first,)),
+    ]
+
+
+def test_election_before_the_requested_period_is_not_repeated_in_it() -> None:
+    (entry,) = merge_events({1: leader_reports(), 3: leader_reports((60_000, 2))})
+    assert entry.kind == "network"
+
+
+@pytest.mark.parametrize(
+    ("text", "target"),
+    [
+        (" 0X00000000000000001A ", "0x1a"),
+        ("26", "0x1a"),
+        ("/10.0.3.7:41234", "10.0.3.7"),
+        ("[0:0:0:0:0:0:0:1]:41234", "::1"),
+    ],
+)
+def test_client_is_accepted_as_logs_print_it(text: str, target: str) -> None:
+    assert parse_target(text) == target
 
 
 def test_ended_session_combines_the_details_that_each_member_knows() -> None:

@@ -24,7 +24,8 @@ commands = Commands(errors=(AdminError,))
 def can_stop(member: MemberArgument, *, as_json: JsonOption = False, diagnostics: Ensemble) -> None:
     """Check whether a member can be stopped without an outage.
 
-    All other voters must be healthy and form a quorum, and another member must accept clients.
+    All other voters must be healthy and form a quorum, a quorum of them must respond to this command, and another
+    member must accept clients.
     The member's certificates and other reloadable files must let it start and rejoin.
     Exits with 0 if the member can be stopped now, and with 1 if it cannot or if that is uncertain.
     The check reserves nothing; `grant request` does.
@@ -115,4 +116,4 @@ def log_level(
         )
         for one in report.members
     ]
-    print_report(report, [format_table(rows)], as_json=as_json)
+    print_report(report, [format_table(rows)], as_json=as_json, is_change=level is not None)

@@ -64,12 +64,15 @@ def parse_period_ms(text: str) -> int:
     return period_ms
 
 
-def print_report(report: Report, sections: Iterable[str], *, as_json: bool) -> None:
+def print_report(
+    report: Report, sections: Iterable[str], *, as_json: bool, is_change: bool = False
+) -> None:
     """Print a report as JSON, or print the text `sections`. Warn about members that did not respond."""
     if as_json:
         print_json(report)
     else:
         print("\n\n".join(filter(None, sections)), flush=True)
+    outcome = "did not confirm the change" if is_change else "is not included"
     for failure in report.failures:
-        warning = f"warning: member {failure.member_id} is not included: {failure.message}"
+        warning = f"warning: member {failure.member_id} {outcome}: {failure.message}"
         print(paragraph(warning), file=sys.stderr)

@@ -1,6 +1,5 @@
 """The `session` and `activity` commands."""
 
-import ipaddress
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
@@ -20,7 +19,7 @@ from raftkeeper.cli.output import format_fields, format_table, format_time, para
 from raftkeeper.cli.plans import DryRunOption, YesOption, confirm
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.reports import ActivityReport, ClosePreview, SessionOrder, SessionReport
-from raftkeeper.diagnostics.sessions import parse_id
+from raftkeeper.diagnostics.sessions import parse_target
 from raftkeeper.protocol.admin_models.sessions import EndedSession, Session
 from raftkeeper.wording import count, duration, format_size
 
@@ -42,12 +41,13 @@ def list_sessions(
         SessionOrder,
         typer.Option(
             metavar="ORDER",
-            help="Rank connected sessions by requests, bytes, watches or ephemerals. Use `--sort "
-            "id` to list all sessions, including disconnected ones.",
+            help="Rank the sessions by requests, bytes, watches or ephemerals. Use `--sort id` to "
+            "page through all sessions.",
         ),
     ] = "requests",
     address: Annotated[
-        str | None, typer.Option(help="List only sessions from this IP address.")
+        str | None,
+        typer.Option(help="List only sessions whose IP address is this, or starts with it."),
     ] = None,
     cursor: Annotated[
         str | None,
@@ -78,7 +78,10 @@ def list_sessions(
             _ended_rows(history.sessions),
             "No session has ended recently.",
         )
-        print_report(history, [table], as_json=as_json)
+        more = (
+            "Older sessions may be missing. To see more, raise --limit." if history.is_cut else ""
+        )
+        print_report(history, [table, more], as_json=as_json)
         return
     report = diagnostics.sessions(order=sort, address=address, cursor=cursor, limit=limit)
     title = f"{len(report.sessions):,} of {count(report.total, 'session')}"
@@ -168,9 +171,8 @@ def throttle(
     )
     confirm(f"{effect}\n\n{table}", "Apply this limit?", yes=yes)
     report = diagnostics.throttle(target, rate, duration_ms=duration_ms)
-    print_report(
-        report, [section("Throttles", text.throttle_rows(report.throttles))], as_json=as_json
-    )
+    throttles = section("Throttles", text.throttle_rows(report.throttles))
+    print_report(report, [throttles], as_json=as_json, is_change=True)
 
 
 @commands.add("session unthrottle", "10.0.3.7")
@@ -184,7 +186,7 @@ def unthrottle(
         f"Removed the limit on {target}." if report.changed else f"{target} was not throttled."
     )
     remaining = section("Remaining throttles", text.throttle_rows(report.throttles))
-    print_report(report, [paragraph(outcome), remaining], as_json=as_json)
+    print_report(report, [paragraph(outcome), remaining], as_json=as_json, is_change=True)
 
 
 @commands.add("activity", "--endpoints zk-1:8081", "--limit 50 --json")
@@ -234,7 +236,9 @@ def format_session(report: SessionReport) -> Iterator[str]:
             [("PATH",), *((path,) for path in report.ephemeral_paths)],
         )
         watches = [(",".join(watch.kinds), watch.path) for watch in report.watches]
-        yield section("Watches", [("KIND", "PATH"), *watches])
+        total = report.session.connection.watches if report.session.connection else 0
+        title = f"Watches ({len(watches):,} of {total:,})" if len(watches) < total else "Watches"
+        yield section(title, [("KIND", "PATH"), *watches])
     yield text.format_timeline(report.timeline)
 
 
@@ -252,15 +256,9 @@ def format_preview(preview: ClosePreview) -> Iterator[str]:
 
 def _normalize_target(target: str) -> str:
     try:
-        return str(ipaddress.ip_address(target))
-    except ValueError:
-        pass
-    try:
-        return parse_id(target)
-    except AdminError:
-        raise typer.BadParameter(
-            f"expected a session ID or an IP address, got {target!r}"
-        ) from None
+        return parse_target(target)
+    except AdminError as error:
+        raise typer.BadParameter(str(error)) from None
 
 
 def _ended_rows(sessions: Sequence[EndedSession]) -> Rows:

@@ -6,6 +6,7 @@ from itertools import groupby
 
 from raftkeeper.cli.output import format_table, paragraph, terminal_safe
 from raftkeeper.client.health import Health
+from raftkeeper.diagnostics.load import may_be_cut
 from raftkeeper.diagnostics.reports import (
     ActiveThrottle,
     MemberSlowRequest,
@@ -77,7 +78,11 @@ def session_rows(sessions: Iterable[Session]) -> Rows:
 
 def path_rows(paths: Iterable[PathLoad], heading: str = "PATH") -> Rows:
     rows: Rows = [("READS/S", "WRITES/S", "KIB/S", "SAMPLED SESSION", heading)]
-    return rows + [(*_format_load(load), load.session_id, load.path) for load in paths]
+    return rows + [(*_format_load(load), load.session_id, _mark_cut(load.path)) for load in paths]
+
+
+def _mark_cut(path: str) -> str:
+    return f"{path}... (cut)" if may_be_cut(path) else path
 
 
 def source_rows(sources: Iterable[SourceLoad], heading: str) -> Rows:
@@ -99,7 +104,7 @@ def slow_request_rows(requests: Iterable[MemberSlowRequest]) -> Rows:
             request.member_id,
             format_size(request.request_bytes),
             request.session,
-            f"{request.operation} {request.path}",
+            f"{request.operation} {_mark_cut(request.path)}",
         )
         for request in requests
     ]

@@ -87,6 +87,8 @@ def format_lock(report: LockReport) -> Iterator[str]:
         yield format_table(_contender_rows(contenders, report.collected_ms))
         if report.recipe != "ephemeral":
             yield format_table(_queue_rows(contenders))
+        if len(contenders) < report.holder_count + report.waiter_count:
+            yield "Only the front of the queue is shown. To see more, raise --limit."
     yield section("Other watches", watch_rows(report.other_watches))
     yield from map(paragraph, report.notes)
 
@@ -116,6 +118,10 @@ def format_usage(report: UsageReport) -> Iterator[str]:
         for one in report.child_lists
     ]
     yield section("Longest child lists", lists)
+    if report.is_restricted:
+        yield paragraph(
+            "Subtrees and child lists below a znode that you may not read are hidden. They count toward the sizes."
+        )
     if any(one.level != "ok" for one in report.child_lists):
         yield paragraph(
             "A Java client that lists more than 1 MiB of child names loses its connection. Delete "

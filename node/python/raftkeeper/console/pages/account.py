@@ -1,6 +1,5 @@
 """Pages for signing in and out, and for adding the identities that are used to access znodes."""
 
-import math
 import os
 from typing import Final
 
@@ -8,7 +7,14 @@ from aiohttp import web
 
 from raftkeeper.console.context import CONSOLE, SIGN_IN, PageError, read_form
 from raftkeeper.console.rendering import redirect, reload_page, render
-from raftkeeper.console.security import from_root, write_cookie
+from raftkeeper.console.security import (
+    BROWSER_COOKIE,
+    COOKIE,
+    SHARED_PAGE,
+    from_root,
+    identify_browser,
+    write_cookie,
+)
 
 IDENTITIES_MAX: Final = 8
 
@@ -17,26 +23,27 @@ routes = web.RouteTableDef()
 
 @routes.get("/login")
 async def show_login(request: web.Request) -> web.Response:
-    return render(request, "login.html", is_rejected=False, pid=os.getpid())
+    return _render_login(request, is_rejected=False)
 
 
 @routes.post("/login")
 async def log_in(request: web.Request) -> web.Response:
-    link = (await read_form(request)).get("token", "")
-    redeemed = request.app[CONSOLE].sign_ins.redeem(link.rpartition("#")[2].strip())
+    link, browser = (await read_form(request)).get("token", ""), identify_browser(request)
+    redeemed = request.app[CONSOLE].sign_ins.redeem(link.rpartition("#")[2].strip(), browser)
     if redeemed is None:
-        return render(request, "login.html", status=403, is_rejected=True, pid=os.getpid())
+        return _render_login(request, is_rejected=True)
     key, cookie = redeemed
-    response = redirect(request, from_root(request, f"{key}/"))
-    write_cookie(request, response, key, cookie)
+    response = redirect(request, from_root(request, f"{key}/{_next_page(request)}"))
+    write_cookie(request, response, COOKIE, cookie, f"{key}/")
+    write_cookie(request, response, BROWSER_COOKIE, browser, "login")
     return response
 
 
 @routes.post("/logout")
 async def log_out(request: web.Request) -> web.Response:
-    request[SIGN_IN].expires_at_s = -math.inf
+    request.app[CONSOLE].sign_ins.sign_out(request[SIGN_IN])
     response = redirect(request, from_root(request, "login"))
-    write_cookie(request, response, request[SIGN_IN].key, "")
+    write_cookie(request, response, COOKIE, "", f"{request[SIGN_IN].key}/")
     return response
 
 
@@ -68,6 +75,23 @@ async def change_identities(request: web.Request) -> web.Response:
         )
     sign_in.identities += (("digest", f"{user}:{password}"),)
     return reload_page(request, f"Added the identity digest:{user}.")
+
+
+def _render_login(request: web.Request, *, is_rejected: bool) -> web.Response:
+    return render(
+        request,
+        "login.html",
+        status=403 if is_rejected else 200,
+        is_rejected=is_rejected,
+        next_page=_next_page(request),
+        pid=os.getpid(),
+    )
+
+
+def _next_page(request: web.Request) -> str:
+    """Return the page that the user asked for before signing in, or '' for the overview."""
+    wanted = request.query.get("next", "")
+    return wanted if SHARED_PAGE.fullmatch(wanted) else ""
 
 
 def _describe(scheme: str, credential: str) -> str:

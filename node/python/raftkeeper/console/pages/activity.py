@@ -6,7 +6,7 @@ from typing import Final, get_args
 from aiohttp import web
 
 from raftkeeper.console.context import PageError, diagnostics_of, read_form, read_integer
-from raftkeeper.console.rendering import describe_failures, reload_page, render
+from raftkeeper.console.rendering import reload_page, render
 from raftkeeper.diagnostics.reports import TimelineKind
 from raftkeeper.protocol.admin_models.member import EventKind, LogLevelName
 
@@ -48,4 +48,4 @@ async def set_log_level(request: web.Request) -> web.Response:
         duration_ms=minutes * 60_000,
     )
     notice = f"Set the log level to {form['level']} for {minutes} min."
-    return reload_page(request, notice + describe_failures(report))
+    return reload_page(request, notice, report)

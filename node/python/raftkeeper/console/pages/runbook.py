@@ -1,10 +1,15 @@
 """Shows the runbook, which the package includes so that it is available during an outage and matches the release."""
 
+import posixpath
+import re
+from collections import Counter
+from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
 from aiohttp import web
 from markdown_it import MarkdownIt
+from markdown_it.token import Token
 from markupsafe import Markup
 
 from raftkeeper.console.context import PageError
@@ -24,11 +29,43 @@ async def show_runbook(request: web.Request) -> web.Response:
 
 
 def _to_html(text: str) -> Markup:
-    """Render a page. A link to other documentation, which is not included, becomes plain text."""
+    """Render a page, with the heading IDs that GitHub gives it."""
     markdown = MarkdownIt("js-default")
     blocks = markdown.parse(text)
-    for token in (token for block in blocks for token in block.children or ()):
-        if token.type == "link_open":
-            name = str(token.attrs["href"]).partition("#")[0].removesuffix(".md")
-            token.attrs = {"href": link("runbook", page=name)} if name in PAGES else {}
+    slugs: Counter[str] = Counter()
+    for block, content in pairwise(blocks):
+        if block.type == "heading_open":
+            title = "".join(token.content for token in content.children or ())
+            slug = re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
+            block.attrs["id"] = f"{slug}-{slugs[slug]}" if slugs[slug] else slug
+            slugs[slug] += 1
+        elif block.type == "table_open":
+            block.attrs["tabindex"] = 0  # so that the keyboard can scroll it
+        if content.children:
+            content.children = _convert_links(content.children)
     return Markup(markdown.renderer.render(blocks, markdown.options, {}))  # noqa: S704  raw HTML is disabled
+
+
+def _convert_links(tokens: list[Token]) -> list[Token]:
+    """Point links at the console's pages. Other documentation is not included, so its file is named instead."""
+    converted, file = [], ""
+    for token in tokens:
+        if token.type == "link_open":
+            href = str(token.attrs["href"])
+            target, mark, section = href.partition("#")
+            name = target.removesuffix(".md")
+            if name in PAGES:
+                token.attrs["href"] = link("runbook", page=name) + mark + section
+            elif target and "://" not in target:
+                file = posixpath.normpath(f"docs/runbook/{target}") + mark + section
+                continue
+        elif token.type == "link_close" and file:
+            converted += [
+                Token("text", "", 0, content=" ("),
+                Token("code_inline", "code", 0, content=file),
+                Token("text", "", 0, content=")"),
+            ]
+            file = ""
+            continue
+        converted.append(token)
+    return converted

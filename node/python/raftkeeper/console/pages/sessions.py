@@ -1,14 +1,16 @@
 """Pages that list live and ended sessions, show one session, and close or throttle it."""
 
 import asyncio
+from functools import partial
 from typing import Final, get_args
 
 from aiohttp import web
 
 from raftkeeper.client.admin import AdminError
 from raftkeeper.console.context import diagnostics_of, read_form, read_integer
-from raftkeeper.console.rendering import describe_failures, link, redirect, reload_page, render
+from raftkeeper.console.rendering import link, redirect, reload_page, render
 from raftkeeper.diagnostics.reports import SessionOrder
+from raftkeeper.diagnostics.sessions import parse_address
 from raftkeeper.wording import count
 
 ORDERS: Final[dict[str, SessionOrder]] = {order: order for order in get_args(SessionOrder)}
@@ -20,13 +22,24 @@ routes = web.RouteTableDef()
 async def show_sessions(request: web.Request) -> web.Response:
     query = request.query
     order = ORDERS.get(query.get("order", ""), "requests")
-    report = await asyncio.to_thread(
-        diagnostics_of(request).sessions,
-        order=order,
-        address=query.get("address", "").strip() or None,
-        cursor=query.get("cursor") or None,
+    address, problem = query.get("address", ""), ""
+    list_sessions = partial(
+        diagnostics_of(request).sessions, order=order, cursor=query.get("cursor") or None
     )
-    return render(request, "sessions.html", report=report, order=order)
+    try:
+        report = await asyncio.to_thread(list_sessions, address=address)
+    except AdminError as error:
+        if error.code != "BAD_REQUEST":
+            raise
+        report, problem = await asyncio.to_thread(list_sessions), str(error)
+    return render(
+        request,
+        "sessions.html",
+        report=report,
+        order=order,
+        problem=problem,
+        whole_address=parse_address(address),
+    )
 
 
 @routes.get("/ended")
@@ -79,12 +92,15 @@ async def throttle(request: web.Request) -> web.Response:
         )
     except AdminError as error:
         return render(request, "dialogs/throttle.html", form=form, problem=str(error))
-    notice = f"Limited {target} to {count(rate, 'request')} per second for {minutes} min."
-    return reload_page(request, notice + describe_failures(report))
+    notice = f"Limited {target.strip()} to {count(rate, 'request')} per second on each member for {minutes} min."
+    return reload_page(request, notice, report)
 
 
 @routes.post("/unthrottle")
 async def unthrottle(request: web.Request) -> web.Response:
     target = request.query.get("target", "")
     report = await asyncio.to_thread(diagnostics_of(request).unthrottle, target)
-    return reload_page(request, f"Removed the throttle of {target}.{describe_failures(report)}")
+    notice = (
+        f"Removed the throttle of {target}." if report.changed else f"{target} was not throttled."
+    )
+    return reload_page(request, notice, report)

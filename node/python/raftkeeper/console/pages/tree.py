@@ -3,8 +3,11 @@
 import asyncio
 import re
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
+from itertools import groupby
 from typing import Final
 
 from aiohttp import web
@@ -17,6 +20,9 @@ from raftkeeper.console.search import search_subtree
 from raftkeeper.console.values import ShownValue, show_value
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.diagnostics.reports import ChildrenReport, LockReport
+from raftkeeper.diagnostics.sessions import parse_address, parse_id
+from raftkeeper.protocol.admin_models.fields import PAGE_ROWS_MAX
+from raftkeeper.protocol.admin_models.tree import Child
 
 PAGE_SIZE: Final = 100
 FILTER_DURATION_S_MAX: Final = 1.0
@@ -31,6 +37,8 @@ USAGE_AGE_S_MAX: Final = 30.0
 """How long the result of a subtree size scan is cached. Scans are expensive because they visit every znode."""
 
 _SEQUENTIAL_NAME: Final = re.compile(r"\d{10}$")
+_SHORT_NUMBER: Final = re.compile(r"-?\d{1,10}")
+"""A number that is more likely part of a name, such as a sequence number, than a session ID."""
 
 routes = web.RouteTableDef()
 
@@ -39,14 +47,14 @@ routes = web.RouteTableDef()
 async def go_to(request: web.Request) -> web.Response:
     """Redirect to the page of a path, a session ID or a client address."""
     text = request.query.get("to", "").strip()
+    url = link("search", text=text)
     if text.startswith("/"):
         url = link("tree", path=text.rstrip("/"))
-    elif re.fullmatch("0x[0-9a-fA-F]+", text):
-        url = link("session", id=text)
-    elif re.fullmatch(r"[0-9]+(\.[0-9]+){3}|[0-9a-fA-F]*:[0-9a-fA-F:.]+", text):
-        url = link("sessions", address=text)
-    else:
-        url = link("search", text=text)
+    elif address := parse_address(text):
+        url = link("sessions", address=address)
+    elif not _SHORT_NUMBER.fullmatch(text):
+        with suppress(AdminError):
+            url = link("session", id=parse_id(text))
     return redirect(request, url)
 
 
@@ -71,6 +79,7 @@ async def show_znode(request: web.Request) -> web.Response:
         for child in children.children
     )
     lock = await asyncio.to_thread(diagnostics.lock, path, limit=5) if is_lock else None
+    lock = lock if lock and lock.holders else None
     value = await _read_value(request, path, report.znode.stat.data_length)
     return render(
         request,
@@ -131,17 +140,35 @@ async def show_largest(request: web.Request) -> web.Response:
 def _list_children(
     diagnostics: Diagnostics, path: str, cursor: str | None, contains: str
 ) -> ChildrenReport:
-    """Return one page of a znode's children. The children are sorted by name only if they all fit on one page."""
+    """Return one page of the children whose name contains `contains`, ignoring case.
+
+    The children are sorted by name only if they all fit on one page.
+    """
     deadline = time.monotonic() + FILTER_DURATION_S_MAX
-    page = diagnostics.children(path, cursor=cursor, contains=contains, limit=PAGE_SIZE)
-    found = page.children
-    while page.cursor and len(found) < PAGE_SIZE and time.monotonic() < deadline:
-        limit = PAGE_SIZE - len(found)
-        page = diagnostics.children(path, cursor=page.cursor, contains=contains, limit=limit)
-        found += page.children
+    # The member's filter is much faster, but compares exactly. It gets the longest part of the text that has no case.
+    parts = groupby(contains, lambda character: character.lower() == character.upper())
+    exact = max(("".join(part) for is_caseless, part in parts if is_caseless), key=len, default="")
+    fetch = partial(diagnostics.children, path, contains=exact)
+    found: tuple[Child, ...] = ()
+    start = cursor
+    while True:
+        room = PAGE_SIZE - len(found)
+        page = fetch(cursor=start, limit=room if exact == contains else PAGE_ROWS_MAX)
+        matches = _positions_of(contains, page.children)
+        if len(matches) > room:
+            page = fetch(cursor=start, limit=matches[room])
+            matches = _positions_of(contains, page.children)
+        found += tuple(page.children[position] for position in matches)
+        start = page.cursor
+        if not start or len(found) >= PAGE_SIZE or time.monotonic() >= deadline:
+            break
     if not cursor and not page.cursor:
         found = tuple(sorted(found, key=lambda child: child.name))
     return replace(page, children=found)
+
+
+def _positions_of(text: str, children: Sequence[Child]) -> list[int]:
+    return [at for at, child in enumerate(children) if text.casefold() in child.name.casefold()]
 
 
 async def _may_read_acl(request: web.Request, path: str) -> bool:

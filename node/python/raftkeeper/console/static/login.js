@@ -1,17 +1,22 @@
+const form = document.querySelector("form");
+
 // The token is in the URL's fragment, which browsers send neither to proxies nor to link previews.
 function signInFromLink() {
   const token = location.hash.slice(1);
-  if (!token) return;
-  history.replaceState(null, "", location.pathname);
-  const form = document.querySelector("form");
+  if (!token) return false;
+  history.replaceState(null, "", location.pathname + location.search);
   form.elements.token.value = token;
   form.submit();
+  return true;
+}
+
+// Return to this browser's sign-in, if it has one. An expired one responds with a redirect.
+async function resumeSignIn() {
+  const home = localStorage.getItem("home");
+  if (!home) return;
+  const response = await fetch(`${home}identity`, { redirect: "manual" });
+  if (response.ok) location.replace(home + form.dataset.next);
 }
 
 addEventListener("hashchange", signInFromLink);
-signInFromLink();
-
-// Return to this browser's sign-in, if it has one. Forget it first, because an expired one leads back here.
-const home = localStorage.getItem("home");
-localStorage.removeItem("home");
-if (home && !document.querySelector("form").elements.token.value) location.replace(home);
+if (!signInFromLink()) resumeSignIn();
