@@ -197,7 +197,7 @@ spec:
                     type: string
                     pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
                     maxLength: 24
-                    description: Also keep every backup that is not older than this.
+                    description: Also keep every successful backup that is not older than this.
                 default: {}
               timeout:
                 type: string

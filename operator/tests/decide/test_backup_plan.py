@@ -168,6 +168,12 @@ def test_backup_is_kept_while_either_limit_keeps_it(retention: dict[str, str], k
     assert outdated(observed(*made, schedules=(hourly,)), hourly) == tuple(made[kept:])
 
 
+def test_failed_backups_are_not_kept_for_their_age() -> None:
+    made = scheduled_backups(1, 2, 3, phase="Failed")
+    hourly = schedule(retention={"keepLast": 1, "maxAge": "720h"})
+    assert outdated(observed(*made, schedules=(hourly,)), hourly) == tuple(made[1:])
+
+
 def test_manual_backups_are_never_pruned() -> None:
     kept = schedule(retention={"keepLast": 1})
     manual = [backup(f"h{age}", "Succeeded", age_h=age) for age in (1, 2, 3)]

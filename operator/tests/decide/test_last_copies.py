@@ -195,8 +195,11 @@ def unready(state: ObservedState, since_ms: int, **pod: Any) -> ObservedState:
         break_pod(leaderless(growing(), NOW), "x-0"),
         unready(growing(), LONG_AGO),
         as_repair(drop_pod(leaderless(growing(), NOW), "x-0")),
+        change_stateful_set(
+            drop_pod(leaderless(growing()), "x-0"), "x", creation_error="too small"
+        ),
     ],
-    ids=["crashes", "runs in vain", "requested in the outage"],
+    ids=["crashes", "runs in vain", "requested in the outage", "refused"],
 )
 def test_voter_that_does_not_serve_gets_the_new_template(state: ObservedState) -> None:
     assert decide(state).action == SetPodTemplate("x", "v2", "rv-x")
@@ -216,5 +219,7 @@ def test_neither_silence_nor_a_restart_releases_the_template(state: ObservedStat
     assert are_templates_held(Facts(state))
 
 
-def test_hold_ends_with_a_second_voter() -> None:
-    assert not are_templates_held(Facts(add_member(growing(), make_member(2, "x-1"))))
+def test_second_voter_ends_the_hold_unless_it_is_about_to_leave() -> None:
+    state = add_member(growing(), make_member(2, "x-1"))
+    assert are_templates_held(Facts(state))
+    assert not are_templates_held(Facts(want(state, replicas=3)))

@@ -144,6 +144,11 @@ async def test_imported_volumes_are_adopted_only_by_an_import_from_their_source(
     await world.settle("")
     assert world.cluster()["status"]["import"]["phase"] == "Completed"
 
+    await world.controllers.restore_namespace()
+    world.want(bootstrap={"import": {"ensemble": {"servers": ["other:2181"]}}})
+    await world.run_until("adopted the volumes")
+    assert world.cluster()["status"]["import"]["phase"] == "Failed"
+
 
 @pytest.mark.parametrize(
     ("one", "other", "is_same"),

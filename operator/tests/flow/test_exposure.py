@@ -2,6 +2,7 @@
 
 import base64
 
+import pytest
 from tests.fake_api.objects import Object
 from tests.flow.test_flow import KEY, STEPS_MAX, World, world
 
@@ -15,6 +16,15 @@ def service(world: World) -> Object:
     return world.controllers.of("services")["zoo"]
 
 
+def require_login(world: World) -> None:
+    data = {"users": base64.b64encode(b"app:password").decode()}
+    world.api.put(
+        {"kind": "Secret", "metadata": {"namespace": KEY[0], "name": "users"}, "data": data}
+    )
+    users = {"users": {"name": "users", "key": "users"}}
+    world.want(auth={"sasl": {"digest": users}, "requireSasl": True})
+
+
 async def test_service_is_exposed_only_once_every_pod_requires_the_login(world: World) -> None:
     world.want(services={"client": {"type": "LoadBalancer"}})
     await world.settle("")
@@ -22,12 +32,7 @@ async def test_service_is_exposed_only_once_every_pod_requires_the_login(world: 
     assert "allowUnauthenticated" in condition(world.cluster(), "SpecAccepted")["message"]
 
     old = world.cluster()["status"]["revision"]
-    data = {"users": base64.b64encode(b"app:password").decode()}
-    world.api.put(
-        {"kind": "Secret", "metadata": {"namespace": KEY[0], "name": "users"}, "data": data}
-    )
-    users = {"users": {"name": "users", "key": "users"}}
-    world.want(auth={"sasl": {"digest": users}, "requireSasl": True})
+    require_login(world)
     step = world.start("")
     for _ in range(STEPS_MAX):
         await step(KEY)
@@ -50,3 +55,20 @@ async def test_open_service_that_exists_stays_and_its_cluster_is_reconciled(worl
     assert service(world)["metadata"]["resourceVersion"] == before
     assert world.cluster()["status"]["ready"] == "3/3"
     assert condition(world.cluster(), "SpecAccepted")["reason"] == "OpenToExternalClients"
+
+
+@pytest.mark.parametrize("had_login", [False, True])
+async def test_login_counts_only_if_a_rollback_would_keep_it(world: World, had_login: bool) -> None:
+    world.want(replicas=1)
+    if had_login:
+        require_login(world)
+    await world.settle("")
+    await world.controllers.tick()
+    await world.settle("")
+    if not had_login:
+        require_login(world)
+    world.controllers.bad_images.add("localhost/raftkeeper:bad")
+    world.want(image={"tag": "bad"}, services={"client": {"type": "LoadBalancer"}})
+    await world.settle("")
+    assert world.plan()["reason"] == "RolledBack"
+    assert service(world)["spec"]["type"] == ("LoadBalancer" if had_login else "ClusterIP")

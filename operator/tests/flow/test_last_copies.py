@@ -1,8 +1,13 @@
 """Flow tests of the protection of the last copies, with an operator that keeps no memory between reconciles."""
 
+from typing import Any
+
 import pytest
 from tests.fake_api.objects import ApiError
 from tests.flow.test_flow import KEY, World, world
+
+from raftkeeper_operator.clients.errors import from_status
+from raftkeeper_operator.clients.kube import Kube
 
 __all__ = ["world"]
 
@@ -19,7 +24,18 @@ def pod_uids(world: World) -> set[str]:
     return {pod["metadata"]["uid"] for pod in world.controllers.of("pods").values()}
 
 
-async def test_report_of_lost_files_outlasts_silence_and_the_operator(world: World) -> None:
+@pytest.mark.parametrize("is_crd_outdated", [False, True])
+async def test_report_of_lost_files_outlasts_silence_and_the_operator(
+    world: World, is_crd_outdated: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    apply_status = Kube.apply_status
+
+    async def refuse_new_field(kube: Kube, resource: Any, body: Any, status: Any) -> None:
+        if is_crd_outdated and "lostFiles" in status:
+            raise from_status(500, "", ".status.lostFiles: field not declared in schema")
+        await apply_status(kube, resource, body, status)
+
+    monkeypatch.setattr(Kube, "apply_status", refuse_new_field)
     world.want(replicas=1)
     await world.settle("")
     before, node = pod_uids(world), world.keepers.nodes["zoo-0"]
@@ -29,7 +45,7 @@ async def test_report_of_lost_files_outlasts_silence_and_the_operator(world: Wor
     world.want(hibernate=True)
     await reconcile(world)
     assert pod_uids(world) == before
-    assert "zoo-0 has lost its log" in world.plan()["message"]
+    assert world.plan()["reason"] == "FilesMissing"
     await world.controllers.kill("zoo-0")
     await world.run_until("all members are stopped")
 

@@ -43,8 +43,11 @@ def types_of(cluster: ClusterContext) -> set[str]:
         (NODE_PORT, {}),
         (NODE_PORT | RANGES, {}),
         (BALANCER, {"auth": USERS}),
+        (BALANCER, {"keeper": {"extra": {"auth.required_schemes": "sasl,digest"}}}),
+        (BALANCER, LOGIN | {"keeper": {"extra": {"auth.required_schemes": "[]"}}}),
+        (BALANCER | {"loadBalancerSourceRanges": ["192.0.2.0/24", "::/0"]}, {}),
+        (BALANCER | {"annotations": {SOURCE_RANGES: "0.0.0.0/0, 192.0.2.0/24"}}, {}),
     ],
-    ids=["load balancer", "node port", "ranges do not bind a node port", "optional login"],
 )
 def test_unrestricted_service_stays_internal(service: dict[str, Any], spec: dict[str, Any]) -> None:
     cluster = cluster_with(service, spec)
@@ -62,6 +65,7 @@ def test_unrestricted_service_stays_internal(service: dict[str, Any], spec: dict
         (BALANCER | ANNOTATED, {}),
         (NODE_PORT | {"allowUnauthenticated": True}, {}),
         (NODE_PORT, LOGIN),
+        (NODE_PORT, {"keeper": {"extra": {"auth.required_schemes": "x509"}}}),
         (
             NODE_PORT,
             {"tls": {"client": {"mode": "Required", "clientAuth": "Need", "secretName": "s"}}},
@@ -78,7 +82,7 @@ def test_restricted_or_accepted_service_is_exposed(
 
 
 @pytest.mark.parametrize(
-    ("spec", "pending"), [(LOGIN, "has_outdated_pods"), (POLICY, "lacks_policy")]
+    ("spec", "pending"), [(LOGIN, "admits_anonymous"), (POLICY, "lacks_policy")]
 )
 def test_restriction_counts_only_once_it_is_in_effect(spec: dict[str, Any], pending: str) -> None:
     assert types_of(cluster_with(NODE_PORT, spec, **{pending: True})) == {"ClusterIP"}
@@ -94,6 +98,11 @@ def test_restriction_counts_only_once_it_is_in_effect(spec: dict[str, Any], pend
         (BALANCER, {}, {}),
         (NODE_PORT, BALANCER, NODE_PORT),
         (BALANCER | RANGES, BALANCER, BALANCER | RANGES),
+        (
+            BALANCER | RANGES,
+            BALANCER | {"loadBalancerSourceRanges": ["0.0.0.0/0"]},
+            BALANCER | RANGES,
+        ),
         (BALANCER | RANGES, NODE_PORT, BALANCER | RANGES),
         (BALANCER | ANNOTATED, BALANCER, BALANCER | ANNOTATED),
     ],

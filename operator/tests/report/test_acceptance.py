@@ -80,7 +80,7 @@ def test_spec_fields_that_have_no_effect_are_reported_as_ignored(
 @pytest.mark.parametrize(
     "spec",
     [
-        {"services": {"client": {"type": "LoadBalancer", "loadBalancerSourceRanges": ["::/0"]}}},
+        {"services": {"client": {"type": "LoadBalancer", "loadBalancerSourceRanges": ["::1/128"]}}},
         {"networkPolicy": {"enabled": True, "clients": [{"podSelector": {}}]}},
         # Overriding a spec field through `extra` causes no warning if the field is unset or the two values match.
         {"keeper": {"extra": {"snapshot.retain": "5", "client.outstanding_max": "9"}}},

@@ -358,9 +358,11 @@ class Facts:
                 pod.uid, pod.restarts, node.cluster_id, node.member_id, node.lost_files
             )
         last = self.state.previous.lost_files.get(pod.name)
-        if last is None or (last.pod_uid, last.restarts) != (pod.uid, pod.restarts):
+        if last is None or not pod.running or pod.terminating:
             return None
-        return last if pod.running and not pod.terminating else None
+        if not last.pod_uid:
+            return replace(last, pod_uid=pod.uid, restarts=pod.restarts)
+        return last if (last.pod_uid, last.restarts) == (pod.uid, pod.restarts) else None
 
     def _is_removed(self, report: LostFiles) -> bool:
         """Return whether the leader of the reporting node's own ensemble has committed the removal of its member."""

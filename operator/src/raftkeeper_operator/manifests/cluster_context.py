@@ -61,8 +61,8 @@ class Exposure:
 
     services: Mapping[str, ServiceSpec] = field(default_factory=dict)
     """The existing Services, by name."""
-    has_outdated_pods: bool = False
-    """Whether a pod has or would get an earlier template, which may not require a login."""
+    admits_anonymous: bool = False
+    """Whether a revision that runs, or that a restart or a rollback would run, requires no login."""
     lacks_policy: bool = False
     """Whether the NetworkPolicy has yet to be created."""
 

@@ -5,18 +5,31 @@ NetworkPolicy or source ranges restrict it, or the spec accepts that by name. An
 because clients depend on it. For the same reason this is no validation rule, which would block every edit of its spec.
 """
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from raftkeeper_operator.api.serving import ServiceSpec
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
+from raftkeeper_operator.manifests.node_config import Section, node_settings
 
 SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"
 """The annotation that Kubernetes reads if a Service has no `loadBalancerSourceRanges`."""
 RESTRICTIONS: Final = (
     "auth.requireSasl, tls.client.clientAuth: Need, networkPolicy.clients or a load balancer's "
-    "loadBalancerSourceRanges"
+    "loadBalancerSourceRanges other than /0"
 )
+VERIFIED_SCHEMES: Final = frozenset({"sasl", "x509"})
+"""The schemes that a stranger cannot use. `digest` accepts any user and password."""
+
+
+def requires_login(settings: Mapping[str, Section]) -> bool:
+    """Return whether a node with these settings serves only clients with a credential that it has verified."""
+    client = settings.get("client", {})
+    # A value from `keeper.extra` is a string, which the node parses.
+    schemes = set(re.findall(r"\w+", str(settings.get("auth", {}).get("required_schemes", ""))))
+    needs_certificate = client.get("tls_client_auth") == "need" and client.get("plaintext") is False
+    return needs_certificate or (bool(schemes) and schemes <= VERIFIED_SCHEMES)
 
 
 def permitted(cluster: ClusterContext, name: str, wanted: ServiceSpec) -> ServiceSpec:
@@ -42,8 +55,8 @@ def why_services_are_withheld(cluster: ClusterContext) -> Iterator[str]:
         if not withheld:
             continue
         step = f"set {RESTRICTIONS}, or accept that with {field}.allowUnauthenticated"
-        if _requires_login(cluster):
-            step = "this ends once every pod runs the revision that requires a login"
+        if requires_login(node_settings(cluster)):
+            step = "this ends once all members are healthy on a revision that requires the login"
         elif cluster.spec.network_policy.enabled:
             step = "this ends once the NetworkPolicy exists"
         yield (
@@ -54,7 +67,7 @@ def why_services_are_withheld(cluster: ClusterContext) -> Iterator[str]:
 
 def open_services(cluster: ClusterContext) -> list[str]:
     """Return the fields of `spec.services` that admit any client without the user's word, but for a NetworkPolicy."""
-    if _requires_login(cluster):
+    if _has_login(cluster):
         return []
     return [
         field
@@ -82,21 +95,18 @@ def _admits_nobody_new(cluster: ClusterContext, name: str, wanted: ServiceSpec) 
 
 
 def _is_open(service: ServiceSpec) -> bool:
-    has_ranges = service.load_balancer_source_ranges or service.annotations.get(SOURCE_RANGES)
-    return service.type == "NodePort" or (service.type == "LoadBalancer" and not has_ranges)
+    if service.type != "LoadBalancer":
+        return service.type == "NodePort"
+    annotated = service.annotations.get(SOURCE_RANGES, "").replace(",", " ").split()
+    ranges = service.load_balancer_source_ranges or annotated
+    return not ranges or any(network.strip().endswith("/0") for network in ranges)
 
 
 def _is_restricted(cluster: ClusterContext) -> bool:
     """Return whether the members themselves turn strangers away now, and not only after a rollout."""
-    exposure = cluster.exposure
-    has_login = _requires_login(cluster) and not exposure.has_outdated_pods
-    return has_login or (cluster.spec.network_policy.enabled and not exposure.lacks_policy)
+    has_policy = cluster.spec.network_policy.enabled and not cluster.exposure.lacks_policy
+    return has_policy or _has_login(cluster)
 
 
-def _requires_login(cluster: ClusterContext) -> bool:
-    spec = cluster.spec
-    return bool(
-        spec.auth.require_sasl
-        or spec.tls.client.client_auth == "Need"
-        or spec.keeper.extra.get("auth.required_schemes")
-    )
+def _has_login(cluster: ClusterContext) -> bool:
+    return requires_login(node_settings(cluster)) and not cluster.exposure.admits_anonymous

@@ -11,6 +11,8 @@ A *source* is a digest of the backup's location or of the import's origin. A bac
 it is known. An ensemble that started empty has the source ''.
 """
 
+from dataclasses import replace
+
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.imports import ImportSpec
 from raftkeeper_operator.api.operations import RestoreSpec
@@ -24,7 +26,11 @@ from raftkeeper_operator.observe.claim_ownership import is_sealed
 from raftkeeper_operator.observe.fields import label
 from raftkeeper_operator.observe.members import MemberResponses
 from raftkeeper_operator.observe.objects import Objects
-from raftkeeper_operator.observe.observed_state import BootstrapConfig
+from raftkeeper_operator.observe.observed_state import (
+    BootstrapConfig,
+    PreviousStatus,
+    is_same_source,
+)
 
 DIGEST_CHARACTERS = 16
 
@@ -65,6 +71,7 @@ def read_actual_source(
     objects: Objects,
     bootstrap: BootstrapConfig | None,
     responses: MemberResponses,
+    previous: PreviousStatus,
 ) -> str:
     """Return the source of the ensemble's data, or '' if none is recorded."""
     if bootstrap is not None and (bootstrap.open or bootstrap.source):
@@ -80,8 +87,22 @@ def read_actual_source(
     } - {""}
     ensemble = responses.ensemble
     if cluster.spec.bootstrap.import_ is not None and ensemble is not None:
-        # The source can be corrected until the import is complete.
-        lacks_labels = ensemble.import_record is not None and not recorded
+        # The source can be corrected until the import is complete. Later, only this object's status vouches for it.
+        lacks_labels = previous.completed_import is not None and not recorded
         if ensemble.is_held or lacks_labels:
             return cluster.wanted_source
     return recorded.pop() if len(recorded) == 1 else ""
+
+
+def without_other_import(
+    cluster: ClusterContext, responses: MemberResponses, previous: PreviousStatus
+) -> MemberResponses:
+    """Hide the record of an import from another source than the spec's, so that the spec's is not called complete.
+
+    A new cluster gets this far if it has adopted the bootstrap ConfigMap too. Its import then fails.
+    """
+    ensemble, source = responses.ensemble, cluster.actual_source
+    is_other = bool(source) and not is_same_source(source, cluster.wanted_source)
+    if ensemble is None or not is_other or previous.completed_import is not None:
+        return responses
+    return replace(responses, ensemble=replace(ensemble, import_record=None))

@@ -1,23 +1,43 @@
 """Reading of what `manifests/exposure.py` needs to know before it lets outsiders reach a Service."""
 
-from raftkeeper_operator.api import labels
+import tomllib
+
 from raftkeeper_operator.api.serving import ServiceSpec
-from raftkeeper_operator.clients.resources import NETWORK_POLICIES, SERVICES, STATEFUL_SETS
+from raftkeeper_operator.clients.resources import (
+    CONFIG_MAPS,
+    NETWORK_POLICIES,
+    SERVICES,
+    STATEFUL_SETS,
+)
 from raftkeeper_operator.manifests.cluster_context import ClusterContext, Exposure
-from raftkeeper_operator.observe.fields import Object, annotation, get_field
+from raftkeeper_operator.manifests.exposure import requires_login
+from raftkeeper_operator.manifests.node_config import CONFIG_FILE, Section
+from raftkeeper_operator.observe.fields import Object, get_field
 from raftkeeper_operator.observe.objects import Objects, members_of
+from raftkeeper_operator.observe.stored_state import config_maps_in
 
 
-def read_exposure(cluster: ClusterContext, objects: Objects, revision: str) -> Exposure:
-    """Return the existing Services, and what is not in effect yet. `revision` is that of the spec."""
+def read_exposure(cluster: ClusterContext, objects: Objects, last_good: Object | None) -> Exposure:
+    """Return the existing Services, and what is not in effect yet. A rollback would restore `last_good`."""
     templates = (body["spec"]["template"] for body in objects.of(STATEFUL_SETS).values())
-    in_use = [*members_of(objects).values(), *templates]
-    has_policy = objects.get(NETWORK_POLICIES, cluster.names.network_policy) is not None
+    in_use = [*members_of(objects).values(), *templates, *filter(None, [last_good])]
+    prefix = cluster.names.node_config("")
+    configs = {name for body in in_use for name in config_maps_in(body) if name.startswith(prefix)}
     return Exposure(
         {name: _read_service(body) for name, body in objects.of(SERVICES).items()},
-        has_outdated_pods=any(annotation(body, labels.REVISION) != revision for body in in_use),
-        lacks_policy=not has_policy,
+        admits_anonymous=not all(requires_login(_settings(objects, name)) for name in configs),
+        lacks_policy=objects.get(NETWORK_POLICIES, cluster.names.network_policy) is None,
     )
+
+
+def _settings(objects: Objects, name: str) -> dict[str, Section]:
+    """Return the node settings in a ConfigMap, or none if it is missing or has been replaced with something else."""
+    try:
+        return tomllib.loads(
+            get_field(objects.get(CONFIG_MAPS, name) or {}, "data", CONFIG_FILE) or ""
+        )
+    except tomllib.TOMLDecodeError:
+        return {}
 
 
 def _read_service(body: Object) -> ServiceSpec:

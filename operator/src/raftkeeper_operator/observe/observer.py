@@ -31,7 +31,11 @@ from raftkeeper_operator.observe.admission import as_admitted, injected_tolerati
 from raftkeeper_operator.observe.claim_ownership import read_claims
 from raftkeeper_operator.observe.client_addresses import read_assigned_hosts, read_client_addresses
 from raftkeeper_operator.observe.credentials import read_credentials
-from raftkeeper_operator.observe.data_source import read_actual_source, read_wanted_source
+from raftkeeper_operator.observe.data_source import (
+    read_actual_source,
+    read_wanted_source,
+    without_other_import,
+)
 from raftkeeper_operator.observe.drift import Applied, find_drift, is_current
 from raftkeeper_operator.observe.ensemble import Ensemble
 from raftkeeper_operator.observe.exposure import read_exposure
@@ -206,6 +210,7 @@ class Observer:
         template = build_pod_template(cluster)
         revisions_secret = objects.get(SECRETS, cluster.names.revisions_secret)
         revisions = read_revisions(revisions_secret, template)
+        last_good = last_good_template(revisions, revisions_secret)
         target = target_template(template, revisions, revisions_secret)
         cluster = replace(cluster, served=client_ports_of(target, pods))
         endpoints = {pod: host for pod, item in pods.items() if (host := _endpoint(item))}
@@ -216,8 +221,11 @@ class Observer:
         if bootstrap is not None and bootstrap.is_isolated:
             # A sole voter leads even in isolation, but its membership is as old as its restored volume.
             responses = replace(responses, ensemble=None, leader=None)
+        previous = read_previous_status(body, cluster.names)
+        source = read_actual_source(cluster, objects, bootstrap, responses, previous)
+        cluster = replace(cluster, actual_source=source)
         if cluster.spec.bootstrap.import_ is not None:
-            previous = read_previous_status(body, cluster.names)
+            responses = without_other_import(cluster, responses, previous)
             complete = is_import_complete(responses.ensemble, previous)
             cluster = replace(cluster, importing=not complete)
         secrets = await inspect_referenced_secrets(
@@ -229,8 +237,7 @@ class Observer:
         routes = () if cluster.serves_plain else cluster.names.route_hosts
         cluster = replace(
             cluster,
-            actual_source=read_actual_source(cluster, objects, bootstrap, responses),
-            exposure=read_exposure(cluster, objects, template.revision),
+            exposure=read_exposure(cluster, objects, last_good),
             assigned_hosts=read_assigned_hosts(cluster, objects, responses.ensemble),
             why_no_routes=credentials.why_no_routes or secrets.why_not_covered(cluster, routes),
         )
@@ -243,7 +250,7 @@ class Observer:
             responses,
             access,
             endpoints,
-            last_good=last_good_template(revisions, revisions_secret),
+            last_good=last_good,
             referenced_secrets=secrets,
         )
         kube_nodes = await self._infrastructure.kube_nodes()

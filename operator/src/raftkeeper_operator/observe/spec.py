@@ -125,12 +125,7 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         repair_revision=str(status.get("repairRevision") or ""),
         was_asleep=ready.get("reason") in {"Hibernated", "Waking"},
         members=tuple(_read_member(row, names) for row in status.get("members") or []),
-        lost_files={
-            row["pod"]: LostFiles(
-                row["podUid"], row["restarts"], row["clusterId"], row["memberId"], row["problem"]
-            )
-            for row in status.get("lostFiles") or []
-        },
+        lost_files=_read_lost_files(status),
         order=_read_order(status.get("recovery") or {}, names),
         is_isolated=get_field(status, "recovery", "phase") == "Isolated",
         answered_request=str(answer.get("token") or ""),
@@ -146,6 +141,21 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         completed_import=_read_completed_import(status.get("import") or {}),
         import_failure=str(get_field(status, "import", "lastFailure") or ""),
     )
+
+
+def _read_lost_files(status: Object) -> dict[str, LostFiles]:
+    # Under an outdated CRD, only the states of the members record a report.
+    cluster_id = str(status.get("clusterId") or "")
+    found = {
+        row["pod"]: LostFiles("", 0, cluster_id, row["id"], "had lost files when it last answered")
+        for row in status.get("members") or []
+        if row.get("state") == "FilesMissing"
+    }
+    for row in status.get("lostFiles") or []:
+        found[row["pod"]] = LostFiles(
+            row["podUid"], row["restarts"], row["clusterId"], row["memberId"], row["problem"]
+        )
+    return found
 
 
 def _read_order(recovery: Object, names: Names) -> RecoveryOrder | None:

@@ -25,8 +25,15 @@ from raftkeeper_operator.observe.observed_state import Volume
 
 RESIZE_ERRORS = ("ControllerResizeError", "NodeResizeError")
 """The conditions of a claim that quote the storage provider's refusal to expand it."""
-RESIZE_FAILURES = frozenset({"ControllerResizeInfeasible", "NodeResizeInfeasible"})
-"""The final states of a failed expansion, in a claim's `allocatedResourceStatuses`."""
+RESIZE_FAILURES = frozenset(
+    {
+        "ControllerResizeInfeasible",
+        "NodeResizeInfeasible",
+        "ControllerResizeFailed",
+        "NodeResizeFailed",
+    }
+)
+"""The final states of a failed expansion, in a claim's `allocatedResourceStatuses`. Kubernetes 1.31 renamed them."""
 
 
 @dataclass(frozen=True, slots=True)

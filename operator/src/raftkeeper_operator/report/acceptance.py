@@ -119,7 +119,8 @@ def _accepted(observation: Observation, report: Report | None, not_applied: str)
     if exposed and not wants_policy:
         message = (
             f"the spec is valid, but {' and '.join(exposed)} can be reached from outside Kubernetes "
-            f"without credentials; set {RESTRICTIONS}, or accept that with allowUnauthenticated"
+            f"without credentials; roll out {RESTRICTIONS}, or accept that with "
+            "allowUnauthenticated"
         )
         return kind, "True", R.OPEN_TO_EXTERNAL_CLIENTS.value, message + advice
     if not_applied:
@@ -180,8 +181,8 @@ def _ignored(observation: Observation) -> Iterator[str]:
     is_adopted = facts.cluster_id or explain_other_source(facts)
     if facts.desired.restore and is_adopted and not _is_restored(facts):
         yield (
-            "bootstrap.restore: the volumes already hold data, and nothing shows that it came from "
-            "this backup, so nothing is restored; remove the field to keep that data"
+            "bootstrap.restore: the volumes hold data, with no record that it came from this backup. "
+            "A restore never overwrites data; remove the field if that data is what you want"
         )
     yield from _ignored_storage_changes(observation)
     placement = observation.cluster.spec.placement

@@ -162,7 +162,9 @@ class Reporter:
             return False
         except KubeError as error:
             log.warning("status.write_failed", cluster=name_of(body), error=str(error))
-            return False
+            # An outdated CRD rejects this field. The members' states then keep the reports of lost files.
+            rest = {key: value for key, value in status.items() if key != "lostFiles"}
+            return rest != status and await self._put(body, rest)
         return True
 
     def _export_conditions(self, body: Object, verdicts: Sequence[Verdict]) -> None:

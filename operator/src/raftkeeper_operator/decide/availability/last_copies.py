@@ -21,7 +21,7 @@ from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.availability.leaderless import is_lasting_outage, is_outage
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import Plan, wait
-from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX, Pod
+from raftkeeper_operator.observe.observed_state import BOOTSTRAP_SUFFIX
 
 HOW_TO_ACCEPT: Final = (
     "set spec.disruption.nodesAreNeverDeleted to true if no drain or autoscaler deletes these nodes"
@@ -100,23 +100,29 @@ def held_requests(facts: Facts, pod: str, revision: str) -> list[str]:
     """Return the resources of which the target requests more than `revision`, if that keeps it from the pod."""
     state = facts.state
     target = state.revisions.target(facts.desired.revision)
-    if [voter.pod for voter in facts.last_voters] != [pod] or target == state.revisions.good:
+    voters = [voter.pod for voter in facts.last_voters]
+    # The voter that remains after a scale-down would otherwise get the template while it still has company.
+    ends_alone = facts.desired.replicas == 1 and not facts.desired.site
+    if pod not in voters or not (len(voters) == 1 or ends_alone):
+        return []
+    if target == state.revisions.good:
         return []  # a revert is a repair
     if set(facts.volumes_at(Slot.of(pod))).isdisjoint(facts.volumes_at_risk):
         return []
-    if _needs_repair(facts, state.pod(pod)):
+    if any(_needs_repair(facts, voter) for voter in voters):
         return []
     before = state.requests.get(revision.removesuffix(BOOTSTRAP_SUFFIX), {})
     wanted = state.requests.get(target, {})
     return sorted(name for name, amount in wanted.items() if amount > before.get(name, 0))
 
 
-def _needs_repair(facts: Facts, pod: Pod | None) -> bool:
-    """Return whether the sole voter is known to need another template. Neither silence nor a restart shows that."""
+def _needs_repair(facts: Facts, name: str) -> bool:
+    """Return whether a voter is known to need another template. Neither silence nor a restart shows that."""
     if is_outage(facts) and facts.state.previous.repair_revision == facts.desired.revision:
         return True
+    pod = facts.state.pod(name)
     if pod is None:
-        return False
+        return name in facts.rejections
     has_alarm = pod.node is not None and pod.node.memory_level == "alarm"
     if has_alarm or pod.problem or pod.cannot_start or facts.ran_out_of_memory(pod):
         return True
@@ -139,7 +145,7 @@ def explain_held_requests(facts: Facts) -> Plan | None:
         if resources := held_requests(facts, pod.name, pod.revision):
             return wait(
                 Reason.HELD_BY_LOCAL_VOLUME.value,
-                f"the rollout is on hold: {pod.name} is the only voter. With a larger request for "
+                f"the rollout is on hold: {pod.name} is, or is about to be, the only voter. With a larger request for "
                 f"{' and '.join(resources)}, it may not fit on its node, and no pod would protect "
                 f"{describe_risk(facts)}. {_how_to_get_copies(facts)}, revert the requests, or "
                 f"{HOW_TO_ACCEPT}",

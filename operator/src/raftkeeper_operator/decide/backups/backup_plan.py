@@ -215,6 +215,6 @@ def outdated(observed: ObservedBackups, schedule: ObservedSchedule) -> tuple[Obs
         for position, backup in enumerate(own):
             age_ms = observed.now_ms - backup.created_ms
             is_young = retention.max_age_ms is not None and age_ms <= retention.max_age_ms
-            if position >= retention.keep_last and not is_young:
+            if position >= retention.keep_last and not (is_young and phase == "Succeeded"):
                 found.append(backup)
     return tuple(found)

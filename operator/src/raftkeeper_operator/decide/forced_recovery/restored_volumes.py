@@ -1,6 +1,6 @@
 """Rules that isolate the members until the forced recovery that must follow a restore of all volumes.
 
-Restored members cannot tell that their data is old. If they elect a leader, they issue zxids and session IDs again.
+Restored members cannot tell that their data is old. If they elect a leader, they issue zxids again.
 If the copies are from different moments, the older ones can outvote the newest, or no leader is elected. The obvious
 procedures fail:
 
