@@ -8,12 +8,12 @@ import ssl
 from pathlib import Path
 from typing import Final
 
+from raftkeeper.server.ports.der import split_der
 from raftkeeper.server.ports.reloading_files import UNUSABLE, watched
 from raftkeeper.server.ports.tls import certificates_in
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError
 
-_LONG_FORM: Final = 0x80
 _VERSION_TAG: Final = 0xA0
 _PUBLIC_KEY_FIELD: Final = 5
 """The key follows the serial number, the algorithm, the issuer, the validity and the subject."""
@@ -96,22 +96,9 @@ def _public_key(certificate: bytes) -> bytes:
     The ssl module does not report keys, and the node needs no other X.509 parser.
     """
     try:
-        _, whole = _split_der(certificate)[0]
-        _, signed = _split_der(whole)[0]
-        fields = [content for tag, content in _split_der(signed) if tag != _VERSION_TAG]
+        whole = next(split_der(certificate)).content
+        signed = next(split_der(whole)).content
+        fields = [one.content for one in split_der(signed) if one.tag != _VERSION_TAG]
         return fields[_PUBLIC_KEY_FIELD]
-    except IndexError:
+    except (StopIteration, IndexError):
         return certificate
-
-
-def _split_der(data: bytes) -> list[tuple[int, bytes]]:
-    """Return the tag and the content of each consecutive DER element. Raise IndexError if one lacks its length."""
-    elements, position = [], 0
-    while position < len(data):
-        tag, length, start = data[position], data[position + 1], position + 2
-        if length & _LONG_FORM:
-            start += length - _LONG_FORM
-            length = int.from_bytes(data[position + 2 : start])
-        position = start + length
-        elements.append((tag, data[start:position]))
-    return elements

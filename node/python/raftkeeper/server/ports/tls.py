@@ -6,6 +6,7 @@ in `node/crates/client-io`. An expired certificate causes a warning but is still
 A peer certificate with which no handshake can succeed is rejected (see `certificate_check`).
 """
 
+import base64
 import fnmatch
 import re
 import ssl
@@ -15,6 +16,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
@@ -32,6 +34,7 @@ from raftkeeper.server.ports.certificate_check import (
     may_list_only_peers,
     shake_hands,
 )
+from raftkeeper.server.ports.der import split_der
 from raftkeeper.server.ports.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
 from raftkeeper.server.settings.client_sections import Client
 
@@ -39,7 +42,10 @@ log = get_logger(__name__)
 
 T = TypeVar("T")
 
-_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
+_CERTIFICATE = re.compile(
+    r"-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----(.*?)-----END ", re.DOTALL
+)
+"""A PEM block with any label that OpenSSL loads as a certificate."""
 
 _INVALID_EFFECT = "it is still presented, but peers that verify it will reject the connection"
 _RENEW_HINT = "replace the file; no restart is needed"
@@ -396,4 +402,6 @@ def _dates_in(file: Path) -> tuple[datetime, datetime]:
 def certificates_in(file: Path) -> tuple[bytes, ...]:
     """Return the DER certificates in a PEM file."""
     text = read_file(file).decode("ascii", errors="replace")
-    return tuple(map(ssl.PEM_cert_to_DER_cert, _CERTIFICATE.findall(text)))
+    blocks = map(base64.b64decode, _CERTIFICATE.findall(text))
+    # In a TRUSTED CERTIFICATE block, trust settings follow the certificate.
+    return tuple(one.encoded for block in blocks for one in islice(split_der(block), 1))

@@ -1,5 +1,6 @@
 """Tests that the clients' CA alone never admits a member or an administrator."""
 
+import ssl
 from pathlib import Path
 
 import pytest
@@ -104,3 +105,21 @@ def test_same_path_is_refused_where_the_file_is_not_readable(tmp_path: Path) -> 
     same = {"--client-tls-ca": "/nonexistent/ca.pem", "--peer-tls-ca": "/nonexistent/ca.pem"}
     with pytest.raises(ConfigError, match="any client"):
         check(tmp_path, [ROOT], "--peer-tls-ca", [OTHER], PEER | same)
+
+
+@pytest.mark.parametrize("clients", [ROOT, INTERMEDIATE], ids=["root", "intermediate"])
+@pytest.mark.parametrize("label", ["TRUSTED CERTIFICATE", "X509 CERTIFICATE"])
+def test_shared_authority_is_refused_in_every_form_that_openssl_trusts(
+    tmp_path: Path, label: str, clients: trustme.CA
+) -> None:
+    plain, file = tmp_path / "plain.pem", tmp_path / "labeled.pem"
+    ROOT.cert_pem.write_to_path(plain)
+    if label.startswith("TRUSTED"):
+        openssl("x509", "-in", plain, "-addtrust", "clientAuth", "-out", file)
+    else:
+        file.write_text(plain.read_text().replace("CERTIFICATE", label))
+    assert label in file.read_text()
+    assert ssl.create_default_context(cafile=file).get_ca_certs()
+    flag = "--admin-tls-client-ca"
+    with pytest.raises(ConfigError, match="any client"):
+        check(tmp_path, [clients], flag, [], ADMIN | {flag: str(file)})
