@@ -31,7 +31,7 @@ This includes Mermaid diagrams, for which the theme would load a remote resource
 """
 
 IMAGES = {".svg", ".png"}
-COLLECTIONS = ("docs/runbook", "docs/adr")
+COLLECTIONS = ("docs/runbook",)
 """Directories whose pages are added to the navigation without being listed in docs/README.md."""
 UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n"
 

@@ -1,4 +1,7 @@
-"""Tests that the operator keeps members on the nodes of their local volumes (ADR 44). Labels stand for node pools."""
+"""Tests that the operator keeps members on the nodes of their local volumes. Labels stand for node pools.
+
+See docs/design/operator.md#local-volumes.
+"""
 
 import re
 from collections.abc import Callable, Iterator

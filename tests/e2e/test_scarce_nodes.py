@@ -1,4 +1,7 @@
-"""Tests of scaling and drains with the default placement, when the Kubernetes cluster has too few nodes (ADR 44)."""
+"""Tests of scaling and drains with the default placement, when the Kubernetes cluster has too few nodes.
+
+See docs/design/operator.md#members-come-before-new-pods.
+"""
 
 from collections.abc import Callable, Iterator
 

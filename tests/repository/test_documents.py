@@ -1,4 +1,4 @@
-"""Checks that the links, paths and make targets in Markdown files exist."""
+"""Checks that the links, paths and make targets in Markdown files exist, and so do the pages that other files name."""
 
 import re
 from collections.abc import Iterator
@@ -69,6 +69,20 @@ def link_resolves(path: Path, heading: str) -> bool:
         return path.exists()
     titles = [line.lstrip("# ").lower() for _, line in prose_lines(path) if line.startswith("#")]
     return heading in {re.sub(r"[^\w -]", "", title).replace(" ", "-") for title in titles}
+
+
+def test_pages_named_in_comments_and_messages_exist() -> None:
+    """A page is named by its path from the root, also at the end of a URL, and may be followed by a section."""
+    page = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
+    named = [
+        (f"{name_of(path)}:{number}", file, heading)
+        for path in tracked()
+        if path.suffix not in {".md", ".png"}
+        for number, line in enumerate(path.read_text("utf-8", "replace").splitlines(), 1)
+        for file, heading in page.findall(line)
+    ]
+    assert named
+    assert [one for one in named if not link_resolves(ROOT / one[1], one[2])] == []
 
 
 def test_tests_cited_in_the_security_policy_exist() -> None:
@@ -173,11 +187,3 @@ def test_every_warning_about_older_znodes_names_kafka() -> None:
     assert warnings
     assert [name for name, text in warnings if "no tested procedure" not in text] == []
     assert [name for name, text in warnings if "Kafka" not in text] == []
-
-
-def test_every_decision_record_is_in_the_index() -> None:
-    directory = ROOT / "docs/adr"
-    listed = re.findall(
-        r"^- \**\[\d+\. .*?\]\((.+?)\)", (directory / "README.md").read_text(), re.MULTILINE
-    )
-    assert sorted(listed) == sorted(path.name for path in directory.glob("0*.md"))

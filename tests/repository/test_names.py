@@ -1,4 +1,4 @@
-"""Checks that the names which STYLE.md and ADR 39 settle have no second spelling."""
+"""Checks that the names which STYLE.md settles have no second spelling."""
 
 import re
 from pathlib import Path

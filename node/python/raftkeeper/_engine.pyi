@@ -330,7 +330,7 @@ class Engine:
         """Set whether session IDs contain the time. The leader records this in each entry, which needs level 2."""
 
     def require_leases(self, required: bool, now_us: int) -> None:
-        """Set whether serving a session requires a lease from the leader (ADR 13).
+        """Set whether serving a session requires a lease from the leader (docs/design/sessions.md#leases).
 
         Leases are off in a new engine, and a single-member ensemble needs none.
         """
@@ -381,7 +381,10 @@ class Engine:
         """Stop or resume serving sessions, even if the leader still renews their leases."""
 
     def note_login_backlog(self, now_us: int) -> None:
-        """Record that logins are waiting, as the I/O threads do, so that the leader postpones expiries (ADR 13)."""
+        """Record that logins are waiting, as the I/O threads do, so that the leader postpones expiries.
+
+        See docs/design/sessions.md#login-backlogs.
+        """
 
     def extend_sessions(self, now_us: int) -> None:
         """Restart the timeout of every session."""

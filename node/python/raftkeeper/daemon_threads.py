@@ -1,7 +1,9 @@
-"""Runs calls that may hang, such as name lookups and reads from other mounts, without delaying the exit (ADR 38).
+"""Runs calls that may hang, such as name lookups and reads from other mounts, without delaying the exit.
 
 Python joins the threads of every executor at exit, including those of `asyncio.to_thread`. It abandons daemon threads.
 Each call here starts a thread that cannot be interrupted, so the caller limits how many are in flight.
+
+See docs/design/consensus.md#what-a-member-waits-for.
 """
 
 import asyncio

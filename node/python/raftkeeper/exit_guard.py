@@ -1,4 +1,4 @@
-"""Ends a process before the interpreter is torn down, if daemon threads are still running (ADR 38).
+"""Ends a process before the interpreter is torn down, if daemon threads are still running.
 
 During its teardown, Python ends each daemon thread that asks for the GIL with `pthread_exit`, which unwinds the
 thread's stack. If Rust code is on that stack, the process aborts, although its work has succeeded. That is the case
@@ -6,6 +6,8 @@ while pydantic-core has called back into Python: in a command's request to a mem
 reload of its configuration.
 
 Importing this module must stay fast.
+
+See docs/design/consensus.md#what-a-member-waits-for.
 """
 
 import atexit

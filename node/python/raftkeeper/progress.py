@@ -1,4 +1,4 @@
-"""Progress reports of work that takes longer as the tree grows (ADR 42).
+"""Progress reports of work that takes longer as the tree grows (docs/design/storage.md#long-work-has-no-deadline).
 
 Such work has no deadline. It calls a `Progress` after each bounded step, and fails only if it stops advancing.
 """

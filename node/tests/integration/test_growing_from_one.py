@@ -1,6 +1,8 @@
-"""Tests that an ensemble that has grown from one member never splits when that member loses its disk (ADR 47).
+"""Tests that an ensemble that has grown from one member never splits when that member loses its disk.
 
 test_image_variants.py has the same tests for the image variants.
+
+See docs/design/membership.md#a-node-that-founds-alone-stays-alone.
 """
 
 import shutil

@@ -1,4 +1,7 @@
-"""Tests that a node serves and stops while something other than its peers and its disk hangs (ADR 38)."""
+"""Tests that a node serves and stops while something other than its peers and its disk hangs.
+
+See docs/design/consensus.md#what-a-member-waits-for.
+"""
 
 import os
 import signal

@@ -1,4 +1,7 @@
-"""Tests of ADR 42 on real nodes, whose snapshots are slowed until the test has seen their progress."""
+"""Tests of long work on real nodes, whose snapshots are slowed until the test has seen their progress.
+
+See docs/design/storage.md#long-work-has-no-deadline.
+"""
 
 import re
 from pathlib import Path

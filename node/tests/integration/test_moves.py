@@ -1,4 +1,7 @@
-"""Real members that change their peer addresses, and copies of their data directories (ADR 35)."""
+"""Real members that change their peer addresses, and copies of their data directories.
+
+See docs/design/membership.md#moves-and-copies.
+"""
 
 import shutil
 from collections.abc import Iterator

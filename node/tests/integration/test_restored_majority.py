@@ -35,7 +35,8 @@ def test_newest_member_stops_and_can_be_replaced(tmp_path: Path, later_writes: i
         wait_until(lambda: any(newest.data_directory.glob("snapshots/*.snap")), "a snapshot exists")
         forgotten_term = ensemble.status(3)["term"]
         ensemble.kill()
-        # The clock gives one term per second (ADR 36), and this test can restart its nodes twice in less than that.
+        # The clock gives one term per second (docs/design/recovery.md#histories-after-a-restore), and this test can
+        # restart its nodes twice in less than that.
         wait_until(
             lambda: restart_term_at(SystemClock.wall_ms()) > forgotten_term,
             "the clock is past the forgotten term",

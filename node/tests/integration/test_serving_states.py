@@ -1,4 +1,7 @@
-"""Puts a real member into each state, and checks every surface against what a client experiences (ADR 29)."""
+"""Puts a real member into each state, and checks every surface against what a client experiences.
+
+See docs/design/sessions.md#the-serving-state.
+"""
 
 import json
 import subprocess

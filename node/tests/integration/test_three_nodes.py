@@ -142,7 +142,8 @@ def test_data_survives_killing_all_members(ensemble: Ensemble, connect: Connect)
         node.launch()
     again = connect(ensemble.hosts())
     assert [again.get(f"/n{number:02d}")[0] for number in range(20)] == [b"kept"] * 20
-    # The members cannot tell this from a restore, so they must skip the terms that they may have forgotten (ADR 36).
+    # The members cannot tell this from a restore, so they must skip the terms that they may have forgotten
+    # (docs/design/recovery.md#histories-after-a-restore).
     wait_until(
         lambda: any(
             line["event"] == "ensemble.leader" and line["term"] >= term_min

@@ -1,4 +1,4 @@
-"""An exhaustive, bounded model check of commit offers (ADR 27).
+"""An exhaustive, bounded model check of commit offers (docs/design/consensus.md#commit-offers).
 
 The model is Raft with separate volatile and durable logs, joint consensus, crashes and truncated
 logs. It shares no code with the Raft core, which the simulator checks.
@@ -27,7 +27,10 @@ Voters = tuple[frozenset[int], ...]
 
 
 class Flaw(Enum):
-    """A deliberate violation of one commit offer condition. The value is the condition's number in ADR 27."""
+    """A deliberate violation of one commit offer condition. The value is the condition's number.
+
+    See docs/design/consensus.md#commit-offers.
+    """
 
     NOT_DURABLE_ON_LEADER = "1"
     ANY_FOLLOWER_IS_A_PARTNER = "2"
@@ -285,10 +288,10 @@ class Model:
                 return log[index - 1].voters, index
         return self._initial_voters, 0
 
-    # Rules for sending and using commit offers (ADR 27)
+    # Rules for sending and using commit offers
 
     def _send_offers(self, state: State) -> State:
-        """Make each leader send the highest commit offers allowed by conditions 1 to 3 of ADR 27."""
+        """Make each leader send the highest commit offers allowed by conditions 1 to 3."""
         flaw = self._flaw
         for me, leader in enumerate(state.members):
             if not leader.leads:
@@ -313,7 +316,7 @@ class Model:
         return state
 
     def _commit_offers(self, state: State) -> State:
-        """Make each follower commit as far as conditions 4 to 6 of ADR 27 allow.
+        """Make each follower commit as far as conditions 4 to 6 allow.
 
         Raise `Violation` if two members commit different entries at the same index.
         """
@@ -331,7 +334,7 @@ class Model:
         return state if committed is state.committed else state._replace(committed=committed)
 
     def _grant_reads(self, state: State) -> State:
-        """Check that linearizable reads see every committed entry (conditions 7 and 8 of ADR 27).
+        """Check that linearizable reads see every committed entry (conditions 7 and 8).
 
         Only leaders that a quorum still recognizes can serve reads.
         """

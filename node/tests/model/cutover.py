@@ -1,4 +1,4 @@
-"""A deterministic simulation of a takeover (ADR 31).
+"""A deterministic simulation of a takeover (docs/design/migration.md#takeover).
 
 The shipped protocol, link, shadow, fence and restore run on simulated time. ZooKeeper, the user's commands and the
 target are models. A *step* is each point at which the tool acts on one of them, or an action completes. A scenario

@@ -1,4 +1,4 @@
-"""Tests that run the bounded model check of commit offers (ADR 27)."""
+"""Tests that run the bounded model check of commit offers (docs/design/consensus.md#commit-offers)."""
 
 import pytest
 from tests.model.commit_offers import THREE, Bounds, Flaw, Model

@@ -1,4 +1,7 @@
-"""Injects faults at every step of a simulated cutover (ADR 31). `cutover.py` states the assumptions."""
+"""Injects faults at every step of a simulated cutover. `cutover.py` states the assumptions.
+
+See docs/design/migration.md#the-fence.
+"""
 
 import asyncio
 import socket
@@ -227,13 +230,13 @@ def test_queued_stop_that_follows_an_abort_is_undone() -> None:
 
 
 def test_supervisor_that_is_slower_than_the_watch_loses_writes() -> None:
-    """ADR 31 assumes that this does not happen."""
+    """The fence assumes that this does not happen."""
     with pytest.raises(Violation, match=LOST_WRITE):
         Cutover(Scenario(3, stops=(Stop.SUPERVISED,) * 3, watch_s=0.5)).run()
 
 
 def test_stalled_disks_lose_writes_only_if_a_later_stop_lies() -> None:
-    """ADR 31 assumes that a follower which was not stopped acknowledges within the wait."""
+    """The fence assumes that a follower which was not stopped acknowledges within the wait."""
 
     def stall_disks(run: Cutover) -> None:
         # The marker commits after the check, and the leader dies before that news reaches the tool.

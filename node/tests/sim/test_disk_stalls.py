@@ -1,4 +1,7 @@
-"""Simulator tests of a member that serves from memory while its disk is stalled (ADR 41)."""
+"""Simulator tests of a member that serves from memory while its disk is stalled.
+
+See docs/design/consensus.md#serving-through-a-disk-stall.
+"""
 
 from typing import Any
 

@@ -1,4 +1,7 @@
-"""Simulator tests of the expiries that a login backlog postpones (ADR 13). `ExpiryTimes` judges them."""
+"""Simulator tests of the expiries that a login backlog postpones. `ExpiryTimes` judges them.
+
+See docs/design/sessions.md#login-backlogs.
+"""
 
 from collections.abc import Callable
 

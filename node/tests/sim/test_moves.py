@@ -1,4 +1,7 @@
-"""Moved and copied members (ADR 35). The seeds combine the same scenarios at random."""
+"""Moved and copied members. The seeds combine the same scenarios at random.
+
+See docs/design/membership.md#moves-and-copies.
+"""
 
 from itertools import product
 

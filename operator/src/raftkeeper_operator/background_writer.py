@@ -1,6 +1,8 @@
-"""Writes logs from a thread, so that a pipe that nobody reads, or a hung file, does not stop the process (ADR 38).
+"""Writes logs from a thread, so that a pipe that nobody reads, or a hung file, does not stop the process.
 
 The node and the operator cannot import each other, so each has a copy of this module. A test keeps them identical.
+
+See docs/design/consensus.md#what-a-member-waits-for.
 """
 
 import atexit

@@ -1,4 +1,7 @@
-"""Tests for a change that meets an outage, in either order (ADR 50). tests/model has the complete flows."""
+"""Tests for a change that meets an outage, in either order. tests/model has the complete flows.
+
+See docs/design/operator.md#changes-and-outages.
+"""
 
 import re
 from dataclasses import replace

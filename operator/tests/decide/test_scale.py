@@ -134,7 +134,10 @@ def test_scale_up_keeps_a_leftover_volume_of_another_ensemble() -> None:
 
 
 def test_no_member_is_added_while_a_restarted_pod_could_bootstrap() -> None:
-    """The operator promises this to the node with `ensemble.bootstrap_managed` (ADR 47)."""
+    """The operator promises this to the node with `ensemble.bootstrap_managed`.
+
+    See docs/design/membership.md#a-node-that-founds-alone-stays-alone.
+    """
     state = change_stateful_set(with_new_pod(), "x", replicas=5)
     state = add_pod(state, make_pod("x-4", make_waiting("life-5"), ready=False))
     assert state.bootstrap is not None

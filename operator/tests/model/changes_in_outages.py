@@ -1,6 +1,8 @@
-"""Runs a change of the pod template and an outage in both orders, with the default time limits (ADR 50).
+"""Runs a change of the pod template and an outage in both orders, with the default time limits.
 
 `invariants.check_no_spread` judges every restart. These scenarios also check how the outage ends.
+
+See docs/design/operator.md#changes-and-outages.
 """
 
 import itertools

@@ -36,7 +36,7 @@ def _waiting_for_surplus_pods(world: "World") -> set[int]:
     kube, pool = world.kube, world.kube.pool
     if pool is None:
         return set()
-    # An observer is left out, because it gives way to a voter (ADR 44).
+    # An observer is left out, because it gives way to a voter (docs/design/operator.md#members-come-before-new-pods).
     wanted = {slot.pod for slot in world.spec_facts().wanted_slots}
     kept = [pod for pod in kube.pods.values() if pod.name in wanted]
 
@@ -106,7 +106,10 @@ def _voter_waits_for_node(world: "World") -> bool:
 
 
 def check_way_back(world: "World", pod: ModelPod) -> None:
-    """Check that the scheduler would allow a restarted member's successor on the node of its local volume (ADR 44)."""
+    """Check that the scheduler would allow a restarted member's successor on the node of its local volume.
+
+    See docs/design/operator.md#local-volumes.
+    """
     kube, pool = world.kube, world.kube.pool
     stateful_set = kube.stateful_sets.get(pod.stateful_set)
     if pool is None or stateful_set is None:
@@ -121,7 +124,7 @@ def check_way_back(world: "World", pod: ModelPod) -> None:
 
 
 def _may_lose_its_node(world: "World", pod: ModelPod) -> bool:
-    """Return whether ADR 44 exempts the deletion of this member's pod."""
+    """Return whether docs/design/operator.md#local-volumes exempts the deletion of this member's pod."""
     order = RecoveryOrder.parse((world.kube.bootstrap or {}).get("recovery", ""))
     if order is not None and world.is_recovering:
         return pod.name != order.pod
@@ -136,7 +139,10 @@ def _may_lose_its_node(world: "World", pod: ModelPod) -> bool:
 
 
 def check_no_spread(world: "World", pod: ModelPod) -> None:
-    """Check that an outage gives an earlier, unproven change to no voter that has a node and can start (ADR 50)."""
+    """Check that an outage gives an earlier, unproven change to no voter that has a node and can start.
+
+    See docs/design/operator.md#changes-and-outages.
+    """
     kube = world.kube
     stateful_set = kube.stateful_sets.get(pod.stateful_set)
     if world.ensemble.serves() or not world.is_change_first or stateful_set is None:
@@ -155,7 +161,10 @@ def check_no_spread(world: "World", pod: ModelPod) -> None:
 
 
 def check_rollback_can_start(world: "World", pod: ModelPod) -> None:
-    """Check that a rollback stops no running voter while another has failed to start on the old revision (ADR 50)."""
+    """Check that a rollback stops no running voter while another has failed to start on the old revision.
+
+    See docs/design/operator.md#changes-and-outages.
+    """
     kube, revisions = world.kube, world.revisions
     if revisions.rejected != world.desired.revision or revisions.good not in kube.bad_revisions:
         return

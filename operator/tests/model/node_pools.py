@@ -1,8 +1,10 @@
-"""Replaces the node pool under a cluster with the default time limits, as a cloud's upgrade does (ADR 44).
+"""Replaces the node pool under a cluster with the default time limits, as a cloud's upgrade does.
 
 New nodes arrive late, and nothing announces them. Each drain retries until its node is empty, and the node is then
 deleted with its local volumes. An autoscaler also deletes any old node that is empty, and nobody reads the status. That
 must cost neither the data nor the user's change, and must need no human.
+
+See docs/design/operator.md#members-come-before-new-pods.
 """
 
 import itertools

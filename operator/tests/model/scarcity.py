@@ -1,4 +1,4 @@
-"""Runs the operator against a limited pool of nodes, and checks the three rules of ADR 44.
+"""Runs the operator against a limited pool of nodes, and checks the three rules for new pods.
 
 1.  A change that cannot complete costs the existing members nothing.
 2.  Reverting the spec undoes an unfinished change.
@@ -7,6 +7,8 @@
 Room that comes within `progressDeadline` is in time, so the operator must not give up before then.
 
 `make scarcity NAME=seeds` runs the fixed seeds, and `make scarcity SEED=7` prints the last events of one that fails.
+
+See docs/design/operator.md#members-come-before-new-pods.
 """
 
 import itertools
@@ -571,7 +573,8 @@ def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
     if rng.random() < 0.5 and not run.settle() and "zones" not in change:
         now = {member.id for member in world.ensemble.members if member.votes}
         is_complete = len(now) == world.desired.replicas  # only an observer lacks a node
-        # With no voter left on the old revision, as with a sole one, writes wait for the revert below (ADR 44).
+        # With no voter left on the old revision, as with a sole one, writes wait for the revert below
+        # (docs/design/operator.md#members-come-before-new-pods).
         revisions = {pod.revision for pod in world.kube.pods.values() if not pod.is_observer}
         needs_revert = world.revisions.good not in revisions and not world.ensemble.serves()
         may_be_down = needs_revert and world.desired.revision == LARGE_REVISION
@@ -588,7 +591,8 @@ def _change_and_revert(run: ScarceRun, rng: random.Random) -> None:
 def _member_holds_quota_of_voter(run: ScarceRun) -> bool:
     """Return whether a voter is refused, because an observer or a pod with larger requests has taken its share.
 
-    That takes a full quota, a change and a second restart. The quorum remains, so Stalled is enough (ADR 44).
+    That takes a full quota, a change and a second restart. The quorum remains, so Stalled is enough
+    (docs/design/operator.md#members-come-before-new-pods).
     """
     kube = run.world.kube
     is_refused = any(name not in kube.pods for name in run._waiting_voters())

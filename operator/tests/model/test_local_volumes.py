@@ -1,4 +1,7 @@
-"""Model-based tests of a move to another pool with local volumes, while an autoscaler deletes empty nodes (ADR 44)."""
+"""Model-based tests of a move to another pool with local volumes, while an autoscaler deletes empty nodes.
+
+See docs/design/operator.md#local-volumes.
+"""
 
 from typing import Any
 

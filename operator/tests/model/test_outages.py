@@ -1,4 +1,7 @@
-"""Model-based tests of spec changes that meet an outage, with the default `progressDeadline` (ADR 44 and 50)."""
+"""Model-based tests of spec changes that meet an outage, with the default `progressDeadline`.
+
+See docs/design/operator.md#changes-and-outages.
+"""
 
 from collections.abc import Callable
 from typing import Any

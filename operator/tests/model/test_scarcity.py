@@ -1,4 +1,4 @@
-"""Model-based tests with scarce nodes and quotas (ADR 44).
+"""Model-based tests with scarce nodes and quotas (docs/design/operator.md#members-come-before-new-pods).
 
 The scripted tests let the scheduler give a member's node to a new pod before the operator can react.
 """

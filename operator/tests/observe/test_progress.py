@@ -1,4 +1,7 @@
-"""Tests that the operator waits for a member as long as it advances (ADR 42)."""
+"""Tests that the operator waits for a member as long as it advances.
+
+See docs/design/storage.md#long-work-has-no-deadline.
+"""
 
 from dataclasses import replace
 

@@ -42,11 +42,17 @@ class Bounds:
     slow: tuple[MemberId, ...] = ()
     """The members whose writes complete at any later time. Those of the others complete at once."""
     stalls: tuple[MemberId, ...] = ()
-    """The slow members that may start and stop buffering at any time (ADR 41)."""
+    """The slow members that may start and stop buffering at any time.
+
+    See docs/design/consensus.md#serving-through-a-disk-stall.
+    """
     readers: tuple[MemberId, ...] = (1, 2, 3)
     """The members at which a read may arrive."""
     waiting: tuple[MemberId, ...] = (1, 2, 3)
-    """The members whose clients wait for every write, so that they get commit offers (ADR 27)."""
+    """The members whose clients wait for every write, so that they get commit offers.
+
+    See docs/design/consensus.md#commit-offers.
+    """
     cache: bool = True
     """If False, an entry leaves the cache as early as the core allows, and is then read from the disk."""
     forgets: bool = True

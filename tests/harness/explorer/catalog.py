@@ -152,7 +152,7 @@ SEARCHES = {
 }
 
 BUGS = {
-    # Receipts and buffered entries (ADR 41)
+    # Receipts and buffered entries (docs/design/consensus.md#serving-through-a-disk-stall)
     "receipt_sent_as_acknowledgement": Bug("stalls", "NextElection"),
     "receipt_raises_the_match_index": Bug("stalls", "invariant"),
     "offer_commits_buffered_entries": Bug("stalls", "NextElection"),
@@ -162,7 +162,7 @@ BUGS = {
     "buffered_entry_applied_uncommitted": Bug("stalled-leader", "invariant"),
     "buffer_survives_a_truncation": Bug("stall-truncation", "invariant"),
     "receipt_for_an_earlier_term": Bug("stall-probes", "LogMatching"),
-    # Commit offers (ADR 27)
+    # Commit offers (docs/design/consensus.md#commit-offers)
     "offer_before_the_leaders_fsync": Bug("reads", "NextElection"),
     "offer_without_a_quorum": Bug("five-voters", "NextElection"),
     "offer_during_a_membership_change": Bug("replace-write", "NextElection"),

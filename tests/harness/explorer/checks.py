@@ -31,7 +31,7 @@ class LeaseConfirmation(Checker):
     """Checks that no leader is confirmed for a request that it made after a later leader was elected.
 
     The later leader restarts the session timeouts when it is elected. A lease that began after that could outlast its
-    session (ADR 13).
+    session (docs/design/sessions.md#leases).
     """
 
     def __init__(self) -> None:

@@ -69,7 +69,8 @@ def _disk_steps(node: Node, bounds: Bounds, spent: Spent) -> Iterator[Step]:
     has_entry = disk.last_index > max(disk.snapshot.index, 1)
     if spent.losses < bounds.losses and has_entry:
         yield Step((f"crash {me}", f"lose {me} {disk.last_index}", f"restart {me}"), "losses")
-    # A snapshot must wait until the durable log has reached it (ADR 41, invariant 3).
+    # A snapshot must wait until the durable log has reached it (invariant 3 in
+    # docs/design/consensus.md#invariants-of-a-stall).
     may_snapshot = disk.snapshot.index < core.applied_index <= core.persisted_index
     if spent.snapshots < bounds.snapshots and may_snapshot:
         yield Step((f"snapshot {me}",), "snapshots")

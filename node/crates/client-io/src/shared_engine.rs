@@ -32,7 +32,8 @@
 //! line.
 //!
 //! `tests/model.rs` model-checks this file under all interleavings of a few threads, and `tests/bugs.rs` injects a
-//! violation of each rule. See ADR 12, and "Consistency Guarantees" in the ZooKeeper Programmer's Guide.
+//! violation of each rule. See docs/design/consensus.md#client-threads-and-the-engine-lock, and "Consistency
+//! Guarantees" in the ZooKeeper Programmer's Guide.
 
 use std::process::abort;
 use std::sync::OnceLock;

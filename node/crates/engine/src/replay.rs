@@ -1,4 +1,5 @@
-//! Replays a snapshot and the log after it, to list the changes to znodes or to rebuild an earlier state (ADR 25).
+//! Replays a snapshot and the log after it, to list the changes to znodes or to rebuild an earlier state
+//! (docs/design/recovery.md#history-by-replay).
 //!
 //! The log stores requests, not their results, so the requests must be executed again. Only execution reveals
 //! whether a request succeeded, which zxid and sequential name it got, and which znodes a session expiry deleted.

@@ -81,7 +81,9 @@ async def sending(request: web.Request, timeout_s: float) -> AsyncIterator[None]
 async def long_work(
     request: web.Request, work: str, tracker: ProgressTracker, timeout_s: float
 ) -> AsyncIterator[None]:
-    """Guard the work before a response, and send its progress to a client that asks for it (ADR 42).
+    """Guard the work before a response, and send its progress to a client that asks for it.
+
+    See docs/design/storage.md#long-work-has-no-deadline.
 
     Raises:
         AdminApiError: `tracker` has not advanced for `timeout_s`.

@@ -122,7 +122,10 @@ class HistoryApi:
 
 
 async def _wait_until_durable(parts: NodeParts, index: int) -> None:
-    """Wait for an entry that was applied from memory (ADR 41). Raise AdminApiError if the disk stays stalled."""
+    """Wait for an entry that was applied from memory. Raise AdminApiError if the disk stays stalled.
+
+    See docs/design/consensus.md#serving-through-a-disk-stall.
+    """
     try:
         await parts.operations.wait(lambda: parts.core.persisted_index >= index, limits.LOG_STALL_S)
     except TimeoutError:

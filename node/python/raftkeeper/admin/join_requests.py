@@ -1,4 +1,4 @@
-"""Adds the nodes that ask to join over the peer port. Only the image variants run this (ADR 24).
+"""Adds the nodes that ask to join over the peer port. Only the image variants run this.
 
 A node repeats its request until it has its role, and the leader responds to each with at most one membership change:
 
@@ -6,6 +6,8 @@ A node repeats its request until it has its role, and the leader responds to eac
 
 The next step depends only on the membership, so either side can restart and the leader can change at any time. A
 member's *former self* is an earlier data directory at the same address.
+
+See docs/design/migration.md#image-variants.
 """
 
 import asyncio

@@ -417,9 +417,11 @@ class MembershipChanges:
             )
 
     def check_may_grow(self) -> None:
-        """Raise AdminApiError if this node must remain the only member (ADR 47).
+        """Raise AdminApiError if this node must remain the only member.
 
         This includes learners: their clients would otherwise share a connection string with a second ensemble.
+
+        See docs/design/membership.md#a-node-that-founds-alone-stays-alone.
         """
         if self._views.founds_alone():
             raise AdminApiError(

@@ -1,4 +1,7 @@
-"""Finds the problems that only a member itself can see. Each appears in `status`, and fires an alert (ADR 48)."""
+"""Finds the problems that only a member itself can see. Each appears in `status`, and fires an alert.
+
+See docs/design/tools.md#alerts-and-events.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

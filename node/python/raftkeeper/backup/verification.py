@@ -1,4 +1,7 @@
-"""Verifies a snapshot file and removes its session secret, without holding its tree in memory (ADR 43)."""
+"""Verifies a snapshot file and removes its session secret, without holding its tree in memory.
+
+See docs/design/storage.md#verifying-a-backup.
+"""
 
 import os
 import secrets

@@ -1,4 +1,4 @@
-"""Ends an unattended command that has stopped making progress (ADR 42)."""
+"""Ends an unattended command that has stopped making progress (docs/design/storage.md#long-work-has-no-deadline)."""
 
 import os
 import threading

@@ -409,8 +409,8 @@ def assess_health(
 ) -> Assessment:
     """Return the ensemble's health and problems. Every tool that reports health uses this rule.
 
-    The first problem is the headline, so a cause comes before its symptoms (ADR 45). `cluster_ids` has the cluster ID
-    that each address has reported.
+    The first problem is the headline, so a cause comes before its symptoms (docs/design/tools.md#diagnoses).
+    `cluster_ids` has the cluster ID that each address has reported.
     """
     unchecked = _find_unchecked(members)
     if unchecked and not any(member.responded for member in members):
@@ -576,7 +576,8 @@ def _find_lost_member(member: MemberCondition, others: Sequence[MemberCondition]
         return None
     needs_promotion = member.voter and not successor.voter
     command = f"replace {member.id} {successor.id}" if needs_promotion else f"remove {member.id}"
-    # The advice has a condition, because a member that has kept its data can return at another address (ADR 35).
+    # The advice has a condition, because a member that has kept its data can return at another address
+    # (docs/design/membership.md#moves-and-copies).
     message = (
         f"{member.name} is unreachable, and {successor.name} has its address; "
         f"if {member.name} has lost its data, run `raftkeeper member {command}`"

@@ -1,4 +1,4 @@
-"""Shortens a timeline, so that effects do not displace their cause (ADR 48).
+"""Shortens a timeline, so that effects do not displace their cause (docs/design/tools.md#alerts-and-events).
 
 One crash can expire thousands of sessions, and one misconfigured client is rejected for hours. Each such run becomes
 one entry, at the time of its start. If the timeline is still too long, the frequent events give way to the rare ones.

@@ -1,6 +1,8 @@
-"""Refuses a command that lacks the memory or the disk space for its tree, before the long work begins (ADR 42).
+"""Refuses a command that lacks the memory or the disk space for its tree, before the long work begins.
 
 Callers pass what they need at least, so that a command that would have fit is not refused.
+
+See docs/design/storage.md#long-work-has-no-deadline.
 """
 
 import os

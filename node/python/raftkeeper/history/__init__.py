@@ -1,4 +1,4 @@
-"""The history of znodes, and point-in-time restore (ADR 25).
+"""The history of znodes, and point-in-time restore (docs/design/recovery.md#history-by-replay).
 
 Both features load a retained snapshot into the calling process and replay the committed log on top of it. All
 functions block, so an asyncio program must run them in a thread.
@@ -9,8 +9,8 @@ functions block, so an asyncio program must run them in a thread.
         Restore(earlier, lambda purpose: source.client_target(purpose=purpose)).execute()
 
 `sources` reads a member's snapshots and log, `replay` applies them, `deletions` groups deletes, `starts` finds where
-each group may have begun, `earlier` loads what to restore, and `restore` writes it by a plan (ADR 30). This package
-never runs in a node.
+each group may have begun, `earlier` loads what to restore, and `restore` writes it by a plan
+(docs/design/tools.md#plans). This package never runs in a node.
 """
 
 from raftkeeper.history.changes import read_history

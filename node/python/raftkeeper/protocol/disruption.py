@@ -1,4 +1,4 @@
-"""The one rule for whether a member may be stopped or removed (ADR 32).
+"""The one rule for whether a member may be stopped or removed (docs/design/membership.md#the-stop-verdict).
 
 The leader evaluates it, and the operator, the CLI and the console show the result. It is stricter than quorum: a
 voluntary disruption is never added to a failure, or to another disruption.

@@ -1,4 +1,4 @@
-"""The plan of a destructive command: what it shows is what it executes (ADR 30).
+"""The plan of a destructive command: what it shows is what it executes (docs/design/tools.md#plans).
 
 A command first computes a plan without changing anything, and shows it. It then executes the steps of that plan and
 no others, each only if its precondition still holds.

@@ -1,7 +1,10 @@
-"""The problems that `status`, `top` and the console report. An ensemble is healthy only if it has none (ADR 29).
+"""The problems that `status`, `top` and the console report. An ensemble is healthy only if it has none.
 
-A problem means that service or fault tolerance is reduced, or soon will be. Advice belongs elsewhere (ADR 45).
-Each member finds its own (`admin/problems.py`), and `client.health` adds those that follow from the members' states.
+A problem means that service or fault tolerance is reduced, or soon will be. Advice belongs elsewhere
+(docs/design/tools.md#diagnoses). Each member finds its own (`admin/problems.py`), and `client.health` adds those that
+follow from the members' states.
+
+See docs/design/sessions.md#the-serving-state.
 """
 
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The states of a member, and what clients can do in each (ADR 29).
+"""The states of a member, and what clients can do in each (docs/design/sessions.md#the-serving-state).
 
 `server.lifecycle.serving.assess_serving` decides a member's state. Every command, probe, metric and tool derives its
 answer from that state. To add one, add a line to `ServingState`, return it from `assess_serving` or from

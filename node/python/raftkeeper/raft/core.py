@@ -453,13 +453,15 @@ class RaftCore(Elections):
             self.log.evict(min(self.applying_index, self.persisted_index))
 
     def buffer_entries(self) -> None:
-        """Stop waiting for the local disk with the entries of all Readys so far (ADR 41).
+        """Stop waiting for the local disk with the entries of all Readys so far.
 
         They are applied as soon as they are committed, and the leader is told to send more. They are still
         acknowledged, and count toward a quorum, only once they are durable.
 
         Call this while the disk is stalled: after each Ready with entries, and on each tick, because a receipt may be
         lost. The entries stay cached, so stop calling it to limit the memory.
+
+        See docs/design/consensus.md#serving-through-a-disk-stall.
         """
         self.may_have_ready = True
         self.buffered_index = self.persisting_index

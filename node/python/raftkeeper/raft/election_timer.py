@@ -30,7 +30,10 @@ and then transferring leadership.
 """
 
 WAIT_TIMEOUTS_MAX = 32
-"""Upper bound, in election timeouts, on every wait that allows for a measured disk or network latency (ADR 14)."""
+"""Upper bound, in election timeouts, on every wait that allows for a measured disk or network latency.
+
+See docs/design/consensus.md#elections.
+"""
 
 
 class ElectionTimer:

@@ -41,12 +41,18 @@ class Member:
     is_client_address_assigned: bool = False
     """Whether an administrator set the client address, so that it stays although the member configures none."""
     moves: int = 0
-    """How often the member was found at a new address. A volume that was left behind has a lower count (ADR 35)."""
+    """How often the member was found at a new address. A volume that was left behind has a lower count.
+
+    See docs/design/membership.md#moves-and-copies.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """The permission to stop or remove one voter (ADR 32). Raft only replicates it."""
+    """The permission to stop or remove one voter. Raft only replicates it.
+
+    See docs/design/membership.md#disruption-grants.
+    """
 
     member: MemberId
     holder: str

@@ -93,7 +93,10 @@ class RecordAddresses:
 
     client: tuple[tuple[MemberId, str], ...] = ()
     peer: tuple[tuple[MemberId, str], ...] = ()
-    """The members that have moved. The caller must have checked that they are not copies (ADR 35)."""
+    """The members that have moved. The caller must have checked that they are not copies.
+
+    See docs/design/membership.md#moves-and-copies.
+    """
 
 
 @dataclass(frozen=True, slots=True)

@@ -231,8 +231,8 @@ class Removed(NamedTuple):
 class CommitOffer(NamedTuple):
     """A message that lets a follower commit the leader's entries up to `up_to` as soon as it has persisted them.
 
-    The follower may not have received these entries yet, and the leader may not have committed them yet. See ADR
-    27.
+    The follower may not have received these entries yet, and the leader may not have committed them yet.
+    See docs/design/consensus.md#commit-offers.
     """
 
     sender: MemberId
@@ -244,7 +244,8 @@ class CommitOffer(NamedTuple):
 class Receipt(NamedTuple):
     """A follower's report that it has the leader's entries up to `up_to` in memory, while its disk is stalled.
 
-    It lets the leader send more entries. It is no acknowledgement, and counts toward no quorum. See ADR 41.
+    It lets the leader send more entries. It is no acknowledgement, and counts toward no quorum.
+    See docs/design/consensus.md#serving-through-a-disk-stall.
     """
 
     sender: MemberId

@@ -8,8 +8,8 @@ writes, but cannot respond immediately, for three reasons:
     followed any earlier confirmation.
 2.  A new leader has every committed entry, but its commit index may be behind its predecessor's
     until it commits an entry in its own term.
-3.  A follower may have committed entries that the leader has offered to it (ADR 27). So the read
-    index covers every offer. The leader waits until it has committed that index itself, because its
+3.  A follower may have committed entries that the leader has offered to it (docs/design/consensus.md#commit-offers). So
+    the read index covers every offer. The leader waits until it has committed that index itself, because its
     successor could discard the entries, and the index might then never be applied.
 
     read arrives ──► record the read index ──► send heartbeats ──► a quorum replies ──► grant

@@ -32,7 +32,8 @@ that is durable on the leader:
     partner            append 7 ──► fsync ──► 7 commits, acknowledgement ──┘
 
 A partner can therefore respond to a client's write before the leader knows that the write is committed.
-Linearizable reads take this into account (see reads.py), and ADR 27 explains why it is safe.
+Linearizable reads take this into account (see reads.py), and docs/design/consensus.md#commit-offers explains why it is
+safe.
 
 Receipts
 --------

@@ -38,7 +38,8 @@ class RaftState:
         applied_index <= applying_index <= commit_index <= log.last_index
         max(applying_index, buffered_index, persisted_index) <= persisting_index <= log.last_index
 
-    `applying_index` exceeds `persisted_index` only by entries that were buffered (ADR 41).
+    `applying_index` exceeds `persisted_index` only by entries that were buffered
+    (docs/design/consensus.md#serving-through-a-disk-stall).
     """
 
     # Use slots, because CPython falls back to slower attribute lookups for objects with more than

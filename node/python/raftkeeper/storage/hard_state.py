@@ -31,7 +31,7 @@ date, so damage to the blocks of the last second can go undetected. If the mark 
 cannot be detected at all.
 
 A standalone node does not start on a truncated log. A member of an ensemble fetches the lost entries from its peers;
-`raft/elections.py` explains how it votes in the meantime. See ADR 5.
+`raft/elections.py` explains how it votes in the meantime. See docs/design/storage.md#blocks-and-recovery.
 """
 
 import logging

@@ -7,7 +7,8 @@ those of a group commit. That pays off only if both of these hold:
 - An overlapping fsync takes about as long as a lone one. Otherwise, the disk is queueing our requests, because it
   serves one at a time or limits their rate.
 
-The second can only be measured by trying. An "fsync" here includes its write. See ADR 5.
+The second can only be measured by trying. An "fsync" here includes its write.
+See docs/design/storage.md#when-to-overlap.
 """
 
 from collections import deque

@@ -1,4 +1,4 @@
-"""Fills a new log segment with zeros, no faster than the log needs it. See ADR 5.
+"""Fills a new log segment with zeros, no faster than the log needs it. See docs/design/storage.md#filling-segments.
 
 A log write waits behind the chunk of zeros that the disk is writing. While the log is written slowly, the chunks are
 therefore small, and pauses separate them. Whenever the fill falls behind the log, they are large and have no pauses.

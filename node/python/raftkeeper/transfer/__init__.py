@@ -1,4 +1,4 @@
-"""Copies znodes with their metadata into a running ensemble, for migrations and restores (ADR 19).
+"""Copies znodes with their metadata into a running ensemble, for migrations and restores.
 
 | Module | Responsibility |
 |---|---|
@@ -14,4 +14,6 @@
 | `findings.py`, `reconciliation.py` | The reports |
 
 This package never runs in a node.
+
+See docs/design/migration.md#the-import-operation.
 """

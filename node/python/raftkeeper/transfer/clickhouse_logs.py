@@ -1,10 +1,12 @@
-"""Finds the exact sequence counters of ClickHouse's logs on a source that does not reveal them (ADR 19).
+"""Finds the exact sequence counters of ClickHouse's logs on a source that does not reveal them.
 
 ClickHouse takes a gap in the numbers of a log for lag:
 
 - A table marks a replica as lost once the entries before the gap are trimmed, and that replica detaches parts.
 - The ON CLUSTER queue deletes entries that are `max_tasks_in_queue` numbers old, even if a host has not run them.
 - A Replicated database recovers a replica that is `logs_to_keep` behind, and empties its changed unreplicated tables.
+
+See docs/design/migration.md#hidden-sequence-counters.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Finds the sequence counters of a source that does not reveal them, such as ClickHouse Keeper (ADR 19).
+"""Finds the sequence counters of a source that does not reveal them, such as ClickHouse Keeper.
 
 Invariant: a copied counter is never lower than the source's. Otherwise the target would assign a number twice, and
 ClickHouse would acknowledge an insert that an older part covers. A higher counter only leaves a gap in the numbers.
@@ -7,6 +7,8 @@ For the znodes in which a gap does harm, see `clickhouse_logs`.
 In Keeper, the counter and the cversion start equal, also in a znode from a ZooKeeper snapshot. Creating a child
 increments both, and deleting or writing a child increments only the cversion. Nothing shows how many deletions the
 cversion includes, so none may be subtracted. Only Keeper's converter can put the counter ahead: see `RECOUNTED_MAX`.
+
+See docs/design/migration.md#hidden-sequence-counters.
 """
 
 import re

@@ -1,6 +1,8 @@
-"""Connects to the migration target as a superuser and sends import requests (ADR 19).
+"""Connects to the migration target as a superuser and sends import requests.
 
 All znodes are written to the target through this module.
+
+See docs/design/migration.md#the-import-operation.
 """
 
 import asyncio

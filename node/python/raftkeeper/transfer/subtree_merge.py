@@ -1,7 +1,8 @@
 """Merges an earlier state of a subtree into a running ensemble while clients continue to use the ensemble.
 
 `SubtreeMerge.compare` decides what to write and changes nothing. `SubtreeMerge.apply` then writes exactly that, and
-each znode only if it has not changed since it was compared (ADR 30). Ephemeral znodes are never modified.
+each znode only if it has not changed since it was compared (docs/design/tools.md#plans). Ephemeral znodes are never
+modified.
 """
 
 import re

@@ -199,8 +199,9 @@ def test_abort_at_each_step_leaves_a_working_source(tmp_path: Path, release: str
         return True
 
     def lie_and_let_the_marker_commit(_: MigrationProcess) -> bool:
-        # The fence takes a follower that acknowledges too late for a stopped one (ADR 31), and a busy disk can be that
-        # late. The fence looks for the commit only after it has copied the last writes, so a frozen target delays it.
+        # The fence takes a follower that acknowledges too late for a stopped one
+        # (docs/design/migration.md#assumptions-of-the-fence), and a busy disk can be that late. The fence looks for the
+        # commit only after it has copied the last writes, so a frozen target delays it.
         for member in site.target.members:
             member.freeze()
         app.wait_for_writes()

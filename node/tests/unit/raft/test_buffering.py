@@ -1,4 +1,7 @@
-"""Tests of entries that are applied and reported while the local disk is stalled (ADR 41)."""
+"""Tests of entries that are applied and reported while the local disk is stalled.
+
+See docs/design/consensus.md#serving-through-a-disk-stall.
+"""
 
 import pytest
 from tests.unit.raft.ensemble import core_of, ensemble

@@ -1,4 +1,7 @@
-"""Tests of overlapping log writes: every completion order, every crash state, and fsync errors (ADR 5)."""
+"""Tests of overlapping log writes: every completion order, every crash state, and fsync errors.
+
+See docs/design/storage.md#the-log.
+"""
 
 import errno
 import logging

@@ -1,4 +1,4 @@
-"""Spec fields for an ensemble that spans several Kubernetes clusters (ADR 33)."""
+"""Spec fields for an ensemble that spans several Kubernetes clusters (docs/design/operator.md#several-sites)."""
 
 from typing import Annotated, ClassVar
 

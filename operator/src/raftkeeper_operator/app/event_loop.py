@@ -1,4 +1,7 @@
-"""The operator's event loop, whose name lookups cannot delay the exit (ADR 38)."""
+"""The operator's event loop, whose name lookups cannot delay the exit.
+
+See docs/design/consensus.md#what-a-member-waits-for.
+"""
 
 import asyncio
 import socket

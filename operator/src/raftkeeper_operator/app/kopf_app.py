@@ -1,7 +1,7 @@
 """Integration with kopf, which runs a task for each RaftKeeperCluster. No other module imports kopf.
 
 Only daemons (with their finalizer) and raw events are used. Do not use change handlers, timers,
-indexes, patches, peering or event posting; see ADR 8.
+indexes, patches, peering or event posting; see docs/design/tools.md#operator-dependencies.
 """
 
 import asyncio

@@ -1,7 +1,9 @@
-"""The alerting rules on the members' metrics, for the operator and for examples/prometheus/alerts.yml (ADR 48).
+"""The alerting rules on the members' metrics, for the operator and for examples/prometheus/alerts.yml.
 
 A member decides what is a problem, and RaftKeeperProblem passes each one on. Add a rule only for what no member can
 say: that it is down or keeps restarting, something about all members together, or a rate over time.
+
+See docs/design/tools.md#alerts-and-events.
 """
 
 from collections.abc import Mapping

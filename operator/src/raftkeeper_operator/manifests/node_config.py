@@ -102,7 +102,8 @@ def _own_settings(cluster: ClusterContext) -> dict[str, Section]:
             "outage_tolerance_ms": raft.outage_tolerance_ms,
             "preferred_zones": list(spec.placement.leader_zones),
             # A container keeps the permission to bootstrap that it started with. The operator revokes it for the next
-            # start before it adds a member, so a single member can grow without a restart (ADR 47).
+            # start before it adds a member, so a single member can grow without a restart
+            # (docs/design/membership.md#a-node-that-founds-alone-stays-alone).
             "bootstrap_managed": True,
         },
         "peer": {

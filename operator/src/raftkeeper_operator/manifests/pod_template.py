@@ -119,7 +119,8 @@ def for_stateful_set(
     elif zone is not None:
         _pin_to_zone(spec, cluster, zone)
         for container in spec["containers"]:
-            # With several sites, a member's zone is its site, which the operator records (ADR 33).
+            # With several sites, a member's zone is its site, which the operator records
+            # (docs/design/operator.md#several-sites).
             if container["name"] == NODE_CONTAINER and cluster.spec.multi_site is None:
                 container["env"].append({"name": ZONE_VARIABLE, "value": zone})
     if cluster.restore is not None:

@@ -193,10 +193,12 @@ def _port(name: str, number: int) -> Object:
 
 
 def build_disruption_budget(cluster: ClusterContext, min_available: int) -> Object:
-    """Build the PodDisruptionBudget, which covers all member pods except the observers' (ADR 32).
+    """Build the PodDisruptionBudget, which covers all member pods except the observers'.
 
     It does not use maxUnavailable, for which Kubernetes counts only the StatefulSets that have a pod: a zone whose pod
     is missing would not count as disrupted.
+
+    See docs/design/membership.md#the-poddisruptionbudget.
     """
     return {
         "apiVersion": "policy/v1",

@@ -124,7 +124,10 @@ class Pod:
     restarts: int = 0
     """How often the main container has been restarted."""
     progressed_ms: int = 0
-    """Time at which the node last advanced toward serving, or 0 if unknown. Deadlines count from here (ADR 42)."""
+    """Time at which the node last advanced toward serving, or 0 if unknown. Deadlines count from here.
+
+    See docs/design/storage.md#long-work-has-no-deadline.
+    """
     placement: str = ""
     """Digest of the scheduling constraints that an observer's pod was created with, or '' for a voter's pod."""
     secret_mounts: frozenset[str] = frozenset()

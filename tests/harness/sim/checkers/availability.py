@@ -30,7 +30,7 @@ class Availability(Checker):
     1. One of them acknowledges a write within `COMMIT_TIMEOUTS` election timeouts of the previous write, or of the last
        change in any member's health.
     2. Each keeps a client connected, unless faults have cut that member off from a quorum for about a third of the
-       client's session timeout, or for `UNRENEWED_US_MAX` (ADR 13).
+       client's session timeout, or for `UNRENEWED_US_MAX` (docs/design/sessions.md#a-member-without-grants).
     """
 
     def __init__(self) -> None:

@@ -168,8 +168,8 @@ class Durability(Checker):
         index, term = core.commit_index, core.term_at(core.commit_index)
         is_first = index > self._highest_commit
         self._highest_commit = max(self._highest_commit, index)
-        # A follower can commit an entry before the leader does, if the leader sent it a commit offer (ADR 0027).
-        # Check a follower only if it is the first member to commit the entry.
+        # A follower can commit an entry before the leader does, if the leader sent it a commit offer
+        # (docs/design/consensus.md#commit-offers). Check a follower only if it is the first member to commit the entry.
         if core.role is not Role.LEADER and not is_first:
             return
         if term is None or index <= core.first_index - 1:

@@ -1,6 +1,8 @@
-"""Checks that the session of a hung client expires exactly when ADR 13 says, despite login backlogs.
+"""Checks that the session of a hung client expires exactly when documented, despite login backlogs.
 
 Stalls and lost reports move the expiry too, so this checker is not in `CHECKERS`. It judges runs without such faults.
+
+See docs/design/sessions.md#limits-of-the-guarantee.
 """
 
 from dataclasses import dataclass

@@ -1,6 +1,8 @@
-"""Checks that a write does not outlive its connection by more than the documented bound (ADR 37).
+"""Checks that a write does not outlive its connection by more than the documented bound.
 
 The linearizability checkers cannot see this, because they let a write without a response take effect at any time.
+
+See docs/design/consensus.md#writes-end-with-the-lease.
 """
 
 from collections import defaultdict

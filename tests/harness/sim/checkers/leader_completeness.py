@@ -28,7 +28,8 @@ class LeaderCompleteness(Checker):
         term = core.term_at(core.commit_index)
         if term is None:
             return
-        # Record commits on followers too, because a follower can commit an entry before the leader does (ADR 0027).
+        # Record commits on followers too, because a follower can commit an entry before the leader does
+        # (docs/design/consensus.md#commit-offers).
         mark = (core.commit_index, term)
         self._marks[core.term] = max(mark, self._marks.get(core.term, mark))
         if core.role is not Role.LEADER:

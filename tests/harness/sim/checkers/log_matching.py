@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 class LogMatching(Checker):
     """Checks by induction that each (index, term) always has the same content and the same preceding term.
 
-    It also checks that a receipt covers no entry of an earlier term where the leader has one of its own (ADR 41).
+    It also checks that a receipt covers no entry of an earlier term where the leader has one of its own
+    (docs/design/consensus.md#serving-through-a-disk-stall).
     """
 
     def __init__(self) -> None:

@@ -46,7 +46,7 @@ class NoLostWrites(Checker):
             self.fail("no leader at the end of the simulation")
         core = leader.node.core
         # Clients are still writing, so a follower may have committed an entry that the leader has only offered to
-        # it (ADR 0027). Count the offered entries as committed too.
+        # it (docs/design/consensus.md#commit-offers). Count the offered entries as committed too.
         offered_index = core.leader.offered_index if core.leader else 0
         if max(core.commit_index, offered_index) < self.last:
             self.fail(

@@ -1,6 +1,8 @@
-"""Disk stalls at the moments when a member that is ahead of its disk has the most to lose (ADR 41).
+"""Disk stalls at the moments when a member that is ahead of its disk has the most to lose.
 
 Independent faults would rarely put a stall, a snapshot and a power failure on one machine at once.
+
+See docs/design/consensus.md#serving-through-a-disk-stall.
 """
 
 from typing import TYPE_CHECKING

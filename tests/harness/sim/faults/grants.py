@@ -1,4 +1,7 @@
-"""Requests the disruption grant through the admin API's own code, and checks what a success promises (ADR 32)."""
+"""Requests the disruption grant through the admin API's own code, and checks what a success promises.
+
+See docs/design/membership.md#disruption-grants.
+"""
 
 import asyncio
 from contextlib import suppress

@@ -4,7 +4,8 @@ The fault corrupts the last block, zeroes blocks or deletes segments. After a ki
 any block, and the node must notice the loss of whatever it has acknowledged. The fault does not read the node's
 `LogMark` then, because a mark that is behind is one of the bugs to find.
 
-After a power failure, it removes only data that the mark records as durable. That is the limit which ADR 5 accepts.
+After a power failure, it removes only data that the mark records as durable. That is an accepted limit
+(docs/design/storage.md#what-recovery-cannot-detect).
 
 A member that has peers keeps running and fetches the lost entries from them. A sole voter refuses to start. The
 simulator then restores its files, as the error message advises.

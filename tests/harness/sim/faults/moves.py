@@ -1,4 +1,7 @@
-"""Members that move to other addresses, and copies of volumes that start beside their originals (ADR 35)."""
+"""Members that move to other addresses, and copies of volumes that start beside their originals.
+
+See docs/design/membership.md#moves-and-copies.
+"""
 
 import copy
 from collections.abc import Sequence

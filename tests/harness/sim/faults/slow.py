@@ -44,7 +44,8 @@ class SlowFaults:
         elif kind == 1:
             self.throttle(machines, rng.pick(CPU_PERIODS_US))
         else:
-            # The continuous load saturates either link, which ADR 14 supports only from 1 Mbit/s.
+            # The continuous load saturates either link, which is supported only from 1 Mbit/s
+            # (docs/design/consensus.md#limits-with-slow-disks-and-links).
             rates = BYTES_PER_S[1:] if world.load else BYTES_PER_S
             self.limit_bandwidth(machines, rng.pick(rates))
 

@@ -1,4 +1,7 @@
-"""Injected bugs in commit offers. Each violates one of the safety conditions in ADR 27."""
+"""Injected bugs in commit offers. Each violates one of the safety conditions.
+
+See docs/design/consensus.md#commit-offers.
+"""
 
 from typing import Any
 

@@ -1,4 +1,7 @@
-"""Injected bugs in receipts and buffered entries. Each violates one of the invariants in ADR 41."""
+"""Injected bugs in receipts and buffered entries. Each violates one of the invariants of a stall.
+
+See docs/design/consensus.md#invariants-of-a-stall.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

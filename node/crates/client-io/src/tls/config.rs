@@ -107,8 +107,8 @@ fn server_config(
     Ok(Arc::new(config))
 }
 
-/// Returns the `ring` cryptography provider (see ADR 12). rustls marks this provider as deprecated because it
-/// has no post-quantum key exchange.
+/// Returns the `ring` cryptography provider (see docs/design/consensus.md#client-threads-and-the-engine-lock). rustls
+/// marks this provider as deprecated because it has no post-quantum key exchange.
 #[allow(deprecated)]
 fn provider() -> CryptoProvider {
     ring::default_provider()

@@ -25,7 +25,8 @@
 //! write is applied, so writes have a size limit; heartbeats and pings do not wait. The `longest_turns` example
 //! measures the worst cases.
 //!
-//! When a shared resource runs low, backpressure comes first, and then the largest consumer pays (ADR 18):
+//! When a shared resource runs low, backpressure comes first, and then the largest consumer pays
+//! (docs/design/limits.md#the-largest-consumer-pays):
 //!
 //! | resource | when it is low | when it is exhausted |
 //! |---|---|---|

@@ -24,7 +24,8 @@
 //! earlier runs are then skipped. If two processes of the same member choose the same run number, their random
 //! `origin` IDs break the tie.
 //!
-//! See section 6.3 of the Raft thesis, and ADR 7. Batches are numbered in the `front` module.
+//! See section 6.3 of the Raft thesis, and docs/design/consensus.md#batches-are-applied-exactly-once. Batches are
+//! numbered in the `front` module.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The replicated limit on the size of the state, and the memory alarm (ADR 15).
+//! The replicated limit on the size of the state, and the memory alarm (docs/design/limits.md#the-memory-budget).
 //!
 //! The *state size* is an estimate of the tree's memory use. It depends only on the tree's content, so all members
 //! compute the same value. A member's *capacity* is the largest state size that fits in its memory, and is

@@ -40,8 +40,8 @@
 //! The new cluster also has a new secret, which invalidates all session passwords. Old clients are told that their
 //! sessions have expired, so they know that their cached data and locks may be lost.
 //!
-//! See ADR 9. The other steps are in `server/state/forced_recovery.py`, and `storage/directory_swap.py` replaces the
-//! data directory.
+//! See docs/design/recovery.md#forced-recovery. The other steps are in `server/state/forced_recovery.py`, and
+//! `storage/directory_swap.py` replaces the data directory.
 
 use super::Machine;
 use super::applied_batches::AppliedBatches;

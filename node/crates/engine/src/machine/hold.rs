@@ -1,5 +1,5 @@
 //! The hold, which keeps clients out of an ensemble while a migration fills it, and the import records that control it
-//! (ADR 22).
+//! (docs/design/migration.md#the-import-record).
 //!
 //! ```text
 //! control = 0xff, kind u8, fields

@@ -1,4 +1,5 @@
-//! The import operation: writes znodes with the metadata that they have in another ensemble (ADR 19).
+//! The import operation: writes znodes with the metadata that they have in another ensemble
+//! (docs/design/migration.md#the-import-operation).
 //!
 //! ```text
 //! request  = epoch u64, (record | control)…       see `hold` for control records

@@ -12,7 +12,7 @@ pub const QUOTA: &str = "/zookeeper/quota";
 pub const CONFIG: &str = "/zookeeper/config";
 
 /// The path of the znode that records whether an import is complete. Only a superuser may create or delete it, because
-/// the Kubernetes operator relies on it to decide when to admit clients (ADR 22).
+/// the Kubernetes operator relies on it to decide when to admit clients (docs/design/migration.md#the-import-record).
 pub const IMPORT_RECORD: &str = "/zookeeper/raftkeeper_import";
 
 /// Validates the path of a znode that is about to be created or written.

@@ -1,4 +1,4 @@
-//! The bounded reserve for small writes during the memory alarm (ADR 15).
+//! The bounded reserve for small writes during the memory alarm (docs/design/limits.md#the-memory-budget).
 //!
 //! Deleting data often starts with creating some: a lock, or an entry in an application's own log. A plain allowance
 //! for small writes would not help, because the writer that caused the alarm would use it up at once.

@@ -1,4 +1,5 @@
-//! Verifies a snapshot without holding its znodes in memory, so that a backup fits beside a member (ADR 43).
+//! Verifies a snapshot without holding its znodes in memory, so that a backup fits beside a member
+//! (docs/design/storage.md#verifying-a-backup).
 //!
 //! Everything except the znodes is restored as usual. The znodes are read twice (`store/outline.rs`), and their digest
 //! is compared with the one that the member maintained while it applied the log.

@@ -1,4 +1,5 @@
-//! Limits on the work that the state machine does before it yields, and on the size of an atomic write (ADR 16).
+//! Limits on the work that the state machine does before it yields, and on the size of an atomic write
+//! (docs/design/limits.md#metered-work).
 //!
 //! These limits are independent. Work (`meter.rs`) only decides when to yield, so the count may differ between
 //! members. The size of a write decides whether the write succeeds, so it must be computed from replicated state

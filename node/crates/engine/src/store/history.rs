@@ -1,4 +1,4 @@
-//! Point-in-time views of the store, for reads that span several engine calls (ADR 16).
+//! Point-in-time views of the store, for reads that span several engine calls (docs/design/limits.md#metered-work).
 //!
 //! A read that blocked writes until it finished would stall every writer, and a read that restarted after each write
 //! might never finish. Instead, a long read pins the current version of the store. While any version is pinned, each

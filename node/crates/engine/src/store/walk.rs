@@ -22,7 +22,8 @@
 //! The walk skips slots that are done, and emits the backlog before other records. It needs one bit per slot, plus the
 //! backlog.
 //!
-//! A record holds a znode's fields, parent and previous sibling. `restore.rs` rebuilds the other links. See ADR 6.
+//! A record holds a znode's fields, parent and previous sibling. `restore.rs` rebuilds the other links.
+//! See docs/design/storage.md#snapshots.
 
 use std::collections::VecDeque;
 

@@ -4,7 +4,8 @@
 //! group. A slower disk therefore gets larger blocks rather than more of them. A hard state update is always written
 //! before any records that were queued after it.
 //!
-//! Only blocks that extend the log within one segment overlap each other. Every other write is a barrier (ADR 5).
+//! Only blocks that extend the log within one segment overlap each other. Every other write is a barrier
+//! (docs/design/storage.md#writing-the-log).
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-"""Lets an empty member join the ensemble that it finds, as a ZooKeeper server with an empty volume does (ADR 24).
+"""Lets an empty member join the ensemble that it finds, as a ZooKeeper server with an empty volume does.
 
 1. Before the node starts, `find_ensemble` surveys the listed members. If one has data, it creates the directory
    `joining`, and asks to be added. `admin/join_requests.py` is the leader's side.
@@ -8,6 +8,8 @@
 While the directory exists, the member never bootstraps and listens only on its peer port. Charts use `ruok` or a TCP
 connection as their readiness probe, and would otherwise stop the next member while the quorum still depends on it.
 A liveness probe may kill the member meanwhile, so each step continues where the previous process stopped.
+
+See docs/design/migration.md#image-variants.
 """
 
 import asyncio
@@ -77,7 +79,10 @@ class JoinAttempt:
         self.listed = voters | self._client_addresses.keys()
         """The peer addresses of the other listed members."""
         self._witnesses = voters or self.listed
-        """The members that must be empty for a new ensemble. A sole voter can only ask its observers (ADR 47)."""
+        """The members that must be empty for a new ensemble. A sole voter can only ask its observers.
+
+        See docs/design/membership.md#a-node-that-founds-alone-stays-alone.
+        """
         self.role = JoinRole.OBSERVER if config.ensemble.join else JoinRole.VOTER
 
     @property

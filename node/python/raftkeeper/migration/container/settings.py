@@ -158,7 +158,8 @@ def _put_sole_member(
 ) -> bool:
     """Give a single node its peer settings if it has a peer secret, and return whether it does.
 
-    Its peer port stays closed (ADR 47) unless `ensemble.recovery` is set, which names the survivor by this address.
+    Its peer port stays closed (docs/design/membership.md#a-node-that-founds-alone-stays-alone) unless
+    `ensemble.recovery` is set, which names the survivor by this address.
     """
     secret = find_peer_secret(variant.variables, variant.quorum_password, private)
     if not secret or is_wildcard(own.host) or settings.get("sslQuorum", "").lower() == "true":

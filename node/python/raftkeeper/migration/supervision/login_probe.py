@@ -1,4 +1,4 @@
-"""Finds out who may log in to a running source, by connecting as different clients (ADR 31).
+"""Finds out who may log in to a running source, by connecting as different clients.
 
 No four-letter command reports the Java properties that decide this, so only the server's behavior tells:
 
@@ -16,6 +16,8 @@ Invariants:
 - The user's credentials are sent only to the listed addresses, and with the user's TLS settings.
 - A rejected client cannot close its session, so the next trial resumes it. At most one session per server remains.
   It has a short timeout, and is returned to the caller.
+
+See docs/design/migration.md#the-preflight.
 """
 
 import asyncio

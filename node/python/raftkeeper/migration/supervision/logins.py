@@ -1,4 +1,4 @@
-"""Compares who may log in to the running source with the settings of a target member (ADR 31).
+"""Compares who may log in to the running source with the settings of a target member.
 
 The source's files can omit a Java property, and a target that was translated from them then has the same omission.
 `login_probe` therefore observes the source. The target is not probed, because a held member rejects every client.
@@ -12,6 +12,8 @@ Rules:
 3. The target must offer the source's SASL mechanism, because ACLs and applications may depend on it.
 4. What the probe has observed overrides what the files say.
 5. What the probe could not observe is reported.
+
+See docs/design/migration.md#the-preflight.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""The preflight, which stands between the request for a cutover and its first step (ADR 31).
+"""The preflight, which stands between the request for a cutover and its first step.
 
 A cutover stops the source or its writers, so whatever would strand clients on the target must be found before it.
 
@@ -11,6 +11,8 @@ Rules:
 4. A problem is overridden only by its name. One without a name, such as an unreachable target, cannot be accepted.
 
 The checks use only the client ports, because a target need not have an admin API or allow any four-letter command.
+
+See docs/design/migration.md#the-preflight.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""The takeover: a migration that observes ZooKeeper's leader, and keeps sessions, locks and watches (ADR 31).
+"""The takeover: a migration that observes ZooKeeper's leader, and keeps sessions, locks and watches.
 
 | Module | Responsibility |
 |---|---|
@@ -15,4 +15,6 @@
 | `fence.py` | The cutover |
 | `arrivals.py` | Whether the clients have reached the target |
 | `phases.py` | The phases: preflight, following and cutover |
+
+See docs/design/migration.md#takeover.
 """

@@ -1,4 +1,4 @@
-"""Decides whether the source's clients have reached the released target (ADR 31).
+"""Decides whether the source's clients have reached the released target (docs/design/migration.md#after-the-release).
 
 The only evidence of an arrival is that an imported session resumes. A new session proves nothing, because it may
 belong to another client, so users of an application that never resumes its session must accept the result.

@@ -1,4 +1,4 @@
-"""The source's clients during one cutover: their number, their addresses and their sessions' timeouts (ADR 31).
+"""The source's clients during one cutover: their number, their addresses and their sessions' timeouts.
 
 The number of sessions overstates the number of clients, because a dead client's session lasts until it expires. The
 clients are therefore counted by their connections, and the shadow's transactions keep that number up to date:
@@ -7,6 +7,8 @@ clients are therefore counted by their connections, and the shadow's transaction
 
 A number that is too low would hide a stranded client, and one that is too high only causes a false alarm. So the
 highest count wins, an incomplete count is infinite, and an expiry never lowers the number.
+
+See docs/design/migration.md#takeover.
 """
 
 import ssl

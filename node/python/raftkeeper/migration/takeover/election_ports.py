@@ -1,7 +1,8 @@
 """Verifies that servers on hosts have stopped, whatever their stop command reports.
 
 The fence cannot tell a stalled follower from a stopped one, and a stalled one may resume and commit writes that the
-target lacks (ADR 31). The kernel can: it accepts connections on the election port until the process is gone.
+target lacks (docs/design/migration.md#assumptions-of-the-fence). The kernel can: it accepts connections on the election
+port until the process is gone.
 
 Only a refused connection counts as a stop, and only at an address that accepted one while the server ran. Otherwise a
 firewall that rejects the port would confirm every stop.

@@ -1,6 +1,7 @@
 """The cutover, which stops the source so that the target has every write that was ever acknowledged.
 
-ADR 31 explains why each step is needed. `tests/model/test_fence.py` runs this code against a simulated ZooKeeper.
+docs/design/migration.md#the-fence explains why each step is needed. `tests/model/test_fence.py` runs this code against
+a simulated ZooKeeper.
 """
 
 import asyncio

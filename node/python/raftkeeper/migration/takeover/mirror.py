@@ -1,4 +1,4 @@
-"""Keeps a held target equal to a `Shadow`, and releases it (ADR 22).
+"""Keeps a held target equal to a `Shadow`, and releases it (docs/design/migration.md#the-import-record).
 
 A batch of changes is kept until the target has confirmed every record. After a lost connection, the batch is sent again
 in a new import epoch, which is safe because it is idempotent. If the shadow is new, or the target has had a forced

@@ -1,4 +1,4 @@
-"""Verifies that the switch has directed the clients' addresses to the target (ADR 31).
+"""Verifies that the switch has directed the clients' addresses to the target (docs/design/migration.md#the-switch).
 
 A probe opens a session without credentials, so it reveals none to a server that is not the target. An ensemble numbers
 its sessions consecutively, from a start that depends on the millisecond of its creation. A session is therefore the

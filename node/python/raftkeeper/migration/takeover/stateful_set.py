@@ -1,7 +1,9 @@
-"""Controls a ZooKeeper StatefulSet and its client Service through the Kubernetes API (ADR 31).
+"""Controls a ZooKeeper StatefulSet and its client Service through the Kubernetes API.
 
 A StatefulSet cannot stop an arbitrary pod, but it can shrink from both ends, and the fence keeps the running servers
 consecutive. Each patch also records the values that it replaces in an annotation, so any later process can undo it.
+
+See docs/design/migration.md#takeover-on-kubernetes.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""The znode copy: copies the znodes of a running ensemble into RaftKeeper, with their metadata (ADR 19).
+"""The znode copy: copies the znodes of a running ensemble into RaftKeeper, with their metadata.
 
 | Module | Responsibility |
 |---|---|
@@ -7,4 +7,6 @@
 | `source_scan.py` | Read-only scans of the source, for dry runs and final verification |
 | `source_clients.py` | Finds the clients that still use the source at the cutover |
 | `source_check.py` | Rejects a RaftKeeper 2.x member that has clients |
+
+See docs/design/migration.md#the-import-operation.
 """

@@ -1,7 +1,9 @@
-"""Feature levels: which log entries, snapshots and messages a release can read (ADR 10).
+"""Feature levels: which log entries, snapshots and messages a release can read.
 
 Each new format gets a new level, and is written only after the ensemble has reached that level. An administrator raises
 the level by finalizing the upgrade. Until then, members of consecutive releases can run in one ensemble.
+
+See docs/design/membership.md#feature-levels.
 """
 
 from collections.abc import Mapping

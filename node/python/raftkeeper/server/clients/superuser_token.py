@@ -1,10 +1,12 @@
-"""The token file through which a local tool authenticates as a superuser without configuration (ADR 19).
+"""The token file through which a local tool authenticates as a superuser without configuration.
 
 A node generates a new token at each start. Reading the token file requires access to the data directory, which
 already gives access to all data.
 
 The admin API can also return the token to a remote caller. The token is then replaced shortly afterwards, or as
 soon as the admin credentials change, so that neither a captured token nor a revoked credential gives lasting access.
+
+See docs/design/migration.md#the-import-operation.
 """
 
 import asyncio

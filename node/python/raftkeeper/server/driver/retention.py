@@ -419,8 +419,9 @@ class Retention:
             return
         if self._lacks_snapshot_room():
             if self._core.is_ahead_of_disk:
-                # Buffered entries may need the spare segment, and the snapshot would wait for them (ADR 41).
-                # No more are buffered on such a volume, so the disk catches up even if it is always slow.
+                # Buffered entries may need the spare segment, and the snapshot would wait for them
+                # (docs/design/consensus.md#serving-through-a-disk-stall). No more are buffered on such a volume, so the
+                # disk catches up even if it is always slow.
                 return
             # Something else has taken the snapshot's room. If the spare segment can make up for it, wait for that.
             is_room_coming = self._writer.release_spare()

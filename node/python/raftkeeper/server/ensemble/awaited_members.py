@@ -1,4 +1,4 @@
-"""Decides whether writes wait for a member that is catching up (ADR 14).
+"""Decides whether writes wait for a member that is catching up.
 
 A catch-up is background work, which the leader limits to protect its clients. But if another voter fails meanwhile, no
 quorum may be left without the member that is behind. That member is then *awaited*: the limits would only prolong an
@@ -13,6 +13,8 @@ Invariants:
 Old entries and snapshots come from the leader's disk. If that hangs, only another leader can end the wait.
 
 The result affects only rates, reports and who leads, and never what is committed.
+
+See docs/design/consensus.md#members-that-the-quorum-awaits.
 """
 
 from raftkeeper.progress import ProgressReport
@@ -71,7 +73,8 @@ class AwaitedMembers:
         They must be a quorum on their own, because a member whose disk hangs cannot vote. Otherwise a transfer would
         leave no leader, and clients would lose their reads and connections too.
 
-        A disk that has had no entry to store since it hung counts as working. ADR 41 explains why that is accepted.
+        A disk that has had no entry to store since it hung counts as working.
+        docs/design/consensus.md#limits-of-a-stall explains why that is accepted.
         """
         keeping_up, behind = self._classify_voters()
         # Only an entry that the leader has not stored shows that a disk did not stall together with the leader's.

@@ -1,4 +1,4 @@
-"""Renews session leases (ADR 13). The engine enforces them, in `front/session/lease.rs`.
+"""Renews session leases (docs/design/sessions.md#leases). The engine enforces them, in `front/session/lease.rs`.
 
     member ── activity report ──► leader: extends the sessions ── heartbeat round ──► quorum
     member ◄── lease grant ────── leader ◄────────────────────────────────────────────┘

@@ -1,7 +1,7 @@
 """Keeps the addresses in the membership, and thus in /zookeeper/config, up to date.
 
 A member may restart with different addresses. The leader replicates the client address from each member's handshake,
-and the peer addresses that the transport has verified (ADR 35).
+and the peer addresses that the transport has verified (docs/design/membership.md#moves-and-copies).
 """
 
 from raftkeeper.raft import ChangeRejected, Member, MemberId, RaftCore, RecordAddresses, Role

@@ -1,4 +1,4 @@
-"""Stops a learner or observer that is too small for the state, without affecting any other member (ADR 15).
+"""Stops a learner or observer that is too small for the state, without affecting any other member.
 
 The state size limit protects only the voters, so a non-voter protects itself:
 
@@ -9,6 +9,8 @@ The state size limit protects only the voters, so a non-voter protects itself:
 
 It resumes when its memory limit is raised or data is deleted. In the last case, the log leads through a state that
 does not fit, so it skips that part with a snapshot.
+
+See docs/design/limits.md#the-memory-budget.
 """
 
 from raftkeeper._engine import Engine

@@ -1,4 +1,4 @@
-"""Tells the leader which members could not rejoin if they were restarted (ADR 32).
+"""Tells the leader which members could not rejoin if they were restarted (docs/design/membership.md#the-stop-verdict).
 
 A running member hides a mistake in its files. It keeps the last valid ones in memory, and a link is authenticated
 only once. The member therefore looks healthy until it is stopped. Each member reports two things to prevent that:

@@ -1,4 +1,4 @@
-"""Finds the voters that this member has no link to, although the leader is in contact with them (ADR 32).
+"""Finds the voters that this member has no link to, although the leader is in contact with them.
 
 Replication uses only the leader's links, so a missing link between two followers does no harm until the leader stops:
 
@@ -11,6 +11,8 @@ each lease grant lists the voters that the leader is in contact with, and a memb
 2.  Tells the leader, which neither hands over to it nor agrees to be stopped in its favor.
 
 A voter that is down is not in contact with the leader, so it counts against nobody.
+
+See docs/design/membership.md#the-stop-verdict.
 """
 
 import struct

@@ -87,7 +87,10 @@ class HttpSurface(Protocol):
 
 
 class PendingJoin(Protocol):
-    """An unfinished attempt to join an ensemble, during which the node listens only on its peer port (ADR 24)."""
+    """An unfinished attempt to join an ensemble, during which the node listens only on its peer port.
+
+    See docs/design/migration.md#image-variants.
+    """
 
     finished: asyncio.Event
 

@@ -9,8 +9,8 @@ used up: `permit_founding` stores it in the data directory, and the first ensemb
 ends it. `ensemble.bootstrap` grants the same permission at every start.
 
 A node that has nobody to ask (`Config.founds_alone`) cannot tell a lost disk from its first start. Invariant: such a
-node is the only member of its ensemble (ADR 47). It adds no member, and `check_sole_member` stops it at startup if its
-data belongs to a larger ensemble.
+node is the only member of its ensemble (docs/design/membership.md#a-node-that-founds-alone-stays-alone). It adds no
+member, and `check_sole_member` stops it at startup if its data belongs to a larger ensemble.
 
 The first log entry records each member's incarnation, a random ID of its data directory. A wiped disk gets a new
 incarnation, so it cannot be mistaken for the original.

@@ -1,4 +1,4 @@
-"""Watches the node's work that takes longer as the tree grows (ADR 42)."""
+"""Watches the node's work that takes longer as the tree grows (docs/design/storage.md#long-work-has-no-deadline)."""
 
 import asyncio
 import itertools

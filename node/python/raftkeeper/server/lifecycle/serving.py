@@ -1,4 +1,7 @@
-"""Decides a member's `ServingState`. Nothing else may define whether a member is serving (ADR 29)."""
+"""Decides a member's `ServingState`. Nothing else may define whether a member is serving.
+
+See docs/design/sessions.md#the-serving-state.
+"""
 
 from dataclasses import replace
 

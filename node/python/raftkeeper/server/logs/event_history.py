@@ -1,8 +1,10 @@
-"""A bounded history of the log events that explain an incident, for the admin API (ADR 48).
+"""A bounded history of the log events that explain an incident, for the admin API.
 
 It has every warning and error that is not in `EXEMPT`, and the other events in `MESSAGES`, whatever the log level is.
 Each event name has its own ring buffer, so that a flapping link or a slow disk cannot push out the election that an
 operator is looking for. `event_file` preserves them across restarts.
+
+See docs/design/tools.md#alerts-and-events.
 """
 
 import threading

@@ -10,7 +10,7 @@ The driver and `lifecycle.app` use `transport`, which is built on:
 
 A node listens on every local address of a name, and dials all addresses of a member's name (`peer_connection`). It uses
 a name's last answer while DNS is slow or failing (`resolver`). Members can move, but a copy of a volume is refused: a
-member trusts only a process that it has dialed (`locator`, `moves` and ADR 35).
+member trusts only a process that it has dialed (`locator` and `moves`; see docs/design/membership.md#moves-and-copies).
 """
 
 from raftkeeper.server.peers.transport import PeerSettings, PeerTransport

@@ -8,7 +8,7 @@ is required on every connection. Callers then use `handshake` to check that the 
 To prove that it knows the secret, a member sends an HMAC-SHA256 over its role and all bytes exchanged so far,
 including the nonces and hellos. A proof therefore cannot be replayed, reflected or reused for another purpose. The
 dialer sends its proof first, so that a stranger who connects to the port obtains none. After the handshake, only
-TLS protects the traffic (ADR 11).
+TLS protects the traffic (docs/design/membership.md#authentication-between-members).
 
 With `peer.kerberos_keytab`, four more frames precede the challenge (`member_tickets.py`):
 

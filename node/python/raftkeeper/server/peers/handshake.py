@@ -145,11 +145,14 @@ class Hello:
     capacity_bytes: int = 0
     """The largest state size that the sender could hold when it started, or 0 if it has no memory budget."""
     joins_as: JoinRole | None = None
-    """In discovery, the role that the sender asks for, if it has found an ensemble and is joining it (ADR 24)."""
+    """In discovery, the role that the sender asks for, if it has found an ensemble and is joining it.
+
+    See docs/design/migration.md#image-variants.
+    """
     client_endpoint: str = ""
     """The host:port at which tools reach the sender's client port, even if it advertises none to clients."""
     records: tuple[MemberRecord, ...] = ()
-    """In a discovery response, the sender's membership (ADR 35)."""
+    """In a discovery response, the sender's membership (docs/design/membership.md#moves-and-copies)."""
     listed: tuple[int, ...] = ()
     """In a discovery response, the checksums of the addresses in the sender's `ensemble.members`."""
     admitted: tuple[int, ...] = ()

@@ -1,4 +1,4 @@
-"""Decides which address to dial for each member, and which process may connect as that member (ADR 35).
+"""Decides which address to dial for each member, and which process may connect as that member.
 
 Invariants, which `check_locator` asserts after each step of the tests:
 
@@ -19,6 +19,8 @@ An untrusted process is rejected, and keeps dialing. Each attempt makes this mem
 
 A peer that is not in the local membership is accepted, because that membership may be out of date. It has to give
 way to a trusted process like any other link.
+
+See docs/design/membership.md#moves-and-copies.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""The rules that tell a member from a copy of its volume (ADR 35). No I/O.
+"""The rules that tell a member from a copy of its volume (docs/design/membership.md#moves-and-copies). No I/O.
 
 Invariant: a quorum counts one process for each member at a time. A copy has the IDs of its original, so nothing in
 its handshake gives it away. Suppose that member 2 counts the original of member 3, and member 1 counts a copy:
@@ -20,7 +20,7 @@ No rule depends on an earlier refusal. A member that restarts forgets which proc
 overrules DNS only for a process that is younger than itself, or that another member counts.
 
 The invariant rests on four assumptions, which no member can check. If one fails, a copy is accepted, and in a
-partition that can lose writes. See "Consequences" in ADR 35.
+partition that can lose writes. See docs/design/membership.md#limits-of-moves.
 
 A.  No copy passes for a successor. It would if it became reachable while its original is down or partitioned, and no
     running member remembers the original from after the copy's start.

@@ -6,7 +6,8 @@ connection would still share the router's queue, and would report a healthy link
 
 Bulk data is therefore sent in fragments, which the receiving process acknowledges. The bytes in flight are limited
 to what the network recently delivered in a little more than one round trip. Other data waits at the sender, where
-heartbeats can overtake it. The limit roughly doubles every round trip until a queue builds up. See ADR 14.
+heartbeats can overtake it. The limit roughly doubles every round trip until a queue builds up.
+See docs/design/consensus.md#flow-control-between-members.
 """
 
 from collections import deque

@@ -425,8 +425,9 @@ class PeerTransport:
     async def _join_if_reachable(self, hello: Hello) -> None:
         """Join the ensemble of the member that sent `hello`, if its address leads to it from here.
 
-        A node without a membership accepts any link, but every later link needs a dial-back (ADR 35). An ensemble
-        would otherwise form around an address that nobody can dial, and fall apart at the first restart.
+        A node without a membership accepts any link, but every later link needs a dial-back
+        (docs/design/membership.md#moves-and-copies). An ensemble would otherwise form around an address that nobody can
+        dial, and fall apart at the first restart.
         """
         response = await self._probe(hello.address, link_limits.SURVEY_TIMEOUT_S)
         # An error names the run too, if this node only lacks a Kerberos ticket for it.

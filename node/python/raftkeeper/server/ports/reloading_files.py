@@ -4,8 +4,9 @@ Each access stats the files and reloads all of them if one has changed. `watch_f
 that a removed credential is revoked even if no new connection arrives. If loading fails, for example halfway through
 a rotation, the previous value stays in use, and loading is retried until it succeeds.
 
-The files may be on a mount that hangs, so a daemon thread checks them (ADR 38). Each set of files has at most one check
-in flight. An access waits briefly for it, and otherwise gets the previous value.
+The files may be on a mount that hangs, so a daemon thread checks them
+(docs/design/consensus.md#what-a-member-waits-for). Each set of files has at most one check in flight. An access waits
+briefly for it, and otherwise gets the previous value.
 """
 
 import asyncio

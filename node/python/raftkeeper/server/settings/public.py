@@ -1,4 +1,7 @@
-"""The settings that clients can observe, which a migration compares with those of its source (ADR 31)."""
+"""The settings that clients can observe, which a migration compares with those of its source.
+
+See docs/design/migration.md#the-preflight.
+"""
 
 from collections.abc import Callable
 from typing import Any, Final

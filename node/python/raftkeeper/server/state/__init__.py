@@ -42,7 +42,8 @@ on disk must always yield one consistent state. The terms follow etcd and ZooKee
 Invariants:
 
 -   A snapshot is complete and durable before anything depends on it.
--   The applied state can be ahead of a stalled disk (ADR 41), but a snapshot of it waits for the log.
+-   The applied state can be ahead of a stalled disk (docs/design/consensus.md#serving-through-a-disk-stall), but a
+    snapshot of it waits for the log.
 -   An install is written in this order: snapshot, term and vote, the log restart record, new entries. After a crash
     in between, startup detects that the log and the snapshot do not match and restarts the log.
 -   While the engine restores a snapshot, no client is connected and no entry is applied.

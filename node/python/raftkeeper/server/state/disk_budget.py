@@ -1,4 +1,4 @@
-"""Decides which snapshots and log segments a member keeps, and how often it takes a snapshot (ADR 34).
+"""Decides which snapshots and log segments a member keeps, and how often it takes a snapshot.
 
 Only the newest verified snapshot and the log after it are essential. Older files serve point-in-time restore, lagging
 followers, and recovery from a corrupt snapshot. They are kept as the settings ask while the volume has room, and are
@@ -14,6 +14,8 @@ Invariants of a plan:
 1.  The newest snapshot is kept, whatever the limits.
 2.  Every kept snapshot has the log after it: `purge_index` does not exceed the index of the oldest one.
 3.  `purge_index <= compact_index`, so the Raft core knows of no deleted entry.
+
+See docs/design/storage.md#the-disk-budget.
 """
 
 import os

@@ -38,7 +38,8 @@ TERMS_SKIPPED = 1_000
 """A forced recovery advances the term by this much, which usually exceeds the terms that the lost members reached.
 
 Safety does not depend on this, because the old and new ensembles never communicate. It only makes their logs easy
-to tell apart. A larger step would put the term far ahead of the clock that protects a later restore (ADR 36).
+to tell apart. A larger step would put the term far ahead of the clock that protects a later restore
+(docs/design/recovery.md#histories-after-a-restore).
 """
 
 APPLICATION_RECOVERY = (

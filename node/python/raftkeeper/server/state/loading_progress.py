@@ -1,4 +1,7 @@
-"""Tracks a member's progress toward serving: loading its data, receiving a snapshot and catching up (ADR 42)."""
+"""Tracks a member's progress toward serving: loading its data, receiving a snapshot and catching up.
+
+See docs/design/storage.md#long-work-has-no-deadline.
+"""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Notices that another process has deleted, emptied or replaced files which the member needs to restart (ADR 34).
+"""Notices that another process has deleted, emptied or replaced files which the member needs to restart.
 
 All three count as missing (`storage/known_file.py`). Writes to such a file still succeed, so nothing else shows the
 loss. The member keeps running, because its memory may be the last copy of the data. It takes a snapshot, which replaces
@@ -15,6 +15,8 @@ A false alarm would block every rollout. Invariants:
 2.  The member deletes no expected file meanwhile. `Retention` never purges during this check, and a repair changes
     `Snapshotter.last_index` before it removes a snapshot.
 3.  Only a complete check counts. A disk that hangs or fails leaves the last result in place.
+
+See docs/design/storage.md#lost-files.
 """
 
 import asyncio

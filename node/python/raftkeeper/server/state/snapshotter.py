@@ -1,6 +1,7 @@
 """Takes snapshots incrementally while the node serves requests.
 
-The engine freezes a view of its state. Three threads then work on consecutive chunks of it at once (ADR 43):
+The engine freezes a view of its state. Three threads then work on consecutive chunks of it at once
+(docs/design/storage.md#writing-a-snapshot):
 
     event loop: serialize  ──►  compressor thread  ──►  disk thread: write and sync
 
@@ -258,8 +259,9 @@ class Snapshotter:
             begun = self._thread.submit(self._data.snapshots.begin, meta)
             self._job = job = await asyncio.wrap_future(begun)
             await self._write_chunks(job, total)
-            # The state may include buffered entries (ADR 41), and recovery rejects a snapshot that is ahead of the log.
-            # The log has room for them, so this waits only for the disk, as the writes above do.
+            # The state may include buffered entries (docs/design/consensus.md#serving-through-a-disk-stall), and
+            # recovery rejects a snapshot that is ahead of the log. The log has room for them, so this waits only for
+            # the disk, as the writes above do.
             while core.persisted_index < index:  # noqa: ASYNC110  an event would cost every write a call
                 await asyncio.sleep(limits.SLOW_TICK_S)
             await loop.run_in_executor(self._thread, job.finish, self.progress)

@@ -22,17 +22,19 @@ The steps are those of "Life of a write" in ARCHITECTURE.md.
     reads execute before their connection's next write.
 
 Forwarding. A follower numbers its batches, forwards them after step 3, and resends the pending ones to a new leader.
-The state machine deduplicates them (ADR 7). Each member responds to its own clients when it applies the entry. Writes
-that still wait when their member's lease ends are discarded (`write_deadlines` and ADR 37). After a session moves to a
-new connection, writes from the old one fail with SESSIONMOVED.
+The state machine deduplicates them (docs/design/consensus.md#batches-are-applied-exactly-once). Each member responds to
+its own clients when it applies the entry. Writes that still wait when their member's lease ends are discarded
+(`write_deadlines`; see docs/design/consensus.md#writes-end-with-the-lease). After a session moves to a new connection,
+writes from the old one fail with SESSIONMOVED.
 
-Commit offers (ADR 27). A follower with waiting clients may commit entries as soon as they are durable on its own disk:
-with three voters after the leader's fsync, because those two are a majority, and otherwise after the leader's commit.
-It responds in step 9 without waiting for step 10, so the write takes one round trip, as it does at the leader
-(`node/tests/unit/server/driver/test_message_delays.py`). Its commit index can therefore be ahead of the leader's. The
-other followers learn of a commit with the next append, or within 2 ms.
+Commit offers (docs/design/consensus.md#commit-offers). A follower with waiting clients may commit entries as soon as
+they are durable on its own disk: with three voters after the leader's fsync, because those two are a majority, and
+otherwise after the leader's commit. It responds in step 9 without waiting for step 10, so the write takes one round
+trip, as it does at the leader (`node/tests/unit/server/driver/test_message_delays.py`). Its commit index can therefore
+be ahead of the leader's. The other followers learn of a commit with the next append, or within 2 ms.
 
-Stalls (ADR 41). Step 11 also waits for the member's own disk, unless that is stalled (`stall_buffer`).
+Stalls (docs/design/consensus.md#serving-through-a-disk-stall). Step 11 also waits for the member's own disk, unless
+that is stalled (`stall_buffer`).
 
 The cost of a write depends mostly on the number of Python functions on this path.
 `python bench/write_path.py --nodes 3 --calls` lists them.

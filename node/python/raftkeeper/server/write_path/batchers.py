@@ -12,7 +12,8 @@ sooner if waiting gains nothing: the previous entry is committed, and its writes
 by as many new ones (`front/proposal/expected_writes.rs`).
 
 Followers forward writes immediately, so that a write does not wait twice. They slow down only while
-many of their batches are in flight, which bounds the leader's message rate. See ADR 28.
+many of their batches are in flight, which bounds the leader's message rate.
+See docs/design/consensus.md#pacing-entries.
 """
 
 from collections.abc import Callable

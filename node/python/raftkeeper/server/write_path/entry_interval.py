@@ -1,4 +1,4 @@
-"""Decides how long the leader waits between log entries. See ADR 28.
+"""Decides how long the leader waits between log entries. See docs/design/consensus.md#pacing-entries.
 
 An entry with one write costs almost as much as an entry with a hundred, on every member. Waiting makes entries
 larger and fewer, but delays their writes. It pays only while entries wait for each other anyway: for a CPU, a disk or

@@ -1,4 +1,4 @@
-"""Keeps a member serving from memory while its own disk is stalled and a quorum commits without it (ADR 41).
+"""Keeps a member serving from memory while its own disk is stalled and a quorum commits without it.
 
 An entry normally waits for the local disk before it is applied, which costs nothing on a healthy disk. Once a write has
 taken a whole tick, entries are *buffered* instead: they are applied when they commit, and stay cached until they are
@@ -9,6 +9,8 @@ durable. `storage_health` reports the stall and limits its duration. Invariants:
     caught up, so the log must not in turn wait for the space that the snapshot would free.
 
 An entry that would break either invariant waits for the disk as usual.
+
+See docs/design/consensus.md#serving-through-a-disk-stall.
 """
 
 from collections.abc import Iterator

@@ -14,10 +14,11 @@
     why_restart    behind, a write hangs, the leader is healthy     liveness fails
 
 Only `reported` is a diagnosis. A member that replays its log, loads a snapshot or waits for entries is `stalled` and
-`behind` too, because its clients must not read its old state, but no disk is to blame (ADR 45).
+`behind` too, because its clients must not read its old state, but no disk is to blame (docs/design/tools.md#diagnoses).
 
 Durations are counted in samples rather than clock time, so that a paused process does not mistake
-the pause for a disk stall. See ADRs 13 and 41.
+the pause for a disk stall. See docs/design/sessions.md#leases and
+docs/design/consensus.md#serving-through-a-disk-stall.
 """
 
 import math
@@ -237,7 +238,7 @@ class StorageHealth:
         self.awaits_quorum = bool(self.halted) and is_uncommitted and had_leader
         # Nor does anything commit while the quorum needs a member that is catching up.
         had_quorum = bool(was_reported) or self._samples_without_catch_up >= self._stall_samples
-        # Work that advances is no stall (ADR 42), so this needs `halted`.
+        # Work that advances is no stall (docs/design/storage.md#long-work-has-no-deadline), so this needs `halted`.
         self.reported = (
             self.halted if self.is_disk_late or (self.awaits_quorum and had_quorum) else ""
         )

@@ -1,4 +1,4 @@
-"""Limits how long a write can wait on its way to the leader's log (ADR 37).
+"""Limits how long a write can wait on its way to the leader's log (docs/design/consensus.md#writes-end-with-the-lease).
 
 A client that has lost its connection reads the outcome of its writes from another member, and acts on it. A write that
 took effect much later could overwrite a newer value. So writes depend on their member's lease, as responses do:

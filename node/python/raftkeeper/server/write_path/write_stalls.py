@@ -1,4 +1,4 @@
-"""Measures for how long this member cannot complete writes, whatever the cause (ADR 45).
+"""Measures for how long this member cannot complete writes, whatever the cause (docs/design/tools.md#diagnoses).
 
 A stall may begin and end between two scrapes, so a gauge of the current state would miss it. The member therefore
 counts its stalls, and keeps the start and the end of a long one for a while. It cannot tell whether it was only cut off

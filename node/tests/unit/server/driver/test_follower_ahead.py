@@ -1,7 +1,9 @@
-"""Tests of an ensemble in which a follower's commit index is ahead of the leader's (ADR 27).
+"""Tests of an ensemble in which a follower's commit index is ahead of the leader's.
 
 The follower has already responded to a client's write, but the leader does not yet know that the write is
 committed.
+
+See docs/design/consensus.md#a-follower-can-be-ahead-of-the-leader.
 """
 
 from collections.abc import Iterator

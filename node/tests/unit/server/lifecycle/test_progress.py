@@ -1,4 +1,4 @@
-"""Tests of what counts as progress (ADR 42)."""
+"""Tests of what counts as progress (docs/design/storage.md#long-work-has-no-deadline)."""
 
 import asyncio
 from unittest.mock import AsyncMock, Mock

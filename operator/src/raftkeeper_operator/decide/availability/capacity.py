@@ -1,4 +1,4 @@
-"""Questions about room: which pods lack a node or a share of the quota, and which nodes they could use (ADR 44).
+"""Questions about room: which pods lack a node or a share of the quota, and which nodes they could use.
 
 Nothing here plans an action. `giving_way.py` makes room for a voter, and `pods_not_running.py` reports a lack of it.
 
@@ -6,6 +6,8 @@ A *pending voter* is a voter's slot whose pod is unschedulable, is refused by Ku
 variable `pending` is always such a slot. A *non-member* is a pod that is known to hold no member's data.
 
 Only the scheduler knows whether a pod fits. What the operator does not know therefore counts as allowed.
+
+See docs/design/operator.md#members-come-before-new-pods.
 """
 
 from typing import Final

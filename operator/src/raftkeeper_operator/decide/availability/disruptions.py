@@ -1,4 +1,4 @@
-"""Rules that obtain, use and revoke the ensemble's disruption grant (ADR 32).
+"""Rules that obtain, use and revoke the ensemble's disruption grant (docs/design/membership.md#disruption-grants).
 
 The leader decides whether a member may stop, and grants one disruption at a time. The PodDisruptionBudget is either
 *open*, and lets one of its pods be unavailable, or *closed*, and allows no eviction.

@@ -1,4 +1,4 @@
-"""Rules by which the cluster's other pods give way to a voter, when nodes or the quota are scarce (ADR 44).
+"""Rules by which the cluster's other pods give way to a voter, when nodes or the quota are scarce.
 
 The scheduler knows nothing about members. A new pod that has found no node stays Pending, and takes the first one that
 becomes free. That is the node of the next member that restarts, and the member may be able to run nowhere else. The
@@ -23,6 +23,8 @@ Invariants:
 3.  No non-member is created or added to the ensemble while it would have to give way. See `why_new_member_waits`.
 
 The tests are in test_capacity.py.
+
+See docs/design/operator.md#giving-way.
 """
 
 from collections.abc import Iterator

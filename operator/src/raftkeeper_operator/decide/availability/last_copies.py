@@ -1,4 +1,4 @@
-"""Keeps the operator from freeing the Kubernetes nodes that hold the last copies of the data (ADR 44).
+"""Keeps the operator from freeing the Kubernetes nodes that hold the last copies of the data.
 
 Only a pod keeps a drain or an autoscaler from deleting a node with its local volume. While there are
 `Facts.volumes_at_risk`, these invariants hold:
@@ -12,6 +12,8 @@ A volume that the operator cannot read is at risk. None is if the spec states th
 wait names. `local_volumes.py` covers the restarts that are certain to strand a volume, whatever the spec states.
 
 The tests are in test_last_copies.py, of the rules and of the model.
+
+See docs/design/operator.md#local-volumes.
 """
 
 from dataclasses import replace

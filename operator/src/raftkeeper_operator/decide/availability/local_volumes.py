@@ -1,4 +1,4 @@
-"""The rule that keeps members on the Kubernetes nodes of their local volumes (ADR 44).
+"""The rule that keeps members on the Kubernetes nodes of their local volumes (docs/design/operator.md#local-volumes).
 
 Only a pod keeps a drain or an autoscaler from deleting a node. If a member's pod is stopped, and its successor is not
 allowed on that node, the volume is *stranded*: its node looks empty, and no budget protects it.
@@ -6,7 +6,8 @@ allowed on that node, the volume is *stranded*: its node looks empty, and no bud
 Invariants:
 
 1.  The operator does not restart a member whose successor is certain not to be allowed on the node of its local
-    volume. Every rule that restarts a member asks `why_restart_strands`. ADR 44 lists the deletions that are exempt.
+    volume. Every rule that restarts a member asks `why_restart_strands`. docs/design/operator.md#local-volumes lists
+    the deletions that are exempt.
 2.  A StatefulSet does not get a template that excludes such a node, because any pod that is deleted would get it.
     The exceptions are a revert, a correction, and the replacement of a volume on a node that the template allows. See
     `is_template_held`.

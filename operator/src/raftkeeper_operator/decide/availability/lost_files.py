@@ -1,4 +1,4 @@
-"""Keeps the operator from stopping a pod whose data may be only in its memory (ADR 34).
+"""Keeps the operator from stopping a pod whose data may be only in its memory (docs/design/storage.md#lost-files).
 
 A member keeps running when another process deletes its files. If that has happened to the others too, its restart
 loses acknowledged writes for good. The leader's verdicts cannot prevent that. There may be no leader, and a recovery,

@@ -1,4 +1,7 @@
-"""When a scale-up may add its first member (ADR 44). `membership/scale.py` takes the steps."""
+"""When a scale-up may add its first member. `membership/scale.py` takes the steps.
+
+See docs/design/operator.md#giving-way.
+"""
 
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.observe.ensemble import Ensemble

@@ -1,4 +1,4 @@
-"""Rules for a cluster that is one site of a larger ensemble (ADR 33).
+"""Rules for a cluster that is one site of a larger ensemble (docs/design/operator.md#several-sites).
 
 The other rules need little knowledge of sites. A member of another site matches no local pod, so they never act on
 it, and `Facts.healthy` takes its health from the leader.

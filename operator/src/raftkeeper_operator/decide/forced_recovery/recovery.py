@@ -30,8 +30,8 @@ Invariants:
     repeat the recovery. A cluster that was recreated during a recovery is isolated, and needs a new request.
 3.  A recovery deletes no volume (`volumes.py`).
 
-See `restored_volumes.py` for a recovery after a restore of all volumes, ADR 9, and
-`raftkeeper/server/state/forced_recovery.py` for the node side.
+See `restored_volumes.py` for a recovery after a restore of all volumes, docs/design/recovery.md#forced-recovery for the
+design, and `raftkeeper/server/state/forced_recovery.py` for the node side.
 """
 
 from collections.abc import Iterator

@@ -280,7 +280,8 @@ def _shrink(
 def _removals_free_nodes(facts: Facts, ensemble: Ensemble, extra: set[Slot]) -> bool:
     """Return whether each unhealthy voter waits for the place of a surplus one, and a quorum outlasts the removals.
 
-    The leader still refuses any single removal that would leave no healthy quorum (ADR 32).
+    The leader still refuses any single removal that would leave no healthy quorum
+    (docs/design/membership.md#the-stop-verdict).
     """
     unhealthy = [voter for voter in ensemble.voters if not facts.healthy(voter)]
     if not unhealthy or ensemble.granted not in (None, *unhealthy):

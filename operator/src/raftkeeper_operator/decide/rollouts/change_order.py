@@ -1,4 +1,4 @@
-"""The record of which came first, a change of the pod template or an outage (ADR 50).
+"""The record of which came first, a change of the pod template or an outage.
 
 A change that came first may be the cause of the outage. A change that was made during the outage is the user's repair.
 The pods cannot tell the two apart, because any of them may have been deleted since. `status.repairRevision` therefore
@@ -13,6 +13,8 @@ Invariants:
 
 Moved volumes are the exception to both. Only the spec's revision has their new addresses, and a forced recovery waits
 for it.
+
+See docs/design/operator.md#changes-and-outages.
 """
 
 from raftkeeper_operator.decide.availability.address_change import moved_nodes

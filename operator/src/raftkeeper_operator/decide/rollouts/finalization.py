@@ -1,4 +1,4 @@
-"""The rule that finalizes an upgrade by raising the feature level, which ends the chance of a rollback (ADR 10).
+"""The rule that finalizes an upgrade by raising the feature level, which ends the chance of a rollback.
 
 Finalizing as soon as the last pod has restarted would leave no time to notice a bad release. Never finalizing would
 block the next upgrade. The operator therefore waits for the soak period, or until the next release is running.
@@ -7,6 +7,8 @@ Invariants:
 
 -   The level is raised only if every member is active and supports it.
 -   The last good revision supports the level, so a failed rollout can still be rolled back.
+
+See docs/design/membership.md#feature-levels.
 """
 
 from raftkeeper_operator.decide.availability.version_skew import level_in_use

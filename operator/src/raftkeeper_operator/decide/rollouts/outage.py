@@ -1,4 +1,4 @@
-"""Whether the rollout may stop an outdated pod now, while there is no known leader (ADR 44, ADR 50).
+"""Whether the rollout may stop an outdated pod now, while there is no known leader.
 
 Without a leader, nobody can grant a disruption. A restart may end the outage, or give the last healthy voter a faulty
 template. The first row that matches is the answer of `why_kept`:
@@ -41,6 +41,8 @@ The tables apply in an outage, and if the operator only cannot reach the leader.
 recovery, isolation, bootstrap, hibernation, `giving_way.py` and `retry_unscheduled` also stop pods without a leader.
 `lost_files.py` binds them all.
 `rollback.py` decides when the target has failed.
+
+See docs/design/operator.md#changes-and-outages.
 """
 
 from raftkeeper_operator.decide.availability.address_change import has_reported

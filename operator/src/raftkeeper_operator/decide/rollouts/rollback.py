@@ -19,10 +19,11 @@ a failure even if `_why_not_roll_back` leaves the rollback to the user.
 A rollback drops the user's change until the spec changes again. Invariants:
 
 1.  A lack of room leads to a rollback only after `progressDeadline`, even in an outage. The change may be the repair,
-    and only the scheduler knows which revision would get a node (ADR 44).
+    and only the scheduler knows which revision would get a node (docs/design/operator.md#members-come-before-new-pods).
 2.  No rollback sends a voter to nodes that are gone.
 3.  Without a leader, a running pod that is not the only voter fails the rollout only if the change came before the
-    outage, and a majority of the voters has run for the deadline. Nothing that a pod shows clears the change (ADR 50).
+    outage, and a majority of the voters has run for the deadline. Nothing that a pod shows clears the change
+    (docs/design/operator.md#changes-and-outages).
 
 The tests are in test_target_template.py, test_capacity.py, test_change_order.py and test_version_skew.py.
 """

@@ -1,4 +1,5 @@
-//! Superuser authentication for znode imports, and the `IMPORT_STATUS` request that import tools send first (ADR 19).
+//! Superuser authentication for znode imports, and the `IMPORT_STATUS` request that import tools send first
+//! (docs/design/migration.md#the-import-operation).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Sends a large response in parts, so that its size is not limited by memory (ADR 16).
+//! Sends a large response in parts, so that its size is not limited by memory (docs/design/limits.md#metered-work).
 //!
 //! A frame starts with its length, but the length is unknown until the read is finished. A read with a large
 //! response therefore runs twice on the same version of the state. The first pass only measures the output. The

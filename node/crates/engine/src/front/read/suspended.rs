@@ -1,4 +1,5 @@
-//! Tracks *suspended* reads, which did not finish within the work limit of one engine call (ADR 16).
+//! Tracks *suspended* reads, which did not finish within the work limit of one engine call
+//! (docs/design/limits.md#metered-work).
 //!
 //! A suspended read pins the version of the state that it started on, so writes can continue. Its connection is paused,
 //! and each `feed` call continues the read for a bounded time. Events and later responses are held back behind it:

@@ -1,4 +1,5 @@
-//! Finds the sessions that a draining member closes, because their clients will not resume them (ADR 13).
+//! Finds the sessions that a draining member closes, because their clients will not resume them
+//! (docs/design/sessions.md#planned-stops).
 //!
 //! ClickHouse opens a new session after every disconnect, so the locks of its old session would block it and its
 //! replicas for a whole session timeout. Its handshake does not identify it, and `is_clickhouse_client` is not

@@ -1,4 +1,5 @@
-//! Session leases: a member stops responding to a session before the leader can expire it (ADR 13).
+//! Session leases: a member stops responding to a session before the leader can expire it
+//! (docs/design/sessions.md#leases).
 //!
 //! A member may receive the leader's heartbeats even though its own reports of client activity are being lost. The
 //! leader therefore acknowledges each report with a lease grant (`touches.rs`). A connection is served only until
@@ -16,8 +17,9 @@
 //! `ensemble.outage_tolerance_ms`.
 //!
 //! The safety deadline guarantees that an expired session gets no response, and the member deadline bounds late writes
-//! (ADR 37). Both are checked on every input and output of a connection, so they do not depend on a timer. They use
-//! this member's monotonic clock, which keeps running while the process is paused.
+//! (docs/design/consensus.md#writes-end-with-the-lease). Both are checked on every input and output of a connection, so
+//! they do not depend on a timer. They use this member's monotonic clock, which keeps running while the process is
+//! paused.
 //!
 //! The availability deadline disconnects the clients of an isolated member while they still have time to reconnect to
 //! another member. A member that was paused or short of CPU time has had no chance to get a grant, so that time does

@@ -9,7 +9,8 @@
 //! The others are overdue, and are expired in bounded rounds. They wait in a fair queue with one flow for each group
 //! of similar sessions, so that the owner of a lock does not wait behind a mass expiry that it is not part of.
 //!
-//! A login backlog postpones expiries, because any session's client may be waiting in it (ADR 13). Two invariants hold:
+//! A login backlog postpones expiries, because any session's client may be waiting in it
+//! (docs/design/sessions.md#login-backlogs). Two invariants hold:
 //!
 //! 1. It only delays an expiry, so no lease outlasts its session.
 //! 2. It delays an expiry by at most `POSTPONED_US_MAX`. That counts from the session's own deadline, which no backlog

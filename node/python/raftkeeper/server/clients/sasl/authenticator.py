@@ -1,7 +1,8 @@
 """Runs SASL exchanges: takes client tokens from the engine, verifies them and returns the responses.
 
 DIGEST-MD5 computes a few hashes, so it runs on the event loop. Kerberos reads files, so it runs in a daemon thread
-(ADR 38). A connection sends its next token only after the previous response, so no further ordering is needed.
+(docs/design/consensus.md#what-a-member-waits-for). A connection sends its next token only after the previous response,
+so no further ordering is needed.
 
 One token is verified at a time, and the engine chooses which (`front/auth/sasl.rs`). Other tokens stay in the engine,
 where they count against the client memory budget and are freed when their connection closes.
