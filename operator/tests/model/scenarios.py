@@ -41,18 +41,12 @@ class AcceptedFailure:
     reason: str
 
 
-QUOTA_TAKEN_IN_OUTAGE = AcceptedFailure(
-    "a voter is down, although there is room for it",
-    "without a leader, new pods keep the sole voter's share of the quota (docs/runbook/quorum-lost.md)",
-)
 ACCEPTED_FAILURES: Mapping[int, AcceptedFailure] = {
-    12200009: QUOTA_TAKEN_IN_OUTAGE,
     13000575: AcceptedFailure(
         "stall: Stalled names no step",
         "two voters have their volumes on one node, and after a rollback to Preferred, the one that "
         "still has the anti-affinity keeps the other off it",
     ),
-    15000330: QUOTA_TAKEN_IN_OUTAGE,
 }
 """The seeds that must keep failing in a known way. They run with the fixed seeds, whatever their numbers."""
 
