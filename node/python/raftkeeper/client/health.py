@@ -51,6 +51,7 @@ _CLUSTER_ID = re.compile(r"^raftkeeper\.cluster_id=(\w+)$", re.MULTILINE)
 _PROBLEMS = re.compile(r"^raftkeeper\.problems=(.*)$", re.MULTILINE)
 _PROBLEM_KINDS = re.compile(r"^raftkeeper\.problem_kinds=(.*)$", re.MULTILINE)
 _STATE = re.compile(r"^raftkeeper\.state=(.*)\nraftkeeper\.reason=(.*)$", re.MULTILINE)
+_PEER_PORTS = re.compile(r"(:[0-9]+){1,2}(\|.*)?$")
 _WILDCARD_HOSTS = ("0.0.0.0:", "[::]:", "[0:0:0:0:0:0:0:0]:")
 
 
@@ -256,7 +257,14 @@ def probe_ensemble(
             report.id = report.id or ids.get(report.address)
         others = peers.keys() - {report.id for report in reports}
         peer_tls = None if any(report.has_plaintext_port for report in reports) else tls
-        found = list(pool.map(lambda peer: _probe(peers[peer], peer, timeout_s, peer_tls), others))
+
+        def find(peer: int) -> MemberReport:
+            if peers[peer]:
+                return _probe(peers[peer], peer, timeout_s, peer_tls)
+            informant = next(report for report in reports if peer in report.peers)
+            return _probe_unadvertised(informant, peer, timeout_s, tls)
+
+        found = list(pool.map(find, others))
     # If every advertised address refuses, the caller is probably behind a tunnel or a firewall that rejects. Members
     # that are really down or catching up are still reported, by the leader.
     is_any_reachable = any(report.responded and report.address in ids for report in reports)
@@ -267,12 +275,27 @@ def probe_ensemble(
     return sorted(reports, key=lambda report: (report.id is None, report.id))
 
 
+def _probe_unadvertised(
+    informant: MemberReport, member_id: int, timeout_s: float, tls: ssl.SSLContext | None
+) -> MemberReport:
+    """Probe a member that advertises no client address, on its peer host and the port on which `informant` responded.
+
+    That address is a guess, so only a response with the member's own identity counts, and a failure says nothing.
+    """
+    unknown = MemberReport("", member_id)
+    host = _PEER_PORTS.sub("", informant.peer_addresses[member_id])
+    if f"{host}:".startswith(_WILDCARD_HOSTS):
+        return unknown
+    _, port = split_address(informant.address, CLIENT_PORT)
+    report = _probe(f"{host}:{port}", None, timeout_s, tls)
+    is_same = (report.id, report.cluster_id) == (member_id, informant.cluster_id)
+    return report if is_same else unknown
+
+
 def _probe(
     address: str, member_id: int | None, timeout_s: float, tls: ssl.SSLContext | None
 ) -> MemberReport:
     report = MemberReport(address, member_id)
-    if not address:
-        return report
     try:
         report.metrics = fetch_metrics(address, timeout_s, tls)
         report.role = report.metrics.get("server_state", "unknown")

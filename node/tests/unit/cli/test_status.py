@@ -1,6 +1,7 @@
 """Tests for the `status` command, with canned responses to the four-letter commands."""
 
 import json
+import re
 
 import pytest
 
@@ -60,6 +61,20 @@ def test_status_prints_a_health_summary_and_then_the_members(
     assert verdict == "Healthy: 3 of 3 voters in sync"
     roles = [row.split()[:2] for row in rows]
     assert roles == [["1", "follower"], ["2", "leader"], ["3", "follower"]]
+
+
+def test_status_finds_members_that_advertise_no_address_on_their_peer_hosts(
+    servers: Servers, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    send = health.send_command
+    monkeypatch.setattr(
+        health, "send_command", lambda *request: re.sub(r";zk-\d:2181", "", send(*request))
+    )
+    assert status(capsys)[0] == "Healthy: 3 of 3 voters in sync"
+    del servers["zk-3:2181"]
+    assert status(capsys)[0].startswith("Healthy"), "a failed guess is no finding"
+    del servers["zk-2:2181"]
+    assert status(capsys)[0].startswith("Unknown: only 1 of 3 voters responded")
 
 
 def test_status_goes_by_the_kind_of_a_problem_and_not_by_its_words(
