@@ -308,6 +308,9 @@ def test_subtree_that_is_too_wide_to_list_is_deleted_only_with_yes(tmp_path: Pat
                 refused = run(root, "delete", "-r", "/a", *flags)
                 assert "/a/wide has too many children" in refused.stderr
             assert "does not match" in run(root, "delete", "-r", "--yes", "-v", "7", "/a").stderr
+            script(root, "create /a/z\ncreate /a/z/child\nsetAcl /a/z world:anyone:ra")
+            assert "the ACL of /chroot/a/z" in run(root, "delete", "-r", "--yes", "/a").stderr
+            script(root, "setAcl /a/z world:anyone:cdrwa\ndeleteall /a/z")
             assert client.count_descendants("/") == len(paths)
 
             deleted = run(root, "delete", "-r", "--yes", "/a")

@@ -23,7 +23,7 @@ from raftkeeper.client.znodes.deletion import (
     Limits,
     Stopped,
     check_deletable,
-    check_permissions,
+    check_subtree,
     execute_deletion,
     plan_deletion,
 )
@@ -130,7 +130,11 @@ def _delete_subtree(
     def make_plan() -> Plan:
         from raftkeeper.headroom.memory_guard import guard_memory
 
-        with progress_bar(LISTING) as progress, guard_memory(is_remedy=True):
+        with (
+            _explaining_acls(context),
+            progress_bar(LISTING) as progress,
+            guard_memory(is_remedy=True),
+        ):
             return plan_deletion(client, path, target, limits, progress)
 
     try:
@@ -140,10 +144,6 @@ def _delete_subtree(
             f"nothing was deleted: {error}",
             hint=f"delete the subtrees under {path} one at a time, or {error.hint}",
         ) from error
-    except Forbidden as error:
-        if context.is_zkcli:
-            raise
-        raise ClientError(str(error), hint="pass credentials with --auth") from error
     except ListError as error:
         if not error.is_too_large:
             raise
@@ -154,7 +154,10 @@ def _delete_subtree(
                 f"the server's client.unsent_bytes_max; to delete {path} without a plan, pass --yes, "
                 "and neither --dry-run nor --plan"
             ) from error
-        check_permissions(client, [path, *subtree.list_first_children(client, [error.path], 1)])
+        with _explaining_acls(context):
+            warnings = check_subtree(client, path, skips_wide=True)
+        for warning in warnings:
+            context.notify(f"warning: {warning}")
         _delete_without_plan(context, path, version, batch or subtree.BATCH)
         return
     if version not in {ANY_VERSION, Seen.from_number(int(plan.steps[-1].precondition)).version}:
@@ -191,6 +194,17 @@ def _delete_subtree(
     except Stopped as error:
         raise ClientError(str(error), hint="repeat the command for a new plan") from error
     context.notify(f"Deleted {what}")
+
+
+@contextmanager
+def _explaining_acls(context: Context) -> Iterator[None]:
+    """Keep the message of a Forbidden, except where the output must be that of ZooKeeper's shell."""
+    try:
+        yield
+    except Forbidden as error:
+        if context.is_zkcli:
+            raise
+        raise ClientError(str(error), hint="pass credentials with --auth") from error
 
 
 @contextmanager

@@ -10,12 +10,12 @@ A plan that fits in one transaction is deleted whole or not at all.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from raftkeeper.client.errors import ClientError, ListError, ZnodeError
-from raftkeeper.client.znodes.subtree import BATCH, Sender, walk_all
+from raftkeeper.client.znodes.subtree import BATCH, Sender, Visited, list_first_children, walk
 from raftkeeper.progress import Progress, no_progress
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.acls import ANYONE
@@ -92,27 +92,15 @@ def plan_deletion(
         ZnodeError: `root` does not exist.
     """
     steps: list[Step] = []
-    witnesses = [root]
-    ephemerals: Counter[str] = Counter()
-    first_ephemerals: dict[str, str] = {}
-    try:
-        for znode in walk_all(sender, root):
-            steps.append(Step("delete", znode.path, Seen.of(znode.stat).as_number()))
-            if znode.children:
-                witnesses.append(child_path(znode.path, znode.children[0]))
-            if znode.stat.is_ephemeral:
-                ephemerals[parent_of(znode.path)] += 1
-                first_ephemerals.setdefault(parent_of(znode.path), znode.path)
-            if len(steps) % BATCH == 0:
-                progress(LISTING, len(steps), 0)
-    except ListError as error:
-        if error.error == wire.NO_AUTH:
-            raise Forbidden(error.path, "list") from error
-        raise
-    check_permissions(sender, witnesses)
+
+    def add_step(znode: Visited) -> None:
+        steps.append(Step("delete", znode.path, Seen.of(znode.stat).as_number()))
+        if len(steps) % BATCH == 0:
+            progress(LISTING, len(steps), 0)
+
+    warnings = check_subtree(sender, root, add_step)
     steps.reverse()
     plan = Plan(f"Delete {root} and all its descendants", "znode", target, tuple(steps))
-    warnings = [_describe_ephemerals(ephemerals, first_ephemerals)] if ephemerals else []
     if (transactions := sum(1 for _ in _split(sender, plan.steps, limits))) > 1:
         warnings.append(
             f"This takes {transactions:,} transactions. If another client adds, recreates or changes a znode "
@@ -121,7 +109,44 @@ def plan_deletion(
     return replace(plan, warnings=tuple(warnings))
 
 
-def check_permissions(sender: Sender, witnesses: Sequence[str]) -> None:
+def check_subtree(
+    sender: Sender,
+    root: str,
+    visit: Callable[[Visited], None] = lambda _: None,
+    *,
+    skips_wide: bool = False,
+) -> list[str]:
+    """Check that the session may delete a subtree, and return a warning about its ephemeral znodes, if any.
+
+    `visit` gets each znode, parents first. With `skips_wide`, a znode with too many children to list is checked, but
+    not its descendants. The errors are those of `plan_deletion`.
+    """
+    witnesses = [root]
+    ephemerals: Counter[str] = Counter()
+    first_ephemerals: dict[str, str] = {}
+
+    def on_error(error: ZnodeError) -> None:
+        if error.error == wire.NO_AUTH:
+            raise Forbidden(error.path, "list") from error
+        if not (skips_wide and isinstance(error, ListError) and error.is_too_large):
+            raise error
+        witnesses.extend(list_first_children(sender, [error.path], 1))
+
+    try:
+        for znode in walk(sender, root, on_error):
+            visit(znode)
+            if znode.children:
+                witnesses.append(child_path(znode.path, znode.children[0]))
+            if znode.stat.is_ephemeral:
+                ephemerals[parent_of(znode.path)] += 1
+                first_ephemerals.setdefault(parent_of(znode.path), znode.path)
+    except ListError as error:
+        on_error(error)  # The walk itself raises the root's error.
+    _check_permissions(sender, witnesses)
+    return [_describe_ephemerals(ephemerals, first_ephemerals)] if ephemerals else []
+
+
+def _check_permissions(sender: Sender, witnesses: Sequence[str]) -> None:
     """Raise Forbidden unless the session may delete the children of each witness's parent. Nothing is changed.
 
     Only the server knows all of a session's identities, so it is asked wherever the ACL is not open to anyone.
