@@ -18,8 +18,10 @@ from raftkeeper.cli.znodes.table import (
     ZnodeCommands,
 )
 from raftkeeper.cli.znodes.zkcli_formats import format_hex_dump, format_list
+from raftkeeper.client.errors import ClientError
 from raftkeeper.protocol.addresses import chroot_of
 from raftkeeper.protocol.paths import child_path
+from raftkeeper.server.basics.node_error import InsufficientResources
 
 commands = ZnodeCommands()
 
@@ -57,7 +59,13 @@ def list_children(
 def _list_descendants(context: Context, path: str, *, watch: bool, as_json: bool) -> None:
     znodes = context.walk(path, watch=watch)
     if as_json:
-        print_json([znode.path for znode in znodes if znode.depth])
+        from raftkeeper.headroom.memory_guard import guard_memory
+
+        try:
+            with guard_memory():
+                print_json([znode.path for znode in znodes if znode.depth])
+        except InsufficientResources as error:
+            raise ClientError(str(error), hint=f"use `find --json`, or {error.hint}") from error
         return
     for znode in znodes:
         if not context.in_shell:

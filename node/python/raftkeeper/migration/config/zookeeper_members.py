@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from raftkeeper.local_input import read_file
 from raftkeeper.migration.config.java_properties import parse_properties, read_properties
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.translation import SettingReader, Translation
@@ -76,7 +77,7 @@ def read_members(
 def read_own_number(data_dir: Path) -> int | None:
     """Return the ID in the myid file, or None if the file is missing or invalid."""
     try:
-        return int((data_dir / "myid").read_text(encoding="utf-8").split()[0])
+        return int(read_file(data_dir / "myid").split()[0])
     except (OSError, ValueError, IndexError):
         return None
 

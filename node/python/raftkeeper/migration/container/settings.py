@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from raftkeeper.local_input import read_file
 from raftkeeper.migration.config.java_properties import read_properties
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.translation import Translation
@@ -78,7 +79,7 @@ def load_settings(file: Path, variant: Variant, private: Path, notify: Notify) -
     if dynamic := settings.get("dynamicConfigFile"):
         # Fail early if the dynamic configuration file is unreadable. Otherwise this member would find no peers and
         # start standalone.
-        (file.parent / dynamic).read_bytes()
+        read_file(file.parent / dynamic)
     lines = put_settings(translation, file, settings)
 
     translation.put("storage.data_dir", str(data_dir / SUBDIRECTORY), "dataDir")

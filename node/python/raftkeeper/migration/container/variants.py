@@ -1,9 +1,11 @@
 """Writes the files that the official and Bitnami ZooKeeper images generate from their environment variables."""
 
+import os
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from raftkeeper.local_input import read_file
 from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.storage.files import RealFiles, replace_file
 
@@ -271,7 +273,7 @@ def _read_file_variables(environment: Variables) -> dict[str, str]:
             and not is_path
         ):
             try:
-                values[plain] = Path(path).read_text().rstrip("\n")
+                values[plain] = os.fsdecode(read_file(Path(path))).rstrip("\n")
             except OSError as error:
                 raise NodeError(f"{name}: cannot read {path}: {error.strerror}") from error
     return values
