@@ -46,7 +46,8 @@ _CURATOR = re.compile(r"(_c_[0-9a-f-]{37})(lock-|latch-|lease-|__READ__|__WRIT__
 _KAZOO = re.compile(r"[0-9a-f]{32}__r?lock__")
 _KAZOO_LEASE = re.compile(r"[0-9a-f]{32}")
 _LOCK_WORDS = re.compile(
-    r"(?<![a-z])(lock|mutex|latch|lease|leader|elect|candidate|(read|write|n|x)[-_])|lock[-_]?\d{10}$",
+    r"(?<![a-z])((read|write|rw?|w)?lock|mutex|latch|lease|leader|elect|(leader)?election|candidate)(e?s)?(?![a-z])"
+    r"|(?<![a-z])(read|write|n|x)[-_][^/]*$",
     re.IGNORECASE,
 )
 """The words in the paths of locks and elections. ZooKeeper's own recipes use the prefixes `n_` and `x-`."""
@@ -109,7 +110,7 @@ def _is_contender(members: Members, path: str) -> bool:
     """Return whether an ephemeral znode has the name of a queue's entry or a lease, and so is no lock by itself."""
     name = posixpath.basename(path)
     if _KAZOO_LEASE.fullmatch(name):
-        return True
+        return _has_kazoo_queue(members, parent_of(path))
     if not (match := _SEQUENTIAL.fullmatch(name)):
         return False
     try:
@@ -120,6 +121,17 @@ def _is_contender(members: Members, path: str) -> bool:
         return True
     # A name such as order-2026120100 ends with a number that the parent has not issued.
     return int(match["sequence"]) <= parent.stat.cversion
+
+
+def _has_kazoo_queue(members: Members, path: str) -> bool:
+    """Return whether `path` has the sibling that kazoo creates for a semaphore. Other locks are named by hashes too."""
+    try:
+        collect_znode(members, f"{path}-__lock__")
+    except AdminError as error:
+        if error.code not in {"NO_NODE", "NO_AUTH"}:
+            raise
+        return error.code == "NO_AUTH"
+    return True
 
 
 def _collect_lock_of(members: Members, contender: ZnodeReport, limit: int) -> LockReport:

@@ -52,6 +52,12 @@ def list_sessions(members: Members, query: SessionsQuery) -> SessionsReport:
     if has_room and len(report.sessions) < report.total:
         for page in _scan(members, query):
             others += [one for one in matching(page.sessions) if one.id not in ranked]
+        if prefix and page.cursor and not (ranked or others):
+            raise AdminError(
+                f"none of the first {PAGES_MAX * PAGE_ROWS_MAX:,} of {page.total:,} sessions is from {prefix}, and "
+                "the others were not searched; give the whole address, or list the sessions by ID",
+                code="BAD_REQUEST",
+            )
     others.sort(key=lambda one: -one.ephemerals)
     found, failures = find_sessions(members, [one.id for one in others[: query.limit]])
     sessions = sorted((found | ranked).values(), key=_RANKS[query.order], reverse=True)

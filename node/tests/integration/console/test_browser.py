@@ -15,6 +15,7 @@ from harness.deleted_subtree import (
     without_pzxids,
 )
 from harness.incidents import Incidents
+from harness.polling import wait_until
 
 from .browser import DESKTOP, Tab, launch_chromium
 
@@ -256,6 +257,31 @@ def test_overview_tracks_which_members_can_be_stopped(tab: Tab, staged: Incident
             tab.review("no-quorum")
         finally:
             leader.start()
+
+
+def test_overview_is_never_green_beside_two_silent_members(tab: Tab, staged: Incidents) -> None:
+    expect(tab.page.get_by_text("Safe to stop.")).to_have_count(3)
+    ensemble = staged.ensemble
+    leader = ensemble.leader()
+    followers = [node for number, node in ensemble.nodes.items() if number != leader]
+    for node in followers:
+        node.kill()
+    try:
+
+        def shows_outage() -> bool:
+            tab.open("")
+            text = tab.page.locator("main").inner_text()
+            if text.count("Unreachable") >= len(followers):
+                assert "Healthy" not in text
+                assert "Safe to stop." not in text
+            return "Unavailable" in text
+
+        wait_until(shows_outage, "the overview shows the outage")
+    finally:
+        for node in followers:
+            node.launch()
+        for node in followers:
+            node.wait_until_ready()
 
 
 def test_action_that_a_member_missed_is_a_warning_and_its_restart_no_election(

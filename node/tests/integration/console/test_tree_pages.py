@@ -366,11 +366,28 @@ def test_lock_view_of_one_znode_shows_its_place_in_the_queue(
     assert "1 holder, 0 waiters" in visitor.get("lock", path=path)
 
 
-def test_service_registry_is_not_shown_as_a_lock(visitor: Visitor, client: KazooClient) -> None:
+def test_name_like_a_hash_is_a_lease_only_in_a_semaphore(
+    visitor: Visitor, client: KazooClient
+) -> None:
+    for digit in "01":
+        path = client.create(f"/by-hash/{digit * 32}", ephemeral=True, makepath=True)
+    assert "1 holder, 0 waiters" in visitor.get("lock", path=path)
+    first, second = (client.Semaphore("/pool", max_leases=2) for _ in range(2))
+    with first, second:
+        assert "2 holders, 0 waiters" in visitor.get("lock", path=first.create_path)
+
+
+@pytest.mark.parametrize(
+    "prefix", ["api/member_", "leaderboard/a", "electronics/a", "read-api/a", "storage/block-"]
+)
+def test_service_registry_is_not_shown_as_a_lock(
+    visitor: Visitor, client: KazooClient, prefix: str
+) -> None:
     for _ in range(2):
-        client.create("/services/api/member_", ephemeral=True, sequence=True, makepath=True)
-    assert "Holder" not in visitor.get("tree", path="/services/api")
-    assert "may be a service registry" in visitor.get("lock", path="/services/api")
+        path = client.create(f"/services/{prefix}", ephemeral=True, sequence=True, makepath=True)
+    registry = path.rpartition("/")[0]
+    assert "Holder" not in visitor.get("tree", path=registry)
+    assert "may be a service registry" in visitor.get("lock", path=registry)
 
 
 def test_killed_client_is_listed_and_its_cut_lists_say_so(visitor: Visitor, node: Node) -> None:

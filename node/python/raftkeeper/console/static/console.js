@@ -10,7 +10,8 @@ let isPaused = false;
 let receivedAtMs = Date.now();
 
 // For the login page. Unlike a cookie, this storage is not shared with the other ports of the host.
-localStorage.setItem("home", new URL("./", location).pathname);
+// A proxy can serve several consoles on one origin, so each has its own entry.
+localStorage.setItem(`home:${new URL("../", location).pathname}`, new URL("./", location).pathname);
 
 // The URL can contain a path that exceeds the size limit of a header.
 document.addEventListener("htmx:configRequest", (event) => delete event.detail.headers["HX-Current-URL"]);

@@ -12,7 +12,7 @@ function signInFromLink() {
 
 // Return to this browser's sign-in, if it has one. An expired one responds with a redirect.
 async function resumeSignIn() {
-  const home = localStorage.getItem("home");
+  const home = localStorage.getItem(`home:${new URL("./", location).pathname}`);
   if (!home) return;
   const response = await fetch(`${home}identity`, { redirect: "manual" });
   if (response.ok) location.replace(home + form.dataset.next);
