@@ -17,7 +17,7 @@ impl Tls {
     /// # Errors
     ///
     /// Returns a message if a certificate or the key is missing or invalid.
-    #[allow(deprecated, reason = "the server uses the ring provider too; see ADR 12")]
+    #[allow(deprecated, reason = "the server uses the ring provider too")]
     pub fn new(authorities: &[u8], identity: Option<(&[u8], &[u8])>) -> Result<Self, String> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(parse_certificates(authorities)?);
