@@ -389,13 +389,7 @@ impl Machine {
             // When a member rejects a client's request because of its local configuration, it replaces the request
             // with an `ERROR` operation. The body holds the error code to return to the client.
             ops::ERROR => return Err(ErrorCode(body.i32()?)),
-            ops::CREATE_SESSION => {
-                self.admit_session()?;
-                if self.rules.dates_sessions {
-                    self.sessions.advance_to(self.time_ms, request.origin);
-                }
-                self.sessions.create(request.body, owner, effects)?;
-            }
+            ops::CREATE_SESSION => self.create_session(request, effects)?,
             ops::ATTACH_SESSION => {
                 self.sessions.attach(request.session, request.body, owner, effects)?;
             }
@@ -407,6 +401,19 @@ impl Machine {
             _ => return Err(ErrorCode::UNIMPLEMENTED),
         }
         Ok(true)
+    }
+
+    fn create_session(
+        &mut self,
+        request: &Request<'_>,
+        effects: &mut Effects,
+    ) -> Result<(), ErrorCode> {
+        self.admit_session()?;
+        if self.rules.dates_sessions {
+            self.sessions.advance_to(self.time_ms, request.origin);
+        }
+        self.sessions.create(request.body, (request.origin, request.conn), effects)?;
+        Ok(())
     }
 
     /// Closes a session. A draining member names a connection in the body, which must still own the session.
