@@ -409,7 +409,8 @@ impl Machine {
         effects: &mut Effects,
     ) -> Result<(), ErrorCode> {
         self.admit_session()?;
-        if self.rules.dates_sessions {
+        // A held ensemble has no clients, and a takeover recognizes it by its consecutive IDs (`routes.py`).
+        if self.rules.dates_sessions && !self.is_held() {
             self.sessions.advance_to(self.time_ms, request.origin);
         }
         self.sessions.create(request.body, (request.origin, request.conn), effects)?;

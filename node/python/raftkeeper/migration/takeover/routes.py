@@ -1,8 +1,8 @@
 """Verifies that the switch has directed the clients' addresses to the target (docs/design/migration.md#the-switch).
 
-A probe opens a session without credentials, so it reveals none to a server that is not the target. An ensemble numbers
-its sessions consecutively, from a start that depends on the millisecond of its creation. A session is therefore the
-target's if its ID lies between those of two sessions that were opened on the target before and after it.
+A probe opens a session without credentials, so it reveals none to a server that is not the target. A held ensemble
+numbers its sessions consecutively, from a start that depends on a millisecond before the hold. A session is therefore
+the target's if its ID lies between those of two sessions that were opened on the target before and after it.
 
 Invariants:
 
