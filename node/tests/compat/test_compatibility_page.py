@@ -11,6 +11,7 @@ NOT_ABOUT_SOFTWARE = {
     "test_translation.py",
     "test_java_files.py",
     "test_image_reverted.py",
+    "java/test_curator_console.py",
     "takeover/test_logins.py",
     "test_compatibility_page.py",
 }

@@ -45,7 +45,7 @@ async def test_new_problem_fires_an_alert_once_it_lasts(
     rules: RuleSet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     healthy = await scrape(build_view())
-    monkeypatch.setattr(problems, "_disk", lambda _parts: [("fan-too-loud", "rattles")])
+    monkeypatch.setattr(problems, "_truncation", lambda _parts: [("fan-too-loud", "rattles")])
     troubled = await scrape(build_view())
     assert_fired(rules, [healthy, *[troubled] * 6, *[healthy] * 6])
     assert_fired(rules, [healthy, *[troubled] * 12], "fan-too-loud")

@@ -139,5 +139,6 @@ def test_required_login_narrows_the_default_commands_and_no_reload_widens_them(
         for word in ("cons", "stat", "crst", "srst"):
             assert "not in the whitelist" in node.four_letter(word)
         assert "Mode: standalone" in node.four_letter("srvr")
-        with pytest.raises(HTTPError, match="403"):
+        with pytest.raises(HTTPError, match="403") as refusal:
             node.http_get("/commands/connections")
+        refusal.value.close()

@@ -49,7 +49,8 @@ def test_exactly_the_counters_end_in_total(exposition: str) -> None:
 
 
 def test_documentation_dashboard_and_alerts_name_exported_metrics(exposition: str) -> None:
-    exported = set(re.findall(r"raftkeeper_\w+", exposition))
+    backup_unit = (ROOT / "examples/raftkeeper-backup.service").read_text()
+    exported = set(re.findall(r"raftkeeper_\w+", exposition + backup_unit))
     files = [
         *ROOT.glob("docs/operating/*.md"),
         *ROOT.glob("docs/runbook/*.md"),

@@ -43,6 +43,7 @@ CAN_EXPOSE: dict[str, Callable[[Options], object]] = {
     "stale_block_kept": lambda one: one.disk.overlaps,
     "committed_entries_not_compared": lambda one: one.restores and not (one.moves or one.incidents),
     "terms_reused_after_a_restore": lambda one: one.restores and not (one.moves or one.incidents),
+    "session_ids_counted": lambda one: one.restores and not (one.moves or one.incidents),
     "vote_ignores_lost_tail": lambda one: one.intervals.lost_tail,
     "startup_leaves_the_mark_behind": lambda one: one.intervals.lost_tail,
     "buffer_survives_a_truncation": lambda one: one.intervals.disk_stall,

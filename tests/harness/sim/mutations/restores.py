@@ -6,6 +6,8 @@ from raftkeeper.raft import Append
 from raftkeeper.raft.errors import raise_violation
 from raftkeeper.raft.follower import Follower
 from raftkeeper.raft.replication import Replication
+from raftkeeper.server.basics.feature_level import FEATURE_LEVEL
+from raftkeeper.server.ensemble import peering
 
 
 @mutation(
@@ -35,3 +37,8 @@ def committed_entries_not_compared(replace: Replace) -> None:
 @mutation("a restored majority uses the terms that it has forgotten again", level="node")
 def terms_reused_after_a_restore(replace: Replace) -> None:
     replace(core_node, "restart_term_at", lambda _wall_ms: 0)
+
+
+@mutation("restored members count through the session IDs that they have forgotten", level="node")
+def session_ids_counted(replace: Replace) -> None:
+    replace(peering, "DATED_SESSIONS", FEATURE_LEVEL + 1)

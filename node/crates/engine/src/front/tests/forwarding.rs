@@ -305,7 +305,8 @@ fn unsupported_entry_format_error_names_the_format_and_the_fix() {
     entry[0] = FORMAT_MAX + 1;
     let error = node.front.apply(2, &entry, 1);
     let text = error.err().map(|error| error.0.into_owned()).unwrap_or_default();
-    assert!(text.contains("format 4") && text.contains("run the RaftKeeper version"), "{text}");
+    let format = format!("format {}", FORMAT_MAX + 1);
+    assert!(text.contains(&format) && text.contains("run the RaftKeeper version"), "{text}");
 }
 
 #[test]
