@@ -38,14 +38,16 @@ async def test_recreating_the_cluster_as_advised_keeps_its_data(world: World, pr
     disks = set(world.controllers.disks)
     if problem == "import":
         await delete_and_apply(world, storage=DELETE, bootstrap={"import": SOURCE})
-        await world.run_until("set storage.retention.whenDeleted to Retain")
+        await world.run_until("To keep that data, remove spec.bootstrap.import")
+        assert not world.cluster()["status"].get("clusterId"), "the API would refuse the removal"
+        world.want(bootstrap={})
     else:
         world.want(storage=DELETE)
         await world.settle("")
         world.cluster()["status"]["clusterId"] = "d" * 32
         await world.run_until("the pods belong to ensemble")
-    world.want(storage=RETAIN)
-    await delete_and_apply(world)
+        world.want(storage=RETAIN)
+        await delete_and_apply(world)
     await world.settle("")
     assert (set(world.controllers.disks), world.cluster()["status"]["ready"]) == (disks, "3/3")
 
