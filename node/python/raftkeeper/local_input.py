@@ -1,4 +1,4 @@
-"""Reads the user's own files and standard input, within the limits of docs/reference/request-limits.md.
+"""Reads the user's own files and standard input, within the limits of docs/reference/divergence.md#local-inputs.
 
 A wrong path can name a disk image or a device, and reading that whole would exhaust the memory.
 """

@@ -1,4 +1,4 @@
-"""Measure a znode copy from ZooKeeper under write load, following docs/migrating/znode-copy.md.
+"""Measure a znode copy from ZooKeeper under write load, following docs/migrating/README.md#znode-copy.
 
     python -m tests.compat.znode_copy --znodes 1000000
 

@@ -1,4 +1,4 @@
-"""Run the commands of docs/migrating/file-conversion.md for each kind of source.
+"""Run the commands of docs/migrating/README.md#file-conversion for each kind of source.
 
 Each machine in the guide is simulated by a directory. Only host names, ports and paths are
 substituted.
@@ -135,11 +135,11 @@ SOURCES: dict[str, Callable[[Machines, int], str]] = {
 
 def steps(source: str) -> Iterator[str]:
     """Yield the shell commands of the migration guide, substituting the data directory that it lists for `source`."""
-    page = "migrating/file-conversion.md"
+    page = "migrating/README.md"
     guide = (DOCUMENTS / page).read_text()
     row = next(line for line in guide.splitlines() if f"| [{source}](" in line)
     new_data = re.findall("`(.*?)`", row)[-1]
-    for block in shell_blocks(page, "Steps"):
+    for block in shell_blocks(page, "File conversion"):
         yield block.replace("/var/lib/raftkeeper", new_data)
 
 
@@ -217,7 +217,7 @@ def client_config(machines: Machines) -> str:
 
 def test_mntr_keys_listed_in_the_guide_exist(tmp_path: Path) -> None:
     """`mntr` must report every key that the guide for migrating from RaftKeeper 2.x recommends."""
-    table = (DOCUMENTS / "migrating/from-raftkeeper-2.md").read_text().partition("## Monitoring")[2]
+    table = (DOCUMENTS / "migrating/sources.md").read_text().partition("### Monitoring")[2]
     rows = re.findall(
         r"^\| (`[^|]*) \| ([^|]*) \|(?! only on the leader)[^|]*\|$", table, re.MULTILINE
     )

@@ -88,7 +88,7 @@ def describe_keeper_data(directory: Path) -> str:
                 f"{directory} contains ClickHouse Keeper data ({path}), which RaftKeeper cannot read or convert."
                 " Make a znode copy from the running Keeper instead: translate its settings with `raftkeeper config"
                 " translate`, start RaftKeeper in an empty directory, and run `raftkeeper migrate KEEPER TARGET`."
-                " On Kubernetes, set spec.bootstrap.import.ensemble. See docs/migrating/from-clickhouse-keeper.md"
+                " On Kubernetes, set spec.bootstrap.import.ensemble. See docs/migrating/sources.md#clickhouse-keeper"
             )
     return ""
 

@@ -163,7 +163,7 @@ def _put_tls(translation: Translation, reader: SettingReader, section: str, pref
         source_hint = f"from {location}" if location else f"({name} is not set)"
         translation.add_task(
             f"create {pem} {source_hint}, readable by the node's user, and replace it at each renewal; see "
-            "docs/migrating/from-zookeeper.md#certificates",
+            "docs/migrating/sources.md#certificates",
             host_only=True,
         )
 
