@@ -1,7 +1,7 @@
 # A three-member ensemble on one machine. Start it with: docker compose up --wait
 #
 # Clients in this project connect to keeper-1:2181,keeper-2:2181,keeper-3:2181, and clients on the
-# host to 127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183. See docs/getting-started/docker.md.
+# host to 127.0.0.1:2181,127.0.0.1:2182,127.0.0.1:2183. See docs/getting-started/install.md#with-docker.
 name: raftkeeper
 
 x-container: &container

@@ -1,4 +1,4 @@
-"""A disposable server for use in application tests. See docs/getting-started/testing.md.
+"""A disposable server for use in application tests. See docs/getting-started/install.md#in-your-applications-tests.
 
 The server is a separate process, so this module imports only the standard library.
 """

@@ -9,7 +9,7 @@ _REASONS = {
     r"ZOO_HEAP_SIZE|ZK_(SERVER|CLIENT)_HEAP": "the memory budget comes from the container's limit",
     r"JMX(PORT|HOSTNAME|AUTH|SSL|LOCALONLY|LOG4J)": "there is no JMX; scrape /metrics on the HTTP port",
     r"ZOO_LOG4J_PROP|ZOO_LOG_FILE|BITNAMI_DEBUG": "the node logs to standard error; set RAFTKEEPER__LOG__LEVEL",
-    r"CLIENT_JVMFLAGS": "zkCli.sh does not use Java; see docs/operating/shell.md for TLS and SASL",
+    r"CLIENT_JVMFLAGS": "zkCli.sh does not use Java; see docs/operating/console.md#zkclish for TLS and SASL",
     r"ZOO_QUORUM_\w+": "members authenticate each other with the peer secret",
     r"ZOO_TLS_\w+STORE_TYPE": "the format of a keystore is detected from its content",
     r"ZOO_FIPS_MODE": "there is no FIPS mode",

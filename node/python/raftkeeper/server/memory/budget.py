@@ -1,7 +1,7 @@
 """Divides the memory limit among the large consumers of a node. Every share is defined here.
 
 Log replay and snapshot installation need no share of their own. Both stream from disk, and the old znode tree is
-freed before a new one is loaded. See docs/operating/memory.md for the shares at common limits.
+freed before a new one is loaded. See docs/operating/sizing.md#shares-of-the-limit for the shares at common limits.
 """
 
 from dataclasses import dataclass

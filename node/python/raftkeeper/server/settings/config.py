@@ -93,7 +93,7 @@ class Snapshot(Section):
 class History(Section):
     """Retention of older snapshots and log segments for point-in-time restore.
 
-    See docs/operating/point-in-time-restore.md.
+    See docs/operating/backup.md#history-and-point-in-time-restore.
     """
 
     retention_ms: int = Field(
@@ -123,7 +123,7 @@ class History(Section):
 
 
 class Memory(Section):
-    """The memory budget. See docs/operating/memory.md."""
+    """The memory budget. See docs/operating/sizing.md#memory."""
 
     limit_bytes: int = Field(
         0,
