@@ -347,7 +347,7 @@ sanitize: need-nightly ## Run the client I/O tests under TSan and ASan (30 minut
 
 .PHONY: compat
 compat: need-java engine ## Test against real clients and applications (40 minutes)
-	cd node && $(PYTEST) -m compat tests/compat --write-page $(if $(shell command -v go),tests/faults)
+	cd node && $(PYTEST) -m compat tests/compat $(if $(shell command -v go),tests/faults)
 
 .PHONY: upgrade
 upgrade: engine ## Upgrade real members from an earlier commit, and return to it

@@ -83,13 +83,7 @@ def run_stage(root: Path, stage: Stage) -> Result:
     if stage.after and not has_passed(root, stage.after):
         result.outcome, result.notes = "skipped", [f"{stage.after} has not passed on this commit"]
         return result
-    original = (root / stage.rewrites).read_bytes() if stage.rewrites else b""
-    try:
-        run_commands(root, stage, result)
-    finally:
-        if stage.rewrites:
-            shutil.copy(root / stage.rewrites, root / directory)
-            (root / stage.rewrites).write_bytes(original)
+    run_commands(root, stage, result)
     if commit_of(root) != result.commit:
         result.failures.append(f"the tree changed during the stage:\n{changes_in(root)}")
     if result.failures:

@@ -61,8 +61,6 @@ class Stage:
     """Whether a failure ends the run."""
     requires_every_test: bool = False
     """Whether the stage fails if it skips a test, or runs none."""
-    rewrites: str | None = None
-    """A tracked file that the stage generates. The new version is moved to the stage's output."""
     timeout_s: float = 4 * 3600
     """A limit for each command, which only detects hangs."""
 
@@ -170,7 +168,6 @@ LONG = (
         (f"{WHEEL} compat",),
         f"{BASIC} javac mvn krb5kdc /usr/include/krb5.h curl ip iptables nft systemctl"
         " clickhouse-server rsync dpkg-source /usr/include/openssl",
-        rewrites="docs/reference/compatibility.md",
     ),
     Stage(
         "upgrade",

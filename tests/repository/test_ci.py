@@ -141,11 +141,6 @@ def test_retry_does_not_hide_an_intermittent_failure(root: Path) -> None:
     assert "failed on this commit; see build/ci/001-a" in summary(root, stage("a", "true"))
 
 
-def test_generated_page_is_moved_out_of_the_tree(root: Path) -> None:
-    assert outcomes(root, stage("a", "echo new >page.md", rewrites="page.md")) == "passed"
-    assert (root / "build/ci/001-a/page.md").read_text() == "new\n"
-
-
 def test_variables_cannot_narrow_a_stage_unnoticed(
     root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,8 +1,16 @@
-"""Tests that the compatibility page lists all tested software at the currently pinned versions."""
+"""Tests that docs/reference/compatibility.md lists all tested software at the currently pinned versions."""
 
 from __future__ import annotations
 
-from tests.compat.compatibility_page import HERE, PAGE, list_rows, make_page, read_results
+import re
+from pathlib import Path
+
+import pytest
+
+from harness.guides import DOCUMENTS
+
+HERE = Path(__file__).resolve().parent
+PAGE = DOCUMENTS / "reference/compatibility.md"
 
 NOT_ABOUT_SOFTWARE = {
     "test_authentication.py",
@@ -17,17 +25,32 @@ NOT_ABOUT_SOFTWARE = {
 }
 """Test files that need no row on the compatibility page."""
 
+PINS = {
+    "Curator": ("java/curator/pom.xml", "<curator.version>"),
+    "kazoo": ("kazoo_suite/requirements.in", "kazoo=="),
+    "go-zookeeper/zk": ("go/go.mod", "zk v"),
+    "Java client": ("../../../tests/harness/cluster/pom.xml", "<zookeeper.version>"),
+    "ZooKeeper": ("../../../tests/harness/cluster/pom.xml", "<zookeeper.version>"),
+    "ClickHouse Keeper": ("../../../tests/harness/cluster/keeper-requirements.in", "chdb-core=="),
+    "ClickHouse": ("clickhouse/requirements.in", "chdb-core=="),
+    "HBase": ("sasl/hbase/pom.xml", "hbase-server"),
+    "Kafka": ("sasl/kafka/pom.xml", "kafka_2.13"),
+    "Flink": ("java/flink/pom.xml", "flink-runtime"),
+}
+"""For each name on the page, the file that pins its version, and the text that precedes the version there."""
 
-def test_compatibility_page_is_up_to_date() -> None:
-    """If this fails after you change a version or a table row, rerun the row's tests with `--write-page`."""
-    results = read_results()
-    assert PAGE.read_text() == make_page(results)
-    assert {results.get(row, "not yet").split(",")[0].split()[-1] for *_, row in list_rows()} == {
-        "passed"
-    }
+
+@pytest.mark.parametrize("name", PINS)
+def test_compatibility_page_names_the_pinned_version(name: str) -> None:
+    file, marker = PINS[name]
+    pinned = re.search(re.escape(marker) + r"\D*(\d[\w.]*)", (HERE / file).read_text())
+    assert pinned, f"{marker!r} not found in {file}"
+    named = re.findall(re.escape(name) + r" (\d+\.\d+\.\d+)", PAGE.read_text())
+    assert set(named) == {pinned[1]}
 
 
 def test_compatibility_page_lists_every_third_party_test_file() -> None:
     files = {str(path.relative_to(HERE)): path.read_text() for path in HERE.rglob("test_*.py")}
     needing = {name for name, text in files.items() if "pytest.mark.compat" in text}
-    assert needing - NOT_ABOUT_SOFTWARE == {tests for _, tests, _ in list_rows()}
+    listed = re.findall(r"node/tests/compat/((?:\w+/)?test_\w+\.py)", PAGE.read_text())
+    assert needing - NOT_ABOUT_SOFTWARE == set(listed)

@@ -2,7 +2,7 @@
 
 Stalls and lost reports move the expiry too, so this checker is not in `CHECKERS`. It judges runs without such faults.
 
-See docs/design/sessions.md#limits-of-the-guarantee.
+See docs/reference/guarantees.md#late-expiries.
 """
 
 from dataclasses import dataclass
