@@ -128,9 +128,11 @@ def merge_events(by_member: Mapping[int, Events]) -> list[TimelineEntry]:
         position = latest.get((event.name, event.message))
         if position is not None:
             entry = entries[position]
-            if member not in entry.member_ids and event.time_ms - entry.time_ms <= MERGE_WINDOW_MS:
+            is_prompt = event.time_ms - entry.time_ms <= MERGE_WINDOW_MS
+            # The message of an election names its term, and a term has one election, however often it is reported.
+            if event.name == _LEADER or (is_prompt and member not in entry.member_ids):
                 entries[position] = replace(
-                    entry, member_ids=tuple(sorted((*entry.member_ids, member)))
+                    entry, member_ids=tuple(sorted({*entry.member_ids, member}))
                 )
                 continue
         latest[event.name, event.message] = len(entries)

@@ -61,6 +61,19 @@ def test_member_that_learns_of_the_current_leader_reports_no_election(first: int
     ]
 
 
+@pytest.mark.parametrize(
+    "followers",
+    [
+        {2: leader_reports((1_050, 2), (2_500, 2))},
+        {2: leader_reports((900, 2)), 3: leader_reports((2_950, 2))},
+    ],
+    ids=["a member finds the leader again", "a member reports it before the leader does"],
+)
+def test_term_has_one_election(followers: dict[int, Events]) -> None:
+    (entry,) = merge_events({1: leader_reports((1_000, 2)), **followers})
+    assert (entry.kind, entry.member_ids) == ("election", (1, *followers))
+
+
 def test_election_before_the_requested_period_is_not_repeated_in_it() -> None:
     (entry,) = merge_events({1: leader_reports(), 3: leader_reports((60_000, 2))})
     assert entry.kind == "network"
