@@ -1331,6 +1331,19 @@ class ClientServer:
     def stop(self) -> None:
         """Stop the threads and close all sockets."""
 
+def certificate_key(certificate: bytes) -> bytes:
+    """Return the DER-encoded SubjectPublicKeyInfo of a DER certificate.
+
+    Raises:
+        ValueError: The certificate cannot be parsed.
+    """
+
+def first_certificate(encoded: bytes) -> bytes:
+    """Return the DER certificate at the start of `encoded`, without what follows it.
+
+    Malformed data is returned whole.
+    """
+
 def certificate_dates(certificate: bytes) -> tuple[int, int]:
     """Return the start and end of a DER certificate's validity period, in Unix seconds.
 

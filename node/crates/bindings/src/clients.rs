@@ -10,7 +10,7 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_client_io::{
-    Broadcast, Certificate, ClientAuth, CommandId, LoopWakeups, Notice, RoutedEngine, Server,
+    Broadcast, ClientAuth, CommandId, LoopWakeups, Notice, RoutedEngine, Server,
     Settings, default_thread_count,
 };
 
@@ -197,12 +197,4 @@ fn to_row(notice: Notice) -> NoticeRow {
             ("command_canceled", id.pack(), String::new(), String::new())
         }
     }
-}
-
-/// Returns the start and end of a DER certificate's validity period, in Unix seconds.
-#[pyfunction]
-pub fn certificate_dates(certificate: &[u8]) -> PyResult<(i64, i64)> {
-    let read = Certificate::parse(certificate);
-    let read = read.map_err(|_| PyValueError::new_err("not a valid X.509 certificate"))?;
-    Ok(read.validity)
 }

@@ -1,5 +1,6 @@
 //! The `raftkeeper._engine` extension module: Python bindings for the engine and client I/O crates, plus native helpers
 //! such as the disk thread and the peer message codec.
+mod certificates;
 mod clients;
 mod clock;
 mod describe;
@@ -26,7 +27,9 @@ use pyo3::prelude::*;
 #[pymodule]
 fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(describe::describe_entry, module)?)?;
-    module.add_function(wrap_pyfunction!(clients::certificate_dates, module)?)?;
+    module.add_function(wrap_pyfunction!(certificates::certificate_dates, module)?)?;
+    module.add_function(wrap_pyfunction!(certificates::certificate_key, module)?)?;
+    module.add_function(wrap_pyfunction!(certificates::first_certificate, module)?)?;
     module.add_function(wrap_pyfunction!(clock::monotonic_us, module)?)?;
     module.add_function(wrap_pyfunction!(clock::wall_ms, module)?)?;
     module.add_function(wrap_pyfunction!(disk::direct_alignment, module)?)?;

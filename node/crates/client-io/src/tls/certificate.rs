@@ -2,7 +2,7 @@
 //! `webpki` instead.
 
 use x509_cert::certificate::{CertificateInner, Raw, Version};
-use x509_cert::der::{Decode, Encode, Error};
+use x509_cert::der::{Decode, Encode, Error, Reader, SliceReader};
 use x509_cert::ext::pkix::BasicConstraints;
 use x509_cert::name::Name;
 use x509_cert::time::Time;
@@ -21,6 +21,12 @@ pub struct Certificate {
 }
 
 impl Certificate {
+    /// Returns the certificate at the start of `encoded`, without what follows it. Malformed data is returned whole.
+    #[must_use]
+    pub fn first_in(encoded: &[u8]) -> &[u8] {
+        SliceReader::new(encoded).and_then(|mut reader| reader.tlv_bytes()).unwrap_or(encoded)
+    }
+
     /// Parses a DER-encoded certificate without verifying it.
     ///
     /// # Errors

@@ -6,17 +6,12 @@ compared by their keys, because two files often hold the same one.
 
 import ssl
 from pathlib import Path
-from typing import Final
 
-from raftkeeper.server.ports.der import split_der
+from raftkeeper._engine import certificate_key
 from raftkeeper.server.ports.reloading_files import UNUSABLE, watched
 from raftkeeper.server.ports.tls import certificates_in
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.settings.sources import ConfigError
-
-_VERSION_TAG: Final = 0xA0
-_PUBLIC_KEY_FIELD: Final = 5
-"""The key follows the serial number, the algorithm, the issuer, the validity and the subject."""
 
 
 def check_authorities(config: Config) -> None:
@@ -63,8 +58,10 @@ def _admits(ca_file: str, client_ca_file: str) -> bool:
     if ca_file == client_ca_file:
         return True
     trusted, of_clients = _read(Path(ca_file)), _read(Path(client_ca_file))
-    # A renewed CA is another certificate with the same key.
-    if set(map(_public_key, trusted)) & set(map(_public_key, of_clients)):
+    # A renewed CA is another certificate with the same key. The key is searched for, because OpenSSL trusts some
+    # certificates that the engine cannot parse.
+    all_trusted = b"".join(trusted)
+    if any(_public_key(one) in all_trusted for one in of_clients):
         return True
     # A client can send its intermediate CA along. Roots are not compared by name, because unrelated ones share names.
     issuers = {issuer for subject, issuer in _names(of_clients) if issuer != subject}
@@ -91,14 +88,8 @@ def _names(certificates: tuple[bytes, ...]) -> list[tuple[object, object]]:
 
 
 def _public_key(certificate: bytes) -> bytes:
-    """Return the subjectPublicKeyInfo of a DER certificate (RFC 5280, 4.1), or the certificate if it is malformed.
-
-    The ssl module does not report keys, and the node needs no other X.509 parser.
-    """
+    """Return the encoded key of a DER certificate, or the whole certificate if the engine cannot parse it."""
     try:
-        whole = next(split_der(certificate)).content
-        signed = next(split_der(whole)).content
-        fields = [one.content for one in split_der(signed) if one.tag != _VERSION_TAG]
-        return fields[_PUBLIC_KEY_FIELD]
-    except (StopIteration, IndexError):
+        return certificate_key(certificate)
+    except ValueError:
         return certificate

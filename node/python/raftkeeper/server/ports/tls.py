@@ -20,7 +20,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from raftkeeper._engine import TlsConfig, certificate_dates
+from raftkeeper._engine import TlsConfig, certificate_dates, first_certificate
 from raftkeeper.credential_files import read_pem
 from raftkeeper.local_input import read_file
 from raftkeeper.server.basics import limits
@@ -34,7 +34,6 @@ from raftkeeper.server.ports.certificate_check import (
     may_list_only_peers,
     shake_hands,
 )
-from raftkeeper.server.ports.der import split_der
 from raftkeeper.server.ports.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
 from raftkeeper.server.settings.client_sections import Client
 
@@ -404,4 +403,4 @@ def certificates_in(file: Path) -> tuple[bytes, ...]:
     text = read_file(file).decode("ascii", errors="replace")
     blocks = map(base64.b64decode, _CERTIFICATE.findall(text))
     # In a TRUSTED CERTIFICATE block, trust settings follow the certificate.
-    return tuple(one.encoded for block in blocks for one in islice(split_der(block), 1))
+    return tuple(first_certificate(block) for block in blocks if block)

@@ -1,5 +1,6 @@
 """Tests that the clients' CA alone never admits a member or an administrator."""
 
+import re
 import ssl
 from pathlib import Path
 
@@ -7,6 +8,7 @@ import pytest
 import trustme
 
 from harness.cluster.certificates import openssl
+from raftkeeper._engine import certificate_key
 from raftkeeper.server.ports.shared_authority import check_authorities
 from raftkeeper.server.settings.sources import ConfigError, load_config
 
@@ -99,6 +101,18 @@ def test_renewed_authority_is_refused(tmp_path: Path, key_type: trustme.KeyType)
     assert renewed.cert_pem.bytes() != first.cert_pem.bytes()
     with pytest.raises(ConfigError, match="any client"):
         check(tmp_path, [first], "--peer-tls-ca", [renewed], PEER)
+
+
+def test_renewed_authority_that_only_openssl_can_parse_is_refused(tmp_path: Path) -> None:
+    # The engine rejects a date before 1970. A port does not check the signature of a CA that it trusts.
+    encoded = ssl.PEM_cert_to_DER_cert(ROOT.cert_pem.bytes().decode())
+    backdated = re.sub(rb"(?<=\x17\x0d)\d\d", b"69", encoded, count=1)
+    with pytest.raises(ValueError, match="not a valid"):
+        certificate_key(backdated)
+    (file := tmp_path / "backdated.pem").write_text(ssl.DER_cert_to_PEM_cert(backdated))
+    assert ssl.create_default_context(cafile=file).get_ca_certs()
+    with pytest.raises(ConfigError, match="any client"):
+        check(tmp_path, [ROOT], "--peer-tls-ca", [], PEER | {"--peer-tls-ca": str(file)})
 
 
 def test_same_path_is_refused_where_the_file_is_not_readable(tmp_path: Path) -> None:
