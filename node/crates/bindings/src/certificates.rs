@@ -24,5 +24,6 @@ pub fn first_certificate<'py>(py: Python<'py>, encoded: &[u8]) -> Bound<'py, PyB
 }
 
 fn parse(certificate: &[u8]) -> PyResult<Certificate> {
-    Certificate::parse(certificate).map_err(|_| PyValueError::new_err("not a valid X.509 certificate"))
+    Certificate::parse(certificate)
+        .map_err(|_| PyValueError::new_err("not a valid X.509 certificate"))
 }

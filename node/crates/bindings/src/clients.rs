@@ -10,8 +10,8 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use raftkeeper_client_io::{
-    Broadcast, ClientAuth, CommandId, LoopWakeups, Notice, RoutedEngine, Server,
-    Settings, default_thread_count,
+    Broadcast, ClientAuth, CommandId, LoopWakeups, Notice, RoutedEngine, Server, Settings,
+    default_thread_count,
 };
 
 use crate::disk::notify;

@@ -1,47 +1,18 @@
 //! The checksum used in ZooKeeper's files, and the znode hash used in its tree digest.
 
+use adler2::Adler32;
+
 use crate::jute::Writer;
 use crate::store::Meta;
 
-/// An incremental Adler-32 checksum.
-#[derive(Clone, Copy, Debug)]
-pub struct Adler32 {
-    sum: u32,
-    sum_of_sums: u32,
+/// Returns an Adler-32 checksum as the i64 that ZooKeeper stores.
+pub fn as_stored(checksum: Adler32) -> i64 {
+    checksum.checksum().into()
 }
 
-const MODULUS: u32 = 65521;
-/// The Adler-32 sums must be reduced modulo 65521 after at most this many bytes, or they could overflow 32 bits.
-const RUN_BYTES: usize = 5552;
-
-impl Default for Adler32 {
-    fn default() -> Self {
-        Self { sum: 1, sum_of_sums: 0 }
-    }
-}
-
-impl Adler32 {
-    pub fn of(bytes: &[u8]) -> i64 {
-        let mut adler = Self::default();
-        adler.add(bytes);
-        adler.value()
-    }
-
-    pub fn add(&mut self, bytes: &[u8]) {
-        for run in bytes.chunks(RUN_BYTES) {
-            for &byte in run {
-                self.sum += u32::from(byte);
-                self.sum_of_sums += self.sum;
-            }
-            self.sum %= MODULUS;
-            self.sum_of_sums %= MODULUS;
-        }
-    }
-
-    /// Returns the checksum as the i64 that ZooKeeper stores.
-    pub const fn value(self) -> i64 {
-        (self.sum_of_sums << 16 | self.sum) as i64
-    }
+/// Returns the stored checksum of a log entry.
+pub fn entry_checksum(entry: &[u8]) -> i64 {
+    adler2::adler32_slice(entry).into()
 }
 
 /// The digest algorithm version used since ZooKeeper 3.6.

@@ -2,7 +2,9 @@
 //!
 //! The output ends after the first checksum, because the trailer is optional in all releases.
 
-use super::checksums::Adler32;
+use adler2::Adler32;
+
+use super::checksums::as_stored;
 use super::snapshot::{MAGIC, OPEN, VERSION};
 use crate::jute::{Writer, patch_i32};
 use crate::machine::{Kind, Machine, Numbering, OPEN_ACL};
@@ -77,12 +79,12 @@ impl ZookeeperExport {
                 }
                 Stage::Done => return,
             };
-            self.checksum.add(out.get(record..).unwrap_or_default());
+            self.checksum.write_slice(out.get(record..).unwrap_or_default());
             if matches!(self.stage, Stage::Done) {
                 let end = out.len();
                 out.put_string("/");
-                self.checksum.add(out.get(end..).unwrap_or_default());
-                out.put_i64(self.checksum.value());
+                self.checksum.write_slice(out.get(end..).unwrap_or_default());
+                out.put_i64(as_stored(self.checksum));
                 out.put_string("/");
             }
         }

@@ -12,7 +12,9 @@
 //! Zxids are consecutive within an epoch, so gaps are detected. The length of an epoch is not recorded, so missing
 //! transactions at its end can only be detected with the digests that ZooKeeper writes since 3.6.
 
-use super::checksums::Adler32;
+use adler2::Adler32;
+
+use super::checksums::{as_stored, entry_checksum};
 use super::transaction::{self as transaction, Header};
 use super::{Format, ParseError, RECORD_BYTES_MAX};
 use crate::jute::Reader;
@@ -101,7 +103,7 @@ impl LogFormat {
             return Ok(ENTRY_HEADER_BYTES);
         }
         match reader.u8()? {
-            END_OF_ENTRY if checksum == Adler32::of(entry) => {}
+            END_OF_ENTRY if checksum == entry_checksum(entry) => {}
             END_OF_ENTRY => return Err(ParseError::Corrupt("entry checksum mismatch")),
             0 if contains_valid_entry(bytes, state.zxid) => {
                 return Err(ParseError::Corrupt(NOT_THE_LAST));
@@ -179,7 +181,7 @@ fn contains_valid_entry(bytes: &[u8], last: i64) -> bool {
             // out, so report corruption rather than a torn write.
             let Some(rest) = left.checked_sub(entry.len()) else { return true };
             left = rest;
-            Adler32::of(entry) == checksum
+            entry_checksum(entry) == checksum
         })
 }
 
@@ -187,9 +189,10 @@ fn is_valid_except_for_length(bytes: &[u8]) -> bool {
     let mut reader = Reader::new(bytes);
     let (Ok(checksum), Ok(_)) = (reader.i64(), reader.i32()) else { return false };
     let (rest, mut sum) = (reader.rest(), Adler32::default());
-    rest.iter().enumerate().any(|(at, byte)| {
-        let is_valid = at > 0 && *byte == END_OF_ENTRY && sum.value() == checksum;
-        sum.add(&rest[at..=at]);
-        is_valid
+    let mut summed = 0;
+    (1..rest.len()).filter(|&end| rest[end] == END_OF_ENTRY).any(|end| {
+        sum.write_slice(&rest[summed..end]);
+        summed = end;
+        as_stored(sum) == checksum
     })
 }

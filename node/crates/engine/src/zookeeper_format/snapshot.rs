@@ -14,7 +14,9 @@
 
 use std::collections::BTreeMap;
 
-use super::checksums::{Adler32, DIGEST_VERSION};
+use adler2::Adler32;
+
+use super::checksums::{DIGEST_VERSION, as_stored};
 use super::{Format, ParseError};
 use crate::jute::{Malformed, Reader};
 use crate::machine::{OPEN_ACL, StateImport};
@@ -58,7 +60,7 @@ impl Format for SnapshotFormat {
         let mut reader = Reader::new(bytes);
         self.stage = self.read(&mut reader, state)?;
         let length = bytes.len() - reader.rest().len();
-        self.checksum.add(bytes.get(..length).unwrap_or_default());
+        self.checksum.write_slice(bytes.get(..length).unwrap_or_default());
         Ok(length)
     }
 
@@ -166,7 +168,7 @@ impl SnapshotFormat {
 
     fn read_checksum(&self, reader: &mut Reader<'_>) -> Result<(), ParseError> {
         let (checksum, end) = (reader.i64()?, reader.string()?);
-        if checksum == self.checksum.value() && end == "/" {
+        if checksum == as_stored(self.checksum) && end == "/" {
             Ok(())
         } else {
             Err(ParseError::Corrupt("snapshot checksum mismatch"))
@@ -209,10 +211,10 @@ impl SnapshotFormat {
         reader: &mut Reader<'_>,
     ) -> Result<(), ParseError> {
         let part = before.rest().len() - reader.rest().len();
-        self.checksum.add(before.rest().get(..part).unwrap_or_default());
+        self.checksum.write_slice(before.rest().get(..part).unwrap_or_default());
         let stored = reader.rest();
         self.read_checksum(reader)?;
-        self.checksum.add(stored.get(..CHECKSUM_BYTES).unwrap_or_default());
+        self.checksum.write_slice(stored.get(..CHECKSUM_BYTES).unwrap_or_default());
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::checksums::{Adler32, hash_znode};
+use super::checksums::{entry_checksum, hash_znode};
 use super::*;
 use crate::jute::Writer;
 use crate::machine::Machine;
@@ -43,7 +43,7 @@ fn exported_zookeeper_snapshot_is_readable_when_split_at_any_offset() {
 /// The expected values come from `zlib`, and from the digest that ZooKeeper 3.9.4 wrote for an empty tree.
 #[test]
 fn adler32_and_znode_hash_match_reference_values() {
-    assert_eq!(Adler32::of(b"Wikipedia"), 0x11E6_0398);
+    assert_eq!(entry_checksum(b"Wikipedia"), 0x11E6_0398);
     let root = Meta::default();
     let empty = hash_znode(b"", Some(b""), &root) + hash_znode(b"/zookeeper", Some(b""), &root);
     assert_eq!(empty, 1_371_985_504);
@@ -78,7 +78,7 @@ proptest! {
             entry.put_i64(0);
             entry.put_i32(kind);
             entry.extend_from_slice(&bytes);
-            file.put_i64(Adler32::of(&entry));
+            file.put_i64(entry_checksum(&entry));
             file.put_buf(Some(&entry));
             file.push(b'B');
             let _ = read(name, &[&file]);
