@@ -9,8 +9,8 @@
 //!
 //! Each subdirectory is a component that owns its state and receives other components as arguments. [`Front`] holds
 //! the components and coordinates them in `input`, `dispatch`, `respond` and `apply`. The Python server's other
-//! entry points are in `control`, and read-only views for monitoring are in `status`. `inspect` and `administer`
-//! serve the admin API, and `record` collects statistics for it.
+//! entry points are in `control` and `snapshots`, and read-only views for monitoring are in `status`. `inspect` and
+//! `administer` serve the admin API, and `record` collects statistics for it.
 //!
 //! A connection receives its responses strictly in request order. If its queue is empty, a read is served
 //! immediately in `feed`. If a read is queued behind a write, it is served in `apply`, right after that write. A
@@ -59,6 +59,7 @@ mod record;
 mod rejections;
 mod respond;
 mod session;
+mod snapshots;
 mod status;
 mod throttle;
 mod turn;
