@@ -33,13 +33,12 @@ from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.memory.budget import WARNING_PERCENT
 from raftkeeper.server.settings.config import Config
 from raftkeeper.server.state import disk_budget
+from raftkeeper.server.state.commit_recorder import CommitRecorder
 from raftkeeper.server.state.disk_budget import DiskSpace, RetentionPlan
 from raftkeeper.server.state.history_bases import Base, find_bases, first_timestamp_ms
 from raftkeeper.server.state.missing_files import MissingFiles
 from raftkeeper.server.state.snapshotter import Snapshotter
 from raftkeeper.storage import DataDirectory, SnapshotMeta, StorageError
-from raftkeeper.storage.commit_marker import read_commit_marker, write_commit_marker
-from raftkeeper.storage.hard_state import EMPTY_LOG, LogPosition
 from raftkeeper.storage.layout import LOG, SNAPSHOTS
 from raftkeeper.wording import format_size
 
@@ -109,8 +108,7 @@ class Retention:
         """The time of the ensemble's first entry, once it has been read from the log."""
         self._verified_index = 0
         """The snapshot that was last verified for invariant 2."""
-        self._marked = self._read_marker()
-        """The entry that the commit marker names."""
+        self._commits = CommitRecorder(driver.core, data)
 
         self._checking = asyncio.Lock()
         """Held during a check, because the snapshotter starts checks too."""
@@ -165,11 +163,11 @@ class Retention:
         self._is_closed = True
         self._due.set()
         await self._task
-        await self._mark_committed()
+        await self._commits.record_durable()
 
     async def mark_flushed(self) -> None:
         """Record the final commit index again after the writer has closed, which stores any buffered entries."""
-        await self._write_marker(self._core.applied_index)
+        await self._commits.record_applied()
 
     # The writer's `SpaceManager`
 
@@ -205,7 +203,7 @@ class Retention:
     async def _clean_up(self) -> None:
         """Apply the budget if that is due. A disk error is only reported, because it must not prevent a snapshot."""
         try:
-            await self._mark_committed()
+            await self._commits.record_durable()
             if self._is_measurement_due():
                 await self.missing_files.check()
                 await self._apply_budget()
@@ -235,7 +233,8 @@ class Retention:
         if self._writer.allocation_error:
             # A snapshot covers only committed entries. If every member restarts with a full log, no leader can append
             # the entry that would commit them again.
-            self._core.note_committed(self._marked.index, self._marked.term)
+            marked = self._commits.marked
+            self._core.note_committed(marked.index, marked.term)
         if was_removing:
             # The free space lacks the segments that were being removed, so the plan would release too much.
             return
@@ -483,32 +482,3 @@ class Retention:
                 log.warning(
                     "storage.nearly_full", reason=f"{reason}; delete znodes, {SPACE_ADVICE}"
                 )
-
-    # The commit marker
-
-    def _read_marker(self) -> LogPosition:
-        """Return the entry that the commit marker names, or EMPTY_LOG unless the log has that entry."""
-        marked = read_commit_marker(self._data.path, self._data.snapshots.cluster_id)
-        if marked is None or self._core.term_at(marked.index) != marked.term:
-            # The log was truncated or replaced. A marker beyond its end must not hold back the next ones.
-            return EMPTY_LOG
-        return marked
-
-    async def _mark_committed(self) -> None:
-        """Record the last applied entry that is durable. A marker beyond the log would be ignored."""
-        await self._write_marker(min(self._core.applied_index, self._core.persisted_index))
-
-    async def _write_marker(self, index: int) -> None:
-        if index <= self._marked.index:
-            # After a restart, the log is applied again from the snapshot. The marker must not go back meanwhile.
-            return
-        term = self._core.term_at(index)
-        assert term is not None  # The core keeps the term of the last entry that it compacts.
-        marked = LogPosition(term, index)
-        cluster_id = self._data.snapshots.cluster_id
-        try:
-            await asyncio.to_thread(write_commit_marker, self._data.path, cluster_id, marked)
-        except OSError as error:
-            log.warning("history.commit_marker_failed", reason=str(error))
-            return
-        self._marked = marked
