@@ -1,4 +1,5 @@
-# Install with `make hooks`. The hooks run from .venv, so requirements/dev.txt pins their versions.
+# Install with `make hooks`. The hooks run from .venv, so requirements/dev.txt pins their versions. Only ShellCheck
+# comes from PATH.
 # Frozen samples must stay exactly as they were written.
 exclude: (^|/)corpus|/tests/formats/[0-9]
 repos:
@@ -25,6 +26,11 @@ repos:
         language: system
         types: [rust]
         pass_filenames: false
+      - id: shellcheck
+        name: shellcheck
+        entry: shellcheck --external-sources
+        language: system
+        types: [shell]
       - id: trailing-whitespace
         name: trailing-whitespace
         entry: .venv/bin/trailing-whitespace-fixer

@@ -256,9 +256,9 @@ test-all: engine need-rust ## Run the quick tests and the longer ones
 #: PART=rest omits the quick tests; MARK=all adds the slow ones
 	@PART=$(PART) $(RUN_TESTS)
 
-# The hooks run ruff, rumdl and rustfmt.
+# The hooks run ruff, rumdl, rustfmt and ShellCheck.
 .PHONY: verify
-verify: $(TOOLS_READY) need-pinned-rust ## Run the formatters, linters, type checks and import rules
+verify: need-shellcheck $(TOOLS_READY) need-pinned-rust ## Run the formatters, linters, type checks and import rules
 	$(BIN)/pre-commit run --files $$(git ls-files --cached --others --exclude-standard)
 	PYTHONPATH=node/python $(BIN)/lint-imports --no-cache --no-logo
 	$(BIN)/mypy

@@ -25,7 +25,15 @@ CONDA = PYTHONS | {"helm": "kubernetes-helm"}
 CONDA |= {"prometheus": "prometheus"}  # Debian's build cannot discover targets in Kubernetes
 CONDA |= {
     name: name
-    for name in ("actionlint", "cargo-deny", "cargo-llvm-cov", "docker-compose", "rclone", "syft")
+    for name in (
+        "actionlint",
+        "cargo-deny",
+        "cargo-llvm-cov",
+        "docker-compose",
+        "rclone",
+        "shellcheck",
+        "syft",
+    )
 }
 DEBIAN = {
     "/usr/include/fuse3": "libfuse3-dev",
@@ -91,7 +99,7 @@ EVERY_CHANGE = (
         "static",
         "Linters, type checks, the workflows and the documentation",
         ("actionlint", f"{SOURCES} docs verify"),
-        f"{BASIC} actionlint",
+        f"{BASIC} actionlint shellcheck",
         is_gate=True,
     ),
     Stage("test", f"The quick tests, on Python {NEWEST}", (f"{SOURCES} test",), FOR_TESTS),

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Installs ZooKeeper and RaftKeeper on a simulated server, and becomes its systemd. `servers.py` runs this in new
 # namespaces. The server shares the host's programs, and has its own /etc, /opt, /run and state directories.
 set -eu
@@ -26,7 +27,7 @@ test ! -e /dev/console || mount --bind /dev/null /dev/console
 
 for user in zookeeper raftkeeper; do id $user 2> /dev/null || useradd --system $user; done
 cp ../zoo.cfg /etc/zookeeper
-test ! -d ../stores || { cp -rT ../stores/$NAME /etc/zookeeper/tls; chown -R zookeeper: /etc/zookeeper/tls; chmod 700 /etc/zookeeper/tls; }
+test ! -d ../stores || { cp -rT "../stores/$NAME" /etc/zookeeper/tls; chown -R zookeeper: /etc/zookeeper/tls; chmod 700 /etc/zookeeper/tls; }
 install -d -o zookeeper /var/lib/zookeeper
 echo "${NAME#*-}" > /var/lib/zookeeper/myid
 
