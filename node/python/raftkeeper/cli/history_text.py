@@ -21,7 +21,8 @@ from raftkeeper.history import (
 )
 from raftkeeper.history.model import format_time
 from raftkeeper.protocol.wire import format_hex
-from raftkeeper.wording import count, diff_lines
+from raftkeeper.text_diff import diff_lines
+from raftkeeper.wording import count
 
 _CAUSES = {
     "multi": "in a multi",

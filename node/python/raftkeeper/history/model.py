@@ -8,7 +8,7 @@ from typing import Any, Final, Literal, Self
 from raftkeeper.protocol.acls import is_as_private
 from raftkeeper.protocol.wire import OPEN_ACL, Stat, decode_acl, format_hex, format_permissions
 from raftkeeper.transfer.findings import SubtreeRestore
-from raftkeeper.wording import parse_duration
+from raftkeeper.units import parse_duration
 
 Operation = Literal["create", "delete", "set", "set_acl"]
 Cause = Literal["request", "multi", "import", "session_closed", "session_expired", "cleanup"]
