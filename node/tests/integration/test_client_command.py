@@ -12,7 +12,7 @@ import pytest
 from harness.cluster import Ensemble, Node
 from harness.command import run_command
 from harness.polling import wait_until
-from raftkeeper.client.health import fetch_metrics
+from raftkeeper.client.probes import fetch_metrics
 
 TIMEOUT_S = 30
 

@@ -14,7 +14,8 @@ from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
 from harness.segments import find_segments
 from raftkeeper._engine import encode_mark, scan_block
-from raftkeeper.client.health import assess_reports, probe_ensemble
+from raftkeeper.client.health import assess_reports
+from raftkeeper.client.probes import probe_ensemble
 from raftkeeper.storage.data_faults import DataFault, write_fault
 from raftkeeper.storage.files import RealFiles
 from raftkeeper.storage.hard_state import MARK_OFFSET, LogMark

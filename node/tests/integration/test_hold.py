@@ -17,7 +17,8 @@ from harness.polling import wait_until
 from harness.raw_client import RawClient
 from raftkeeper.cli.app import app
 from raftkeeper.client.errors import ConnectionLost
-from raftkeeper.client.health import Health, assess_reports, probe_ensemble
+from raftkeeper.client.health import Health, assess_reports
+from raftkeeper.client.probes import probe_ensemble
 from raftkeeper.client.session import Server, Session, connected
 from raftkeeper.migration.takeover.mirror import mirroring
 from raftkeeper.protocol import admin_routes as routes

@@ -21,7 +21,8 @@ from harness.polling import wait_until
 from harness.raw_client import RawClient
 from harness.sync_delay import SyncDelay
 from raftkeeper.client.admin import Access, AdminClient, AdminError
-from raftkeeper.client.health import Health, assess_reports, probe_ensemble
+from raftkeeper.client.health import Health, assess_reports
+from raftkeeper.client.probes import probe_ensemble
 from raftkeeper.diagnostics.service import Diagnostics
 from raftkeeper.protocol import admin_routes as routes
 from raftkeeper.protocol import wire

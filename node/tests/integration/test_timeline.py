@@ -15,7 +15,7 @@ from harness.cluster.certificates import CertificateAuthority
 from harness.command import run_command
 from harness.polling import wait_until
 from harness.raw_client import RawClient, RawConnection
-from raftkeeper.client.health import ProbeError, send_command
+from raftkeeper.client.probes import ProbeError, send_command
 from raftkeeper.protocol import wire
 
 

@@ -18,7 +18,8 @@ from raftkeeper.cli.connection import (
 from raftkeeper.cli.on_call.text import format_health
 from raftkeeper.cli.output import fail, format_table, paragraph, print_json
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.health import Health, MemberReport, assess_reports, probe_ensemble
+from raftkeeper.client.health import Health, assess_reports
+from raftkeeper.client.probes import MemberReport, probe_ensemble
 from raftkeeper.client.session import Server
 from raftkeeper.protocol.problems import Problem
 from raftkeeper.server.basics.node_error import EXIT_FAILED

@@ -7,7 +7,7 @@ import pytest
 
 from raftkeeper.cli.main import main
 from raftkeeper.cli.status import format_metric
-from raftkeeper.client import health
+from raftkeeper.client import health, probes
 from raftkeeper.server.clients.startup_responder import NOT_SERVING
 
 Servers = dict[str, dict[str, object]]
@@ -25,9 +25,9 @@ def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
 
     def send_command(address: str, command: str, _timeout_s: float, _tls: object) -> str:
         if address not in servers:
-            raise health.ProbeError(f"cannot reach {address}")
+            raise probes.ProbeError(f"cannot reach {address}")
         if "refuses" in servers[address]:
-            raise health.Refused("Connection refused")
+            raise probes.Refused("Connection refused")
         if command == servers[address].get("forbids"):
             return f"{command} is not executed because it is not in the whitelist.\n"
         if command == "envi" and "problems" in servers[address]:
@@ -42,7 +42,7 @@ def servers(monkeypatch: pytest.MonkeyPatch) -> Servers:
             return f"serverId={address[3]}\nmembership: \n{members}version=1"
         return "".join(f"zk_{name}\t{value}\n" for name, value in servers[address].items())
 
-    monkeypatch.setattr(health, "send_command", send_command)
+    monkeypatch.setattr(probes, "send_command", send_command)
     return servers
 
 
@@ -66,9 +66,9 @@ def test_status_prints_a_health_summary_and_then_the_members(
 def test_status_finds_members_that_advertise_no_address_on_their_peer_hosts(
     servers: Servers, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    send = health.send_command
+    send = probes.send_command
     monkeypatch.setattr(
-        health, "send_command", lambda *request: re.sub(r";zk-\d:2181", "", send(*request))
+        probes, "send_command", lambda *request: re.sub(r";zk-\d:2181", "", send(*request))
     )
     assert status(capsys)[0] == "Healthy: 3 of 3 voters in sync"
     del servers["zk-3:2181"]
@@ -148,7 +148,7 @@ def test_status_lists_a_lost_voter_and_the_member_at_its_address_once(
             return "zk_server_state\tfollower\n"
         return f"serverId={ids[address]}\n{members}"
 
-    monkeypatch.setattr(health, "send_command", send_command)
+    monkeypatch.setattr(probes, "send_command", send_command)
     report = json.loads("".join(status(capsys, "--json", "--server", given)))
     states = [(member["id"], member["state"]) for member in report["members"]]
     assert states == [(1, "serving"), (2, "serving"), (3, None), (4, "serving")]
@@ -163,12 +163,12 @@ def test_members_that_share_only_a_client_address_are_not_taken_for_lost(
     def send_command(_address: str, command: str, *_: object) -> str:
         return "zk_server_state\tfollower\n" if command == "mntr" else f"serverId=1\n{members}"
 
-    monkeypatch.setattr(health, "send_command", send_command)
-    assert all(report.responded for report in health.probe_ensemble(["balancer:2181"], 60))
+    monkeypatch.setattr(probes, "send_command", send_command)
+    assert all(report.responded for report in probes.probe_ensemble(["balancer:2181"], 60))
 
 
 def test_closed_port_counts_as_a_refusal() -> None:
-    (report,) = health.probe_ensemble(["127.0.0.1:1"], 60)
+    (report,) = probes.probe_ensemble(["127.0.0.1:1"], 60)
     assert report.refused
 
 
@@ -274,7 +274,7 @@ def test_status_exits_with_code_1_when_the_server_is_unreachable(
 def test_server_that_does_not_allow_mntr_gets_no_hint_about_its_port(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(health, "send_command", lambda *_: "mntr is not executed")
+    monkeypatch.setattr(probes, "send_command", lambda *_: "mntr is not executed")
     assert main(["status"]) == 1
     error = capsys.readouterr().err
     assert "four_letter.whitelist must include mntr and envi" in " ".join(error.split())
@@ -297,5 +297,5 @@ def test_members_are_discovered_from_server_lines_with_a_tls_address(
 ) -> None:
     conf = f"clientPort={port}\nserverId=1\nserver.2=b:2888:3888:participant;{clients}\n"
     responses = {"mntr": "zk_server_state\tfollower\n", "conf": conf, "envi": ""}
-    monkeypatch.setattr(health, "send_command", lambda _, command, *__: responses[command])
-    assert health.probe_ensemble(["a:1"], 60)[0].peers == {2: expected}
+    monkeypatch.setattr(probes, "send_command", lambda _, command, *__: responses[command])
+    assert probes.probe_ensemble(["a:1"], 60)[0].peers == {2: expected}

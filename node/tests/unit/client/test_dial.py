@@ -11,7 +11,7 @@ import pytest
 from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.client.dial import dial
 from raftkeeper.client.errors import ConnectionLost
-from raftkeeper.client.health import ProbeError, send_command
+from raftkeeper.client.probes import ProbeError, send_command
 from raftkeeper.client.session import Server, Session
 
 HANG_S = 60.0

@@ -24,7 +24,8 @@ from harness.faults.ensemble.run import FOUNDERS
 from harness.faults.ensemble.testbed import Testbed, address_of
 from harness.faults.ensemble.workload import Client, create_initial_znodes
 from raftkeeper.client.admin import Access
-from raftkeeper.client.health import Assessment, Health, assess_reports, probe_ensemble
+from raftkeeper.client.health import Assessment, Health, assess_reports
+from raftkeeper.client.probes import probe_ensemble
 from raftkeeper.diagnostics.service import Diagnostics
 from raftkeeper.protocol.problems import Problem
 from raftkeeper.server.basics.clock import SystemClock

@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 
 import tomli_w
 
-from raftkeeper.client.health import STATUS_COMMANDS
+from raftkeeper.client.probes import STATUS_COMMANDS
 from raftkeeper.migration.config.java_properties import trim
 from raftkeeper.server.settings import FOUR_LETTER_WORDS
 from raftkeeper.server.settings.config import section_models

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raftkeeper.client.dial import open_socket
-from raftkeeper.client.health import ProbeError, send_command
+from raftkeeper.client.probes import ProbeError, send_command
 from raftkeeper.migration.config.zookeeper_members import ServerLine
 from raftkeeper.migration.container import advice
 from raftkeeper.migration.container.advice import Finding

@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from raftkeeper.client.errors import ClientError
-from raftkeeper.client.health import probe_ensemble
+from raftkeeper.client.probes import probe_ensemble
 from raftkeeper.client.session import CONNECT_S, Server, UnusableServer, connected
 from raftkeeper.migration.config.members import Member
 from raftkeeper.migration.config.zookeeper_members import (

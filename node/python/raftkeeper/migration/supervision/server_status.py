@@ -5,7 +5,7 @@ import re
 import ssl
 from typing import Final
 
-from raftkeeper.client.health import exchange_command
+from raftkeeper.client.probes import exchange_command
 from raftkeeper.client.session import CONNECT_S, Server
 from raftkeeper.protocol.addresses import format_address
 
