@@ -5,15 +5,17 @@ import re
 import shlex
 import shutil
 import subprocess
+import tomllib
 from configparser import ConfigParser
 from pathlib import Path
 
 import pytest
 import yaml
 
-from harness.guides import DOCUMENTS
+from harness.guides import DOCUMENTS, code_blocks
 from harness.promtool import check_query
 from raftkeeper.protocol.problems import Runbook
+from raftkeeper.server.settings.sources import validate_settings
 
 EXAMPLES = DOCUMENTS.parent / "examples"
 KUBERNETES = re.compile(
@@ -30,6 +32,15 @@ def test_page_that_status_links_has_steps_without_kubernetes(name: Runbook) -> N
     steps = page.partition("\n## Without Kubernetes\n")[2].partition("\n## ")[0]
     assert HOST_COMMAND.search(steps), "expected commands under '## Without Kubernetes'"
     assert not KUBERNETES.search(steps)
+
+
+def test_production_settings_fit_the_example_configuration() -> None:
+    values = tomllib.loads((EXAMPLES / "node.toml").read_text())
+    (addition,) = code_blocks("operating/checklist.md", "On hosts", "toml")
+    for section, settings in tomllib.loads(addition).items():
+        values.setdefault(section, {}).update(settings)
+    config = validate_settings(values, {}, [])
+    assert (config.client.plaintext, config.auth.required_schemes) == (False, ("sasl",))
 
 
 def test_systemd_never_gives_up_on_the_example_unit() -> None:
