@@ -35,7 +35,7 @@ class Work(Response):
     idle_ms: int
 
 
-class PeerError(Response):
+class PeerErrorJson(Response):
     """Why a node cannot connect to another member."""
 
     message: str
@@ -49,7 +49,7 @@ class LogPosition(Response):
     index: int
 
 
-class ShedRound(Response):
+class ShedRoundJson(Response):
     """A past rebalancing round."""
 
     number: int
@@ -83,7 +83,7 @@ class Import(Response):
     message: str
 
 
-class Member(Response):
+class MemberJson(Response):
     """A member's replicated attributes."""
 
     id: int
@@ -105,7 +105,7 @@ class Status(Response):
     corruption: str
     reason: str
     progress: Work
-    peer_errors: tuple[PeerError, ...]
+    peer_errors: tuple[PeerErrorJson, ...]
     role: str
     leader_id: int
     term: int = 0
@@ -115,13 +115,13 @@ class Status(Response):
     lost_tail: LogPosition | None = None
     ensemble_feature_level: int = 0
     config_index: int = 0
-    config: tuple[Member, ...] = ()
+    config: tuple[MemberJson, ...] = ()
     transferring_to: int | None = None
     draining: bool = False
     held: bool | None = None
     diverged: str = ""
     clients: int = 0
-    shed_rounds: tuple[ShedRound, ...] = ()
+    shed_rounds: tuple[ShedRoundJson, ...] = ()
     disk: Disk | None = None
     memory: Memory | None = None
     import_: Annotated[Import | None, Field(alias="import")] = None
@@ -143,7 +143,7 @@ class Grant(Response):
     granted_ms: int
 
 
-class MemberProgress(Member):
+class MemberProgress(MemberJson):
     """A member, and what the leader knows of it. None is unknown."""
 
     match_index: int | None

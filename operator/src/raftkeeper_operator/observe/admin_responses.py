@@ -86,7 +86,7 @@ def _read_import_record(record: models.Import) -> ImportRecord:
     return ImportRecord(pod, record.phase, record.znodes, record.message)
 
 
-def _read_member(row: models.Member, site: Names | None) -> Member:
+def _read_member(row: models.MemberJson, site: Names | None) -> Member:
     pod = row.address.partition(".")[0]
     return Member(
         id=row.id,
