@@ -121,6 +121,14 @@ def test_volume_of_an_observer_holds_nothing() -> None:
     assert not Facts(state).volumes_at_risk
 
 
+@pytest.mark.parametrize("hibernate", [True, False])
+def test_advice_to_raise_replicas_ends_a_held_hibernation_first(hibernate: bool) -> None:
+    state = with_budget(on(LOCAL, replicas=1, hibernate=hibernate), 1)
+    message = conditions(state)["DisruptionAllowed"][2]
+    assert "Raise replicas to 3" in message
+    assert ("set spec.hibernate to false first" in message) == hibernate
+
+
 def test_held_hibernation_is_named_in_an_outage_too() -> None:
     plan = decide(break_pod(leaderless(on(LOCAL, hibernate=True)), "x-0"))
     assert (plan.reason, FIELD in plan.message) == ("QuorumLost", True)

@@ -234,6 +234,7 @@ def test_status_names_no_volume_to_delete_that_the_quorum_needs() -> None:
     ):
         assert "kubectl delete" not in advice(state)
     assert "raise replicas to 3" in advice(moving(replicas=1))
+    assert "3 (set spec.hibernate to false first)" in advice(moving(replicas=1, hibernate=True))
     assert "pvc/data-x-1" in advice(break_pod(moving(), "x-1"))
     assert "pvc/data-x-1" in advice(change_volume(moving(), "data-x-1", terminating=True))
 

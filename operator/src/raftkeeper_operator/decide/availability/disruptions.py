@@ -14,7 +14,11 @@ With several sites, no budget sees every voter. A site's budget is therefore ope
 from dataclasses import replace
 from typing import Final
 
-from raftkeeper_operator.decide.availability.last_copies import explain_held_drain, has_last_copies
+from raftkeeper_operator.decide.availability.last_copies import (
+    explain_held_drain,
+    has_last_copies,
+    replicas_caveat,
+)
 from raftkeeper_operator.decide.availability.rejoining import (
     gets_new_files,
     stop_verdict,
@@ -94,7 +98,7 @@ def _obtain_grant(
     verb = "remove" if removal else "stop"
     if why:
         if len(ensemble.voters) == 2 and not removal and member.votes:
-            why += "; raise replicas to add a third voter"
+            why += f"; raise replicas to add a third voter{replicas_caveat(facts)}"
         message = f"cannot {verb} {member.pod} (member {member.id}) now: {why}"
         return wait("DisruptionBlocked", message, why, target=member.pod, recheck_ms=RECHECK_MS)
     if grant is not None or not verdict.needs_grant:

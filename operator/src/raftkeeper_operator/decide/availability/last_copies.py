@@ -60,7 +60,9 @@ def explain_held_drain(facts: Facts) -> str:
 
 
 def _how_to_get_copies(facts: Facts) -> str:
-    return "Raise replicas to 3" if facts.desired.replicas < 3 else "Let the other voters join"
+    if facts.desired.replicas < 3:
+        return f"Raise replicas to 3{replicas_caveat(facts)}"
+    return "Let the other voters join"
 
 
 # Invariant 2: hibernation
@@ -83,6 +85,11 @@ def mention_held_hibernation(facts: Facts, plan: Plan) -> Plan:
     if hold is None or plan.action is not None:
         return plan
     return hold if plan.idle else replace(plan, message=f"{plan.message}. Also, {hold.message}")
+
+
+def replicas_caveat(facts: Facts) -> str:
+    """Return the suffix for advice to change `replicas`, which the CRD rejects even if a hibernation is postponed."""
+    return " (set spec.hibernate to false first)" if facts.state.desired.hibernate else ""
 
 
 def hibernation_warning(facts: Facts) -> str:

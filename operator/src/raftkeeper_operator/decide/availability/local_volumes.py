@@ -17,7 +17,10 @@ Only selectors, required node affinity, taints and cordons are certain. `last_co
 
 from raftkeeper_operator.api.conditions import Reason
 from raftkeeper_operator.decide.availability.capacity import is_taken, waits_for_room
-from raftkeeper_operator.decide.availability.last_copies import explain_held_requests
+from raftkeeper_operator.decide.availability.last_copies import (
+    explain_held_requests,
+    replicas_caveat,
+)
 from raftkeeper_operator.decide.availability.scale_up import pods_needed
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.plan import Plan, wait
@@ -214,7 +217,7 @@ def advice_to_replace(facts: Facts, slot: Slot) -> str:
     replace = "replace the volumes one at a time"
     is_observer = slot.stateful_set == facts.observer_set
     if facts.desired.replicas < 3 and not (facts.has_other_sites or is_observer):
-        return f". To move, then raise replicas to 3 before you {replace}"
+        return f". To move, then raise replicas to 3{replicas_caveat(facts)} before you {replace}"
     if not _has_other_node(facts, slot):
         replace = (
             f"add a node that the spec allows, and then {replace}"  # the selector may be a typo

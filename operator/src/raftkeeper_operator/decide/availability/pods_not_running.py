@@ -18,6 +18,7 @@ from raftkeeper_operator.decide.availability.capacity import (
     pending_voters,
     waits_for_room,
 )
+from raftkeeper_operator.decide.availability.last_copies import replicas_caveat
 from raftkeeper_operator.decide.availability.local_volumes import (
     advice_to_replace,
     node_of_local_volume,
@@ -154,7 +155,7 @@ def _remedies(facts: Facts, slot: Slot) -> Iterator[str]:
         yield "set placement.nodeAntiAffinity to Preferred"
     is_repair = ensemble is not None and len(ensemble.voters) % 2 == 0 and not facts.desired.site
     if is_new and (not is_repair or slot.stateful_set == facts.observer_set):
-        yield "revert the change of the spec that added this pod"
+        yield f"revert the change of the spec that added this pod{replicas_caveat(facts)}"
     elif lacks_room_on_new_revision(facts, slot):
         yield "revert the change of its scheduling requirements"
 
