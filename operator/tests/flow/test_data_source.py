@@ -150,6 +150,50 @@ async def test_imported_volumes_are_adopted_only_by_an_import_from_their_source(
     assert world.cluster()["status"]["import"]["phase"] == "Failed"
 
 
+async def finish_import_without_a_record(world: World) -> None:
+    """Complete an import in the ensemble, before the operator has seen that or recorded the source."""
+    world.want(replicas=1, bootstrap=IMPORT)
+    await world.run_until("Job zoo-import")
+    world.keepers.held = False
+    world.keepers.import_record = {
+        "importer": "p/1",
+        "phase": "complete",
+        "znodes": 5,
+        "message": "",
+    }
+    remove_claim_labels(world, labels.SOURCE)
+
+
+def remove_claim_labels(world: World, *keys: str) -> None:
+    for claim in world.controllers.of("persistentvolumeclaims").values():
+        for key in keys:
+            claim["metadata"]["labels"].pop(key, None)
+
+
+async def test_own_import_is_complete_without_a_record_of_its_source(world: World) -> None:
+    await finish_import_without_a_record(world)
+    for _ in range(2):  # its Job vouches for it, and then the status
+        await world.settle("")
+        assert world.cluster()["status"]["import"]["phase"] == "Completed"
+        remove_claim_labels(world, labels.SOURCE)
+
+
+@pytest.mark.parametrize("is_labeled_by_hand", [True, False])
+async def test_adopted_import_without_a_record_of_its_source_is_not_complete(
+    world: World, is_labeled_by_hand: bool
+) -> None:
+    await finish_import_without_a_record(world)
+    other = {"import": {"ensemble": {"servers": ["other:2181"]}}}
+    if is_labeled_by_hand:
+        await create_again(world, other)
+        remove_claim_labels(world, labels.MEMBER, labels.ENSEMBLE, labels.CLAIM)
+    else:
+        await world.controllers.restore_namespace()
+        world.want(bootstrap=other)
+    await world.run_until("adopted the volumes")
+    assert world.cluster()["status"]["import"]["phase"] == "Failed"
+
+
 @pytest.mark.parametrize(
     ("one", "other", "is_same"),
     [

@@ -23,7 +23,8 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.node_config import digest
 from raftkeeper_operator.observe.backup_record import status_of
 from raftkeeper_operator.observe.claim_ownership import is_sealed
-from raftkeeper_operator.observe.fields import label
+from raftkeeper_operator.observe.fields import controller_of, label
+from raftkeeper_operator.observe.imports import list_import_jobs
 from raftkeeper_operator.observe.members import MemberResponses
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import (
@@ -94,15 +95,23 @@ def read_actual_source(
     return recorded.pop() if len(recorded) == 1 else ""
 
 
-def without_other_import(
-    cluster: ClusterContext, responses: MemberResponses, previous: PreviousStatus
+async def without_other_import(
+    kube: Kube, cluster: ClusterContext, responses: MemberResponses, previous: PreviousStatus
 ) -> MemberResponses:
-    """Hide the record of an import from another source than the spec's, so that the spec's is not called complete.
+    """Hide the record of an import that is not known to be the spec's, so that the spec's is not called complete.
 
-    A new cluster gets this far if it has adopted the bootstrap ConfigMap too. Its import then fails.
+    A new cluster gets this far if it has adopted the bootstrap ConfigMap too, or claims that were labeled by hand.
+    Its import then fails.
     """
     ensemble, source = responses.ensemble, cluster.actual_source
-    is_other = bool(source) and not is_same_source(source, cluster.wanted_source)
-    if ensemble is None or not is_other or previous.completed_import is not None:
+    if ensemble is None or ensemble.import_record is None or previous.completed_import is not None:
+        return responses
+    if source:
+        is_own = is_same_source(source, cluster.wanted_source)
+    else:
+        # The import may have ended before the claims were labeled. Its Job was created for a held ensemble.
+        jobs = await list_import_jobs(kube, cluster)
+        is_own = any(controller_of(job) == cluster.uid for job in jobs)
+    if is_own:
         return responses
     return replace(responses, ensemble=replace(ensemble, import_record=None))

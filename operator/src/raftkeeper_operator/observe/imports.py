@@ -38,11 +38,7 @@ async def read_import(kube: Kube, cluster: ClusterContext, template: Object) -> 
     spec = cluster.spec.bootstrap.import_
     if spec is None:
         return ObservedImport()
-    selector = ",".join(f"{key}={value}" for key, value in import_selector(cluster.name).items())
-    listed = await kube.list_objects(JOBS, cluster.namespace, labels=selector)
-    bodies = sorted(
-        (body for body in listed if is_owned(body, cluster.name, cluster.uid)), key=name_of
-    )
+    bodies = await list_import_jobs(kube, cluster)
     wanted = import_digest(cluster, template) if bodies else ""
     jobs = tuple([await _read_job(kube, body, wanted) for body in bodies])
     if spec.ensemble and spec.ensemble.takeover and not cluster.importing:
@@ -55,6 +51,15 @@ async def read_import(kube: Kube, cluster: ClusterContext, template: Object) -> 
         return ObservedImport(jobs)
     users = await volume_users(kube, cluster.namespace, spec.volumes.members)
     return ObservedImport(jobs, tuple(sorted(users)))
+
+
+async def list_import_jobs(kube: Kube, cluster: ClusterContext) -> list[Object]:
+    """Return the cluster's import Jobs by name, including restored ones, which have no controller."""
+    selector = ",".join(f"{key}={value}" for key, value in import_selector(cluster.name).items())
+    listed = await kube.list_objects(JOBS, cluster.namespace, labels=selector)
+    return sorted(
+        (body for body in listed if is_owned(body, cluster.name, cluster.uid)), key=name_of
+    )
 
 
 async def _read_job(kube: Kube, body: Object, wanted: str) -> ImportJob:

@@ -225,7 +225,7 @@ class Observer:
         source = read_actual_source(cluster, objects, bootstrap, responses, previous)
         cluster = replace(cluster, actual_source=source)
         if cluster.spec.bootstrap.import_ is not None:
-            responses = without_other_import(cluster, responses, previous)
+            responses = await without_other_import(self._kube, cluster, responses, previous)
             complete = is_import_complete(responses.ensemble, previous)
             cluster = replace(cluster, importing=not complete)
         secrets = await inspect_referenced_secrets(
