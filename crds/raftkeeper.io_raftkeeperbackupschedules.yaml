@@ -197,7 +197,8 @@ spec:
                     type: string
                     pattern: ^(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[dhms]|[0-9]{1,15}ms)(([0-9]{1,9}|[0-9]{0,9}\.[0-9]{1,3})[hms]|[0-9]{1,15}ms)*$
                     maxLength: 24
-                    description: Also keep every successful backup that is not older than this.
+                    description: Also keep every successful backup that is not older than this. A schedule
+                      that has 10,000 such backups slows down to 10,000 per maxAge.
                 default: {}
               timeout:
                 type: string

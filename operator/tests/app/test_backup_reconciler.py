@@ -10,14 +10,18 @@ from tests.decide.states import healthy_cluster, leaderless
 from tests.fake_api.server import FakeApi
 from tests.manifests.clusters import make_cluster
 
+from raftkeeper_operator.act.backup_actions import BackupContext, act_on_backup
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.cluster import ClusterSpec
 from raftkeeper_operator.app.backup_reconciler import reconcile_backups, report_orphans
+from raftkeeper_operator.clients import kube_access
 from raftkeeper_operator.clients.kube import Kube
 from raftkeeper_operator.clients.resources import BACKUPS, JOBS, SCHEDULES
+from raftkeeper_operator.decide.backups.backup_plan import DeleteBackupFile
 from raftkeeper_operator.manifests.bootstrap_config import build_closed_bootstrap_config
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.pod_template import build_pod_template
+from raftkeeper_operator.observe import backup_reader
 from raftkeeper_operator.observe.objects import Objects
 from raftkeeper_operator.observe.observed_state import ObservedState
 from raftkeeper_operator.observe.observer import Observation
@@ -440,3 +444,60 @@ async def test_schedules_with_long_names_find_their_own_backups(api: FakeApi, ku
     for resource in (BACKUPS, JOBS):
         body, _other = await kube.list_objects(resource, "default")
         assert all(len(v) <= 63 and v[-1].isalnum() for v in body["metadata"]["labels"].values())
+
+
+def put_many(api: FakeApi, kind: str, name: str, status: Object) -> None:
+    """Create 60 objects of the cluster, which together exceed the limit that `small_lists` sets."""
+    for number in range(60):
+        metadata = {
+            "namespace": "default",
+            "name": name.format(number),
+            "labels": {labels.CLUSTER: "zoo"},
+            "annotations": {"a": "a" * 3000},
+        }
+        spec = {"cluster": "zoo", "destination": DESTINATION}
+        api.put({"kind": kind, "metadata": metadata, "spec": spec}, status=status)
+
+
+@pytest.fixture
+def small_lists(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(kube_access, "LISTED_BYTES_MAX", 150_000)
+    monkeypatch.setattr(backup_reader, "PAGE_OBJECTS", 10)
+    monkeypatch.setattr(backup_reader, "STALE_REPORTS_MAX", 15)
+
+
+@pytest.mark.usefixtures("small_lists")
+async def test_kept_backups_and_their_jobs_may_exceed_the_list_limit(
+    api: FakeApi, kube: Kube
+) -> None:
+    put_many(api, "RaftKeeperBackup", "old{}", {"phase": "Succeeded"})
+    put_many(api, "Job", "old{}-backup", {"conditions": [{"type": "Complete", "status": "True"}]})
+    put_backup(api)
+    for _ in range(5):
+        seen, _ = await reconcile_backups(kube, observation())
+        assert seen.backups is not None, seen.backups_error
+        assert len(seen.backups.backups) == 61
+    assert (await status(kube))["phase"] == "Running"
+    assert (await status(kube, "old9"))["conditions"][0]["reason"] == "BackupSucceeded"
+
+
+@pytest.mark.usefixtures("small_lists")
+@pytest.mark.parametrize("kind", ["RaftKeeperBackup", "Job"])
+async def test_unfinished_objects_still_count_against_the_list_limit(
+    api: FakeApi, kube: Kube, kind: str
+) -> None:
+    put_many(api, kind, "new{}", {})
+    put_backup(api)
+    seen, _ = await reconcile_backups(kube, observation())
+    assert "exceed 150000 bytes" in seen.backups_error
+
+
+async def test_file_of_a_backup_that_was_replaced_since_its_expiry_is_not_deleted(
+    api: FakeApi, kube: Kube
+) -> None:
+    put_backup(api)
+    context = BackupContext(
+        kube, observation(), *await backup_reader.read_backups(kube, observation())
+    )
+    await act_on_backup(context, DeleteBackupFile("b", "an-earlier-uid"))
+    assert await kube.list_objects(JOBS, "default") == []

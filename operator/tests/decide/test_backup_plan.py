@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from raftkeeper_operator.api.backup import BackupScheduleSpec, BackupSpec
+from raftkeeper_operator.decide.backups import backup_plan
 from raftkeeper_operator.decide.backups.backup_plan import (
     CONCURRENT_BACKUPS_MAX,
     CreateBackup,
@@ -24,6 +25,7 @@ from raftkeeper_operator.observe.observed_backups import (
     ObservedJob,
     ObservedSchedule,
 )
+from raftkeeper_operator.report.backup_status import schedule_report
 
 HOUR_MS = 3_600_000
 NOW_MS = int(datetime(2026, 5, 1, 12, 30, tzinfo=UTC).timestamp()) * 1000
@@ -192,3 +194,38 @@ def test_retention_never_deletes_the_backups_of_an_earlier_ensemble() -> None:
     policy = schedule(retention={"keepLast": 2, "maxAge": "2h"})
     actions = decide_backups(observed(*backups, schedules=(policy,)))
     assert actions == (DeleteBackupFile("b3", "uid-b3", "b3"),)
+
+
+@pytest.mark.parametrize(
+    ("count", "last_h", "is_created", "reason"),
+    [
+        (3, 1.5, True, "OnSchedule"),
+        (4, 1.5, False, "ScheduleInvalid"),
+        (4, 3.5, True, "ScheduleInvalid"),
+    ],
+)
+def test_schedule_with_too_many_backups_slows_down_and_deletes_none(
+    monkeypatch: pytest.MonkeyPatch, *, count: int, last_h: float, is_created: bool, reason: str
+) -> None:
+    monkeypatch.setattr(backup_plan, "FULL_PACE_BACKUPS_MAX", 4)
+    hourly = schedule(last_h=last_h, retention={"keepLast": 1, "maxAge": "12h"})
+    state = observed(*scheduled_backups(*range(4, 4 + count)), schedules=(hourly,))
+    assert [type(action) for action in decide_backups(state)] == [CreateBackup] * is_created
+    status, (_, _, reported, message) = schedule_report(state, hourly, {})
+    assert (reported, "at most one every 3h" in message) == (reason, True)
+    assert status["nextScheduledAt"] == f"2026-05-01T{13 if is_created else 14}:00:00Z"
+
+
+@pytest.mark.parametrize(("text", "is_announced"), [("*/5 * * * *", False), ("* * * * *", True)])
+def test_slowing_down_is_announced_before_the_first_backup(text: str, is_announced: bool) -> None:
+    monthly = schedule(text, retention={"maxAge": "720h"})
+    _, verdict = schedule_report(observed(schedules=(monthly,)), monthly, {})
+    assert ("at most one every 4m20s" in verdict[3]) == is_announced
+
+
+def test_expired_backups_are_removed_in_batches() -> None:
+    hourly = schedule(retention={"keepLast": 1})
+    made = list(scheduled_backups(*range(1, 300)))
+    made[-1] = replace(made[-1], removal=ObservedJob("j", "u", done=False))
+    actions = decide_backups(observed(*made, schedules=(hourly,)))
+    assert len(actions) == backup_plan.REMOVALS_MAX - 1

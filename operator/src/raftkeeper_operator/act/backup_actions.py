@@ -25,7 +25,7 @@ from raftkeeper_operator.manifests.backup_job import (
 )
 from raftkeeper_operator.observe.backup_reader import Bodies
 from raftkeeper_operator.observe.backup_record import encode_record, status_of
-from raftkeeper_operator.observe.fields import Object, get_field
+from raftkeeper_operator.observe.fields import Object, get_field, uid_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
 from raftkeeper_operator.observe.observer import Observation
 from raftkeeper_operator.report.backup_status import JOB_RUNNING, ended_backup_report, with_progress
@@ -52,6 +52,7 @@ class BackupContext:
     observation: Observation
     observed: ObservedBackups
     backups: Bodies
+    """The objects of the backups whose status may change."""
     schedules: Bodies
     scheduled: dict[str, Object] = field(default_factory=dict)
     """Pending status updates, by schedule name. An update is queued here when a schedule creates a backup."""
@@ -76,20 +77,7 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
         case CreateBackup():
             await _create(context, action)
         case DeleteBackupFile():
-            spec = _spec_of(context, action.backup)
-            cluster = context.observation.cluster
-            file = str(status_of(context.backups[action.backup]).get("file"))
-            await context.kube.create(
-                build_removal_job(
-                    cluster,
-                    context.observation.working_template,
-                    action.backup,
-                    action.uid,
-                    spec,
-                    file=file.rpartition("/")[2],
-                    sha256=action.sha256,
-                )
-            )
+            await _delete_file(context, action)
         case DeleteBackup():
             namespace = context.observation.cluster.namespace
             await context.kube.delete(BACKUPS, namespace, action.backup, uid=action.uid)
@@ -100,6 +88,24 @@ async def act_on_backup(context: BackupContext, action: BackupAction) -> None:
 
 def _spec_of(context: BackupContext, name: str) -> Any:
     return next(backup.spec for backup in context.observed.backups if backup.name == name)
+
+
+async def _delete_file(context: BackupContext, action: DeleteBackupFile) -> None:
+    cluster = context.observation.cluster
+    body = await context.kube.get(BACKUPS, cluster.namespace, action.backup)
+    if body is None or uid_of(body) != action.uid:
+        return  # the backup was deleted or replaced since it was observed
+    await context.kube.create(
+        build_removal_job(
+            cluster,
+            context.observation.working_template,
+            action.backup,
+            action.uid,
+            _spec_of(context, action.backup),
+            file=str(status_of(body).get("file")).rpartition("/")[2],
+            sha256=action.sha256,
+        )
+    )
 
 
 async def _start(context: BackupContext, action: StartBackup) -> None:

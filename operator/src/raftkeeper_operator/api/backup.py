@@ -162,7 +162,10 @@ class BackupRetention(ApiModel):
     keep_last: Annotated[int, Field(ge=1, le=1_000)] = 7
     """Number of the newest successful backups to keep, whatever their age."""
     max_age_ms: Annotated[DurationMs | None, Field(alias="maxAge")] = None
-    """Also keep every successful backup that is not older than this."""
+    """Also keep every successful backup that is not older than this.
+
+    A schedule that has 10,000 such backups slows down to 10,000 per maxAge.
+    """
 
 
 CronExpression = Annotated[

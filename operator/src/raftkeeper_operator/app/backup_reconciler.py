@@ -84,7 +84,8 @@ async def _act(context: BackupContext) -> bool:
 async def _report(context: BackupContext) -> None:
     observed = context.observed
     for backup in observed.backups:
-        body = context.backups[backup.name]
+        if (body := context.backups.get(backup.name)) is None:
+            continue
         if backup.phase in {"", "Pending"}:
             status, verdict = pending_backup_report(observed)
         elif backup.phase == "Running" and backup.job is not None:

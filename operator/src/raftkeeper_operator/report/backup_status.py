@@ -3,7 +3,13 @@
 from collections.abc import Mapping
 from typing import Any
 
-from raftkeeper_operator.decide.backups.backup_plan import next_due_ms
+from raftkeeper_operator.api.scalars import format_duration
+from raftkeeper_operator.decide.backups.backup_plan import (
+    FULL_PACE_BACKUPS_MAX,
+    is_slowed,
+    next_due_ms,
+    slowed_interval_ms,
+)
 from raftkeeper_operator.decide.backups.cron import InvalidSchedule, parse_schedule
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
@@ -69,7 +75,9 @@ def schedule_report(
         status["lastSuccessfulAt"] = timestamp(succeeded[0].completed_ms)
     elif before.get("lastSuccessfulAt"):
         status["lastSuccessfulAt"] = before["lastSuccessfulAt"]
-    if due_ms := next_due_ms(schedule, observed.now_ms):
+    pause_ms = slowed_interval_ms(schedule) if is_slowed(observed, schedule) else 0
+    after_ms = max(observed.now_ms, schedule.last_scheduled_ms + pause_ms - 1)
+    if due_ms := next_due_ms(schedule, after_ms):
         status["nextScheduledAt"] = timestamp(due_ms)
     return status, _schedule_condition(observed, schedule)
 
@@ -81,13 +89,28 @@ def _schedule_condition(observed: ObservedBackups, schedule: ObservedSchedule) -
         parse_schedule(schedule.spec.schedule)
     except InvalidSchedule as error:
         return "Scheduled", "False", "ScheduleInvalid", f"spec.schedule: {error}"
+    limit = _describe_limit(observed, schedule)
+    if limit and is_slowed(observed, schedule):
+        return "Scheduled", "False", "ScheduleInvalid", f"backups are being skipped{limit}"
     backups = observed.of(schedule.name)
     ended = [backup for backup in backups if backup.ended]
     if ended and ended[0].phase == "Failed":
         message = f"{ended[0].name} failed; the next backup will run as scheduled"
         return "Scheduled", "True", "OnSchedule", message
     waiting = f"; on hold while {observed.blocked_reason}" if observed.blocked_reason else ""
-    return "Scheduled", "True", "OnSchedule", f"backups run as scheduled{waiting}"
+    return "Scheduled", "True", "OnSchedule", f"backups run as scheduled{waiting}{limit}"
+
+
+def _describe_limit(observed: ObservedBackups, schedule: ObservedSchedule) -> str:
+    """Return a message suffix if the schedule is too frequent for its `maxAge`, or ''."""
+    interval_ms = slowed_interval_ms(schedule)
+    first_ms = next_due_ms(schedule, observed.now_ms)
+    if next_due_ms(schedule, first_ms) - first_ms >= interval_ms:
+        return ""
+    return (
+        f"; with {FULL_PACE_BACKUPS_MAX} backups or more, this schedule takes at most one every "
+        f"{format_duration(interval_ms)}. Shorten spec.retention.maxAge, or back up less often"
+    )
 
 
 def backup_condition(
@@ -131,7 +154,7 @@ def _invalid_schedule(observed: ObservedBackups | None) -> str:
     for schedule in observed.schedules:
         _, _, reason, message = _schedule_condition(observed, schedule)
         if reason == "ScheduleInvalid":
-            return f"schedule {schedule.name} starts no backups: {message}"
+            return f"schedule {schedule.name}: {message}"
     return ""
 
 

@@ -4,6 +4,7 @@ Backups do not disrupt the ensemble, so they are reconciled separately from the 
 Every action is idempotent.
 """
 
+import math
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -25,6 +26,13 @@ CONCURRENT_BACKUPS_MAX = 2
 """Maximum number of concurrent backups per cluster.
 
 A member streams at most four snapshots at a time, so backups must leave some capacity for its peers.
+"""
+REMOVALS_MAX = 100
+"""Maximum number of removal Jobs per schedule. A shorter `maxAge` can expire thousands of backups at once."""
+FULL_PACE_BACKUPS_MAX = 10_000
+"""Number of backups at which a schedule slows down to this many per `maxAge`. It then keeps at most twice as many.
+
+Each is an object in etcd that every reconcile reads. Retention may not delete it early, and backups may not stop.
 """
 
 
@@ -121,6 +129,27 @@ def next_due_ms(schedule: ObservedSchedule, now_ms: int) -> int:
         return 0
 
 
+def slowed_interval_ms(schedule: ObservedSchedule) -> int:
+    """Return the shortest interval between a schedule's backups while it is slowed, in whole seconds."""
+    return (
+        math.ceil((schedule.spec.retention.max_age_ms or 0) / FULL_PACE_BACKUPS_MAX / 1000) * 1000
+    )
+
+
+def is_slowed(observed: ObservedBackups, schedule: ObservedSchedule) -> bool:
+    """Return whether `maxAge` keeps so many backups that `slowed_interval_ms` applies."""
+    kept = (one for one in observed.of(schedule.name) if _is_kept_for_age(observed, schedule, one))
+    return sum(1 for _ in kept) >= FULL_PACE_BACKUPS_MAX
+
+
+def _is_kept_for_age(
+    observed: ObservedBackups, schedule: ObservedSchedule, backup: ObservedBackup
+) -> bool:
+    max_age_ms = schedule.spec.retention.max_age_ms
+    is_young = max_age_ms is not None and observed.now_ms - backup.created_ms <= max_age_ms
+    return is_young and backup.phase == "Succeeded"
+
+
 def _finish(observed: ObservedBackups) -> Iterator[BackupAction]:
     for backup in observed.backups:
         if backup.ended and backup.job and _has_live_pod(backup.job):
@@ -179,6 +208,8 @@ def _create_due(observed: ObservedBackups, schedule: ObservedSchedule) -> Iterat
         # Do not overlap backups of one schedule, even if a backup outlasts the interval.
         return
     since_ms = max(schedule.last_scheduled_ms, schedule.created_ms)
+    if is_slowed(observed, schedule):
+        since_ms += slowed_interval_ms(schedule) - 1
     try:
         # If several scheduled times were missed, for example while the operator was down, create a
         # backup only for the latest one.
@@ -194,10 +225,13 @@ def _create_due(observed: ObservedBackups, schedule: ObservedSchedule) -> Iterat
 def _remove_outdated(
     observed: ObservedBackups, schedule: ObservedSchedule
 ) -> Iterator[BackupAction]:
-    for backup in outdated(observed, schedule):
+    expired = outdated(observed, schedule)
+    removals = sum(backup.removal is not None for backup in expired)
+    for backup in expired:
         if backup.phase == "Failed" or (backup.removal is not None and backup.removal.succeeded):
             yield DeleteBackup(backup.name, backup.uid)
-        elif backup.removal is None:
+        elif backup.removal is None and removals < REMOVALS_MAX:
+            removals += 1
             yield DeleteBackupFile(backup.name, backup.uid, backup.sha256)
 
 
@@ -213,8 +247,6 @@ def outdated(observed: ObservedBackups, schedule: ObservedSchedule) -> tuple[Obs
         same = [backup for backup in observed.of(schedule.name) if backup.phase == phase]
         own = [backup for backup in same if backup.cluster_id == same[0].cluster_id]
         for position, backup in enumerate(own):
-            age_ms = observed.now_ms - backup.created_ms
-            is_young = retention.max_age_ms is not None and age_ms <= retention.max_age_ms
-            if position >= retention.keep_last and not (is_young and phase == "Succeeded"):
+            if position >= retention.keep_last and not _is_kept_for_age(observed, schedule, backup):
                 found.append(backup)
     return tuple(found)
