@@ -4,9 +4,7 @@ import sys
 
 from servers import REPOSITORY
 
-from harness import svg
-
-from . import charts, text
+from . import charts, svg, text
 
 
 def main() -> None:

@@ -7,13 +7,19 @@ from pathlib import Path
 import pytest
 import results
 
-from . import tables, text
+from . import charts, svg, tables, text
 
 
 def test_page_and_readme_show_the_newest_runs() -> None:
     assert text.README_TABLE.search(text.README.read_text("utf-8"))
     for path, expected in text.render(text.load_runs()).items():
         assert path.read_text("utf-8") == expected, "run `make bench NAME=page`"
+
+
+def test_saved_chart_is_one_line_without_trailing_whitespace(tmp_path: Path) -> None:
+    svg.save(charts.draw(text.load_runs()["zones"]["data"]), tmp_path / "chart.svg")
+    (line,) = (tmp_path / "chart.svg").read_text("utf-8").splitlines()
+    assert line.endswith("</svg>")
 
 
 def test_runs_of_different_commits_are_not_published_together(tmp_path: Path) -> None:

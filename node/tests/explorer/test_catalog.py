@@ -1,8 +1,6 @@
 """Runs CI's exhaustive searches of the real core, and checks that the searches find the injected bugs."""
 
-import re
 from itertools import combinations
-from pathlib import Path
 
 import pytest
 
@@ -11,7 +9,6 @@ from harness.explorer.catalog import BUGS, SEARCHES
 from harness.explorer.pairs import FEATURES
 from harness.explorer.search import Search
 from harness.explorer.traces import show_trace
-from harness.selection import ROOT
 from harness.sim.mutations.core import injected
 from harness.sim.run import MUTATIONS
 
@@ -57,16 +54,7 @@ def test_ci_pursues_every_goal() -> None:
     assert {goal for name in IN_CI for goal in SEARCHES[name].goals} == set(Goal)
 
 
-def test_documentation_gives_the_bounds_of_every_search() -> None:
-    page = Path(ROOT, "docs/internals/explorer.md").read_text("utf-8")
-    rows = re.findall(r"\| `([\w-]+)` \| `(\w+=.*?)` \|", page)
-    assert sorted(rows) == sorted((name, plan.bounds.describe()) for name, plan in SEARCHES.items())
-
-
-def test_documentation_names_a_search_that_reaches_each_pair_of_features() -> None:
-    page = Path(ROOT, "docs/internals/explorer.md").read_text("utf-8")
-    rows = re.findall(r"^\| (\w+) and (\w+) \| `([\w-]+)` \|", page, re.MULTILINE)
-    assert [(one, other) for one, other, _ in rows] == list(combinations(FEATURES, 2))
-    for one, other, name in rows:
-        assert name in IN_CI
-        assert {FEATURES[one], FEATURES[other]} <= set(SEARCHES[name].goals), name
+@pytest.mark.parametrize(("one", "other"), list(combinations(FEATURES, 2)))
+def test_ci_has_a_search_that_reaches_each_pair_of_features(one: str, other: str) -> None:
+    pair = {FEATURES[one], FEATURES[other]}
+    assert any(pair <= set(SEARCHES[name].goals) for name in IN_CI)

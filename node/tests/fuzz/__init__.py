@@ -1,4 +1,4 @@
-"""Coverage-guided fuzzers (`make fuzz`); see docs/internals/fuzzing.md.
+"""Coverage-guided fuzzers (`make fuzz`); see docs/internals/testing.md#fuzzing.
 
 This file imports nothing, because `__main__` must load the instrumented engine first.
 """

@@ -1,4 +1,6 @@
-"""An exhaustive search of small ensembles of real Raft cores. docs/internals/explorer.md explains its use and limits.
+"""An exhaustive search of small ensembles of real Raft cores.
+
+docs/internals/testing.md#the-explorer explains its use and limits.
 
 The modules, from the bottom up:
 

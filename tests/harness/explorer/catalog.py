@@ -1,7 +1,4 @@
-"""The searches that CI and the release check run, and the injected bugs that they must find.
-
-docs/internals/explorer.md lists the same searches, and a test compares the two.
-"""
+"""The searches that CI and the release check run, and the injected bugs that they must find."""
 
 from dataclasses import replace
 from typing import NamedTuple
@@ -76,10 +73,12 @@ SEARCHES = {
         Bounds(writes=2, slow=(1,), stalls=(1,), cache=False),
         (Goal.FOLLOWER_COMMITS_FIRST, Goal.APPLIED_AHEAD),
     ),
+    # A learner counts toward no quorum.
     "learner": Plan(
         Bounds(learners=1, writes=1, slow=(1, 4), stalls=(4,), waiting=(2, 4)),
         (Goal.FOLLOWER_COMMITS_FIRST, Goal.RECEIPT, Goal.APPLIED_AHEAD),
     ),
+    # With five voters, no follower is a partner.
     "five-voters": Plan(
         Bounds(voters=5, writes=1, slow=(1, 2), stalls=(2,), waiting=(2,)),
         (Goal.RECEIPT, Goal.APPLIED_AHEAD),
@@ -98,18 +97,23 @@ SEARCHES = {
         (Goal.TRANSFER, Goal.FOLLOWER_COMMITS_FIRST, Goal.NEW_LEADER_COMMITS),
     ),
     "failover": Plan(Bounds(writes=1, terms=1, candidates=(2,), slow=(1, 2)), FAILOVER),
+    # Writes arrive before a new leader's first commit.
     "two-voters": Plan(
         Bounds(voters=2, writes=2, terms=1, candidates=(2,), slow=(2,)),
         (Goal.FOLLOWER_COMMITS_FIRST, Goal.NEW_LEADER_COMMITS),
     ),
+    # A disk loses an acknowledged entry.
     "lost-entry": Plan(
         Bounds(writes=1, losses=1, terms=1, candidates=(2,)), (*FAILOVER, Goal.LOSS_REPAIRED)
     ),
+    # Replies from its earlier term reach a leader.
     "re-election": Plan(
         Bounds(opening=ACKNOWLEDGED_THEN_LOST, terms=1, candidates=(1,), forgets=False),
         (Goal.NEW_LEADER_COMMITS,),
     ),
+    # A new leader gets receipts.
     "stall-probes": Plan(replace(STALLED_LEARNER, ticks=1), STALLED),
+    # Buffered entries are overwritten.
     "stall-truncation": Plan(replace(STALLED_LEARNER, writes=1), STALLED),
     # Reads and leases
     "reads": Plan(Bounds(writes=1, reads=1, slow=(1, 2)), READS),
@@ -117,6 +121,7 @@ SEARCHES = {
         Bounds(writes=1, reads=1, terms=1, candidates=(2,), readers=(2,), waiting=(3,)),
         (*READS, Goal.NEW_LEADER_COMMITS, Goal.READ_FAILS),
     ),
+    # A late reply arrives for a read from before a restart.
     "read-restart": Plan(
         Bounds(voters=2, writes=1, reads=2, crashes=1, readers=(2,)), (*READS, Goal.RESTART)
     ),

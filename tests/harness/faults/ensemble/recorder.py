@@ -1,4 +1,4 @@
-"""State shared by all clients of a run: the history, throughput counters and znode paths."""
+"""State shared by all clients of a run: the history, counters and znode paths."""
 
 from __future__ import annotations
 
@@ -60,20 +60,9 @@ class LostSession:
 
 
 @dataclass(slots=True)
-class Second:
-    """The operation counts for one second of the run."""
-
-    writes: int = 0
-    reads: int = 0
-    lost: int = 0
-    """Operations that got no response."""
-
-
-@dataclass(slots=True)
 class Recorder:
     history: History = field(default_factory=History)
     started_us: int = field(default_factory=now_us)
-    seconds: list[Second] = field(default_factory=list)
     acknowledged_writes: int = 0
     last_write_us: int = 0
     """When the last write was acknowledged."""
@@ -82,8 +71,6 @@ class Recorder:
     recent_ephemerals: deque[int] = field(
         default_factory=lambda: deque[int](maxlen=RECENT_EPHEMERALS)
     )
-    load_ended_s: int = 0
-    """The second at which the workload stopped and the final checks began."""
     reconnects: int = 0
     lost_sessions: list[LostSession] = field(default_factory=list)
     # The kazoo client threads share these counters with the event loop. No lock is needed, because `next` on
@@ -103,17 +90,11 @@ class Recorder:
 
     def take(self, record: Record, *, write: bool) -> None:
         self.history.add(record)
-        second = self._second()
-        if not record.has_response:
-            second.lost += 1
-        elif write:
+        if write and record.has_response:
             self.acknowledged_writes += 1
-            second.writes += 1
             now = record.returned_us
             self.longest_gap_us = max(self.longest_gap_us, now - self.last_write_us)
             self.last_write_us = now
-        else:
-            second.reads += 1
 
     def mark_gap(self) -> None:
         """Restart the measurement of the longest interval between acknowledged writes."""
@@ -126,9 +107,3 @@ class Recorder:
 
     def elapsed_s(self) -> float:
         return (now_us() - self.started_us) / 1e6
-
-    def _second(self) -> Second:
-        at = int(self.elapsed_s())
-        while len(self.seconds) <= at:
-            self.seconds.append(Second())
-        return self.seconds[at]

@@ -1,18 +1,9 @@
-"""Report a run's results on the console and in the documentation."""
+"""Report a run's results on the console."""
 
 from __future__ import annotations
 
-import statistics
-from collections import defaultdict
-from collections.abc import Iterator
-from pathlib import Path
-
-from .chart import Mark, draw, save
 from .recorder import Recorder
-from .run import FaultRecord, Outcome
-
-BEGIN, END = "<!-- run -->", "<!-- /run -->"
-"""The markers around the generated section of docs/internals/faults.md."""
+from .run import Outcome
 
 
 def summary(outcome: Outcome) -> str:
@@ -45,47 +36,3 @@ def _lost(recorder: Recorder) -> str:
         for lost in recorder.lost_sessions
     )
     return f"{len(recorder.lost_sessions)} sessions had expired on reconnect ({details or 'none'})"
-
-
-def write_docs(outcome: Outcome, docs: Path, date: str) -> None:
-    """Update the chart and the generated section of faults.md."""
-    marks = [Mark(one.name, one.began_s, one.recovered_s) for one in outcome.injected]
-    seconds = outcome.recorder.seconds[: outcome.recorder.load_ended_s]
-    title = f"Three nodes, {outcome.minutes:g} minutes of faults, seed {outcome.seed}"
-    chart = draw(title, [s.writes for s in seconds], [s.reads for s in seconds], marks)
-    save(chart, docs / "availability.svg")
-    page = docs / "faults.md"
-    text = page.read_text()
-    before, rest = text.split(BEGIN)
-    after = rest.split(END)[1]
-    section = "\n".join(_section(outcome, date))
-    page.write_text(f"{before}{BEGIN}\n{section}\n{END}{after}")
-
-
-def _section(outcome: Outcome, date: str) -> Iterator[str]:
-    verdict = outcome.verdict
-    yield (
-        f"Run on {date} with seed {outcome.seed}: {len(outcome.injected)} faults in"
-        f" {outcome.minutes:g} minutes and {verdict.operations:,} operations, including"
-        f" {verdict.acknowledged_writes:,} acknowledged writes and {verdict.synced_reads:,} synced"
-        f" reads. {verdict.indeterminate:,} writes got no response, and {verdict.indeterminate_observed:,} of"
-        " those were observed as applied. "
-        + ("No violations were found." if outcome.passed else "**Violations are listed below.**")
-    )
-    yield ""
-    headings = ("fault", "times", "longest gap between answered writes, median / worst")
-    yield f"| {' | '.join(headings)} | recovery time, median / worst |"
-    yield "|---|---|---|---|"
-    groups: defaultdict[str, list[FaultRecord]] = defaultdict(list)
-    for one in outcome.injected:
-        groups[one.name].append(one)
-    for name, group in sorted(groups.items()):
-        gaps = [one.gap_s for one in group]
-        waits = [one.recovered_s - one.ended_s for one in group]
-        yield f"| {name} | {len(group)} | {_spread(gaps)} | {_spread(waits)} |"
-    for errors in (*outcome.errors, *verdict.violations):
-        yield f"- {errors}"
-
-
-def _spread(values: list[float]) -> str:
-    return f"{statistics.median(values):.2f} / {max(values):.2f} s"

@@ -58,8 +58,6 @@ class FaultRecord:
 
 @dataclass(slots=True)
 class Outcome:
-    seed: int
-    minutes: float
     injected: list[FaultRecord]
     recorder: Recorder
     verdict: Verdict
@@ -87,7 +85,6 @@ class Run:
         self.recorder = Recorder()
         self.injected: list[FaultRecord] = []
         self._testbed = Testbed(directory, SLOTS)
-        self._seed = seed
         self._rng = random.Random(seed)
         self._minutes = minutes
         self._rate = rate
@@ -119,17 +116,7 @@ class Run:
                 self._testbed.save_data()
         self._log("checking the history")
         verdict = check_history(self.recorder.history, finals)
-        return Outcome(
-            *(
-                self._seed,
-                self._minutes,
-                self.injected,
-                self.recorder,
-                verdict,
-                self._errors,
-                digests,
-            )
-        )
+        return Outcome(self.injected, self.recorder, verdict, self._errors, digests)
 
     async def _run_under_load(self, ensemble: Ensemble) -> tuple[list[FinalState], str]:
         kazoos = self._make_kazoos(ensemble)
@@ -153,7 +140,6 @@ class Run:
             task.cancel()
         self._log(f"lease probes: {len(leases.fault_us)} session expiries checked")
         self._errors += leases.violations.values()
-        self.recorder.load_ended_s = int(self.recorder.elapsed_s())
         for client in self._clients:
             client.stop()
         await asyncio.gather(*(asyncio.to_thread(kazoo.stop) for kazoo in kazoos))

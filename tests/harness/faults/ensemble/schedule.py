@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import asyncio
 import logging
-import time
 from functools import partial
 from pathlib import Path
 
@@ -35,7 +34,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="inject only this fault; may be repeated",
     )
     add("--rate", type=float, default=RATE, help="client operations per second")
-    add("--docs", type=Path, help="update faults.md and availability.svg in this directory")
     add("--porcupine", action="store_true", help="also check the history with Porcupine (needs Go)")
     add(
         "--inject-data-loss",
@@ -56,8 +54,6 @@ def run(arguments: argparse.Namespace, directory: Path, seed: int) -> list[str]:
         Run(directory, seed, arguments.minutes, arguments.rate, log, faults=faults).execute()
     )
     log(report.summary(outcome))
-    if arguments.docs:
-        report.write_docs(outcome, arguments.docs, time.strftime("%Y-%m-%d", time.gmtime()))
     failures = report.failures(outcome)
     history = directory / "history.bin"
     if failures or arguments.porcupine:

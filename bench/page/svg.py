@@ -1,4 +1,4 @@
-"""Writes the charts of the documentation."""
+"""Writes the charts of the performance page."""
 
 import io
 from pathlib import Path
