@@ -9,6 +9,7 @@ import subprocess
 import sys
 import termios
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
@@ -21,6 +22,7 @@ from harness.incidents import Incidents
 from harness.polling import wait_until
 from raftkeeper.cli.app import app
 from raftkeeper.client.admin import AdminError
+from raftkeeper.diagnostics import session_list
 
 
 class Cli:
@@ -378,6 +380,18 @@ def test_session_list_pages_through_the_sessions_of_all_members(
             }
             cursor[1] = page["cursor"]
     assert members == {lock.holder: 1, lock.waiters[0]: 2, lock.waiters[1]: 3}
+
+
+def test_search_by_partial_address_says_so_if_it_was_cut(
+    staged: Incidents, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    search = partial(staged.diagnostics.sessions, order="ephemerals", address="192.0.")
+    monkeypatch.setattr(session_list, "PAGE_ROWS_MAX", 1)
+    with staged.client(), staged.client():
+        assert search().sessions == ()
+        monkeypatch.setattr(session_list, "PAGES_MAX", 1)
+        with pytest.raises(AdminError, match="the others were not searched"):
+            search()
 
 
 @pytest.mark.slow

@@ -2,10 +2,11 @@
 
 import re
 from collections.abc import Iterator
+from urllib.parse import urljoin
 
 import pytest
 from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE
-from playwright.sync_api import expect
+from playwright.sync_api import Route, expect
 
 from harness.console import run_console
 from harness.deleted_subtree import (
@@ -324,3 +325,19 @@ def test_other_local_port_receives_no_cookie_and_the_root_leads_back_to_the_sign
     tab.page.goto(f"{home}../")
     expect(tab.page).to_have_url(home)
     tab.problems.clear()  # the other port has no icon
+
+
+def test_other_console_behind_the_same_proxy_does_not_open_this_ensemble(tab: Tab) -> None:
+    other = urljoin(tab.page.url, "/other/")
+
+    def forward(route: Route) -> None:
+        route.fulfill(response=route.fetch(url=route.request.url.replace("/other/", "/", 1)))
+
+    tab.page.route(f"{other}**", forward)
+    try:
+        tab.page.goto(other, wait_until="networkidle")
+        expect(tab.page.locator("input[name=token]")).to_have_count(1)
+        assert tab.page.url.startswith(other)
+    finally:
+        tab.page.unroute(f"{other}**")
+    tab.problems.clear()  # every request outside this console is listed
