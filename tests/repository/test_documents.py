@@ -177,7 +177,14 @@ def test_yaml_examples_parse() -> None:
     assert invalid == []
 
 
-def test_warning_about_older_znodes_names_kafka() -> None:
-    """A reader who runs neither ClickHouse nor HBase would take a warning about only those for an all-clear."""
-    page = (ROOT / "docs/operating/restoring-volumes.md").read_text("utf-8")
-    assert "no tested procedure for Kafka" in " ".join(page.split())
+def test_warning_about_older_znodes_names_kafka_on_one_page() -> None:
+    """A reader who runs neither ClickHouse nor HBase would take a warning about only those for an all-clear.
+
+    The other pages link to the warning. The command line's reference has it because it is generated from the help.
+    """
+    pages = {
+        name_of(path)
+        for path in files(".md")
+        if "no tested procedure for Kafka" in " ".join(path.read_text("utf-8").split())
+    }
+    assert pages - {"docs/reference/cli.md"} == {"docs/operating/restoring-volumes.md"}
