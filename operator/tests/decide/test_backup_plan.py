@@ -25,7 +25,7 @@ from raftkeeper_operator.observe.observed_backups import (
     ObservedJob,
     ObservedSchedule,
 )
-from raftkeeper_operator.report.backup_status import schedule_report
+from raftkeeper_operator.report.backup_status import backup_condition, schedule_report
 
 HOUR_MS = 3_600_000
 NOW_MS = int(datetime(2026, 5, 1, 12, 30, tzinfo=UTC).timestamp()) * 1000
@@ -197,22 +197,17 @@ def test_retention_never_deletes_the_backups_of_an_earlier_ensemble() -> None:
 
 
 @pytest.mark.parametrize(
-    ("count", "last_h", "is_created", "reason"),
-    [
-        (3, 1.5, True, "OnSchedule"),
-        (4, 1.5, False, "ScheduleInvalid"),
-        (4, 3.5, True, "ScheduleInvalid"),
-    ],
+    ("count", "last_h", "is_created"), [(3, 1.5, True), (4, 1.5, False), (4, 3.5, True)]
 )
 def test_schedule_with_too_many_backups_slows_down_and_deletes_none(
-    monkeypatch: pytest.MonkeyPatch, *, count: int, last_h: float, is_created: bool, reason: str
+    monkeypatch: pytest.MonkeyPatch, *, count: int, last_h: float, is_created: bool
 ) -> None:
     monkeypatch.setattr(backup_plan, "FULL_PACE_BACKUPS_MAX", 4)
     hourly = schedule(last_h=last_h, retention={"keepLast": 1, "maxAge": "12h"})
     state = observed(*scheduled_backups(*range(4, 4 + count)), schedules=(hourly,))
     assert [type(action) for action in decide_backups(state)] == [CreateBackup] * is_created
     status, (_, _, reported, message) = schedule_report(state, hourly, {})
-    assert (reported, "at most one every 3h" in message) == (reason, True)
+    assert (reported, "at most one every 3h" in message) == ("OnSchedule", True)
     assert status["nextScheduledAt"] == f"2026-05-01T{13 if is_created else 14}:00:00Z"
 
 
@@ -221,6 +216,37 @@ def test_slowing_down_is_announced_before_the_first_backup(text: str, is_announc
     monthly = schedule(text, retention={"maxAge": "720h"})
     _, verdict = schedule_report(observed(schedules=(monthly,)), monthly, {})
     assert ("at most one every 4m20s" in verdict[3]) == is_announced
+
+
+@pytest.mark.parametrize(
+    ("phase", "reason"), [("Succeeded", "LastBackupSucceeded"), ("Failed", "BackupFailed")]
+)
+def test_slowed_schedule_is_as_healthy_as_its_latest_backup(
+    monkeypatch: pytest.MonkeyPatch, phase: str, reason: str
+) -> None:
+    monkeypatch.setattr(backup_plan, "FULL_PACE_BACKUPS_MAX", 4)
+    hourly = schedule(retention={"maxAge": "12h"})
+    latest = backup("latest", phase, schedule="s", completed_ms=NOW_MS)
+    state = observed(latest, *scheduled_backups(4, 5, 6, 7), schedules=(hourly,))
+    assert backup_condition(state, {})[2] == reason
+    message = schedule_report(state, hourly, {})[1][3]
+    assert ("latest failed" in message, "every 3h" in message) == (phase == "Failed", True)
+
+
+def test_limit_of_an_uneven_schedule_is_announced_at_any_time() -> None:
+    uneven = schedule("0,1 * * * *", retention={"maxAge": "8760h"})
+    for minute in range(60):
+        state = replace(observed(schedules=(uneven,)), now_ms=NOW_MS + minute * 60_000)
+        assert "at most one every" in schedule_report(state, uneven, {})[1][3]
+
+
+def test_stuck_removals_do_not_hold_up_those_at_another_destination() -> None:
+    moved = BackupSpec.model_validate(BASE_SPEC | {"destination": {"s3": {"bucket": "new"}}})
+    stuck = ObservedJob("j", "u", done=False)
+    old = [replace(one, removal=stuck) for one in scheduled_backups(*range(3, 200))]
+    new = [replace(one, spec=moved) for one in scheduled_backups(1, 2)]
+    state = observed(*new, *old, schedules=(schedule(retention={"keepLast": 1}),))
+    assert decide_backups(state) == (DeleteBackupFile(new[1].name, new[1].uid),)
 
 
 def test_expired_backups_are_removed_in_batches() -> None:

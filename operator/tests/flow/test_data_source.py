@@ -1,10 +1,11 @@
 """Flow tests for a cluster with a restore or an import that is created on retained volumes."""
 
+import contextlib
 from typing import Any
 
 import pytest
 from tests.flow.controllers import SPACE
-from tests.flow.test_flow import KEY, World, world
+from tests.flow.test_flow import KEY, STEPS_MAX, Crashed, World, world
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.observe.fields import condition
@@ -192,6 +193,40 @@ async def test_adopted_import_without_a_record_of_its_source_is_not_complete(
         world.want(bootstrap=other)
     await world.run_until("adopted the volumes")
     assert world.cluster()["status"]["import"]["phase"] == "Failed"
+
+
+async def test_serving_ensemble_with_a_failed_import_is_managed_as_any_other(world: World) -> None:
+    await finish_import_without_a_record(world)
+    await world.controllers.restore_namespace()
+    await world.run_until("adopted the volumes")
+    take_backup(world, "a")
+    backup = world.api.objects.get(("raftkeeperbackups", SPACE, "good"))
+    backup["spec"]["cluster"], backup["status"] = "zoo", {}
+    await world.run_until("adopted the volumes")
+    assert "good-backup" in world.controllers.of("jobs")
+
+    world.want(replicas=3, version="1.0.1")
+    await world.run_until("adopted the volumes")
+    step = world.start("")
+    for _ in range(STEPS_MAX):
+        await world.controllers.tick()
+        await step(KEY)
+        if world.cluster()["status"]["phase"] == "Running":
+            break
+    status = world.cluster()["status"]
+    assert (status["phase"], status["import"]["phase"]) == ("Running", "Failed")
+    assert condition(world.cluster(), "Ready")["status"] == "True"
+    pods = world.controllers.of("pods").values()
+    assert [pod["spec"]["containers"][0]["image"].endswith(":1.0.1") for pod in pods] == [True] * 3
+
+
+async def test_import_job_outlives_a_crash_before_the_completion_is_stored(world: World) -> None:
+    await finish_import_without_a_record(world)
+    with contextlib.suppress(Crashed):
+        await world.start("after:*")(KEY)
+    await world.settle()
+    assert world.cluster()["status"]["import"]["phase"] == "Completed"
+    assert not world.controllers.of("jobs")
 
 
 @pytest.mark.parametrize(

@@ -106,6 +106,7 @@ async def test_znode_copy_admits_clients_only_after_cutover(world: World) -> Non
     record(world, pod, "complete")
     await reach(world, "Completed")
     assert admits_clients(world)
+    await world.settle()
     assert not world.controllers.of("jobs")
     assert world.cluster()["status"]["import"]["znodes"] == 7
     assert "lastFailure" not in world.cluster()["status"]["import"]
@@ -185,6 +186,7 @@ async def test_source_that_comes_back_is_reported(world: World) -> None:
     await reach(world, "Pending", "Job zoo-import is starting")
     record(world, start_pod(world, "zoo-import"), "complete")
     await reach(world, "Completed")
+    await world.settle()
     for replicas in (0, 3):
         metadata = {"namespace": SPACE, "name": "zk"}
         world.api.put({"kind": "StatefulSet", "metadata": metadata, "spec": {"replicas": replicas}})

@@ -249,7 +249,7 @@ class Reason(StrEnum):
     SUSPENDED = "Suspended"
     """The schedule is suspended by spec.suspend."""
     SCHEDULE_INVALID = "ScheduleInvalid"
-    """The cron expression is invalid, or too frequent for retention.maxAge."""
+    """The cron expression is invalid."""
 
 
 NORMAL_REASONS: Final = frozenset(

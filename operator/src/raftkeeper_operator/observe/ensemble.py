@@ -107,6 +107,11 @@ class Ensemble:
     grant: HeldGrant | None = None
 
     @property
+    def admits_clients(self) -> bool:
+        """Whether no import keeps clients out. A new leader may not have applied the entry that holds its ensemble."""
+        return not self.is_held and self.leader_state not in {"starting", "catching_up", "no_lease"}
+
+    @property
     def granted(self) -> Member | None:
         """The member that has the disruption grant."""
         return self.member(self.grant.member_id) if self.grant is not None else None

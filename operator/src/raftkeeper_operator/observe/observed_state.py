@@ -577,8 +577,15 @@ class ObservedState:
 
     @property
     def is_held(self) -> bool:
-        """Whether the ensemble keeps clients out for an import that another site runs."""
-        return bool(self.desired.site and self.ensemble and self.ensemble.is_held)
+        """Whether the ensemble keeps clients out for an import, which another site may run.
+
+        An adopted ensemble serves although its import is not complete, and must be managed as any other.
+        """
+        if self.ensemble is None:
+            return False
+        if self.importing:
+            return not self.ensemble.admits_clients
+        return bool(self.desired.site) and self.ensemble.is_held
 
     def stateful_set(self, name: str) -> StatefulSet | None:
         return next(

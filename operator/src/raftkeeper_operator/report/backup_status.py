@@ -10,7 +10,7 @@ from raftkeeper_operator.decide.backups.backup_plan import (
     next_due_ms,
     slowed_interval_ms,
 )
-from raftkeeper_operator.decide.backups.cron import InvalidSchedule, parse_schedule
+from raftkeeper_operator.decide.backups.cron import InvalidSchedule, Schedule, parse_schedule
 from raftkeeper_operator.observe.observed_backups import (
     ObservedBackup,
     ObservedBackups,
@@ -22,6 +22,7 @@ from raftkeeper_operator.report.verdict import Verdict, with_stalled
 Status = dict[str, Any]
 
 JOB_RUNNING = "the backup Job is running"
+DAY_MS = 86_400_000
 
 
 def pending_backup_report(observed: ObservedBackups) -> tuple[Status, Verdict]:
@@ -86,26 +87,23 @@ def _schedule_condition(observed: ObservedBackups, schedule: ObservedSchedule) -
     if schedule.spec.suspend:
         return "Scheduled", "False", "Suspended", "spec.suspend is set"
     try:
-        parse_schedule(schedule.spec.schedule)
+        times = parse_schedule(schedule.spec.schedule)
     except InvalidSchedule as error:
         return "Scheduled", "False", "ScheduleInvalid", f"spec.schedule: {error}"
-    limit = _describe_limit(observed, schedule)
-    if limit and is_slowed(observed, schedule):
-        return "Scheduled", "False", "ScheduleInvalid", f"backups are being skipped{limit}"
+    limit = _describe_limit(schedule, times)
     backups = observed.of(schedule.name)
     ended = [backup for backup in backups if backup.ended]
     if ended and ended[0].phase == "Failed":
-        message = f"{ended[0].name} failed; the next backup will run as scheduled"
+        message = f"{ended[0].name} failed; the next backup will run as scheduled{limit}"
         return "Scheduled", "True", "OnSchedule", message
     waiting = f"; on hold while {observed.blocked_reason}" if observed.blocked_reason else ""
     return "Scheduled", "True", "OnSchedule", f"backups run as scheduled{waiting}{limit}"
 
 
-def _describe_limit(observed: ObservedBackups, schedule: ObservedSchedule) -> str:
-    """Return a message suffix if the schedule is too frequent for its `maxAge`, or ''."""
+def _describe_limit(schedule: ObservedSchedule, times: Schedule) -> str:
+    """Return a message suffix if the spec is too frequent for its `maxAge`, or ''. Slowing down is not a fault."""
     interval_ms = slowed_interval_ms(schedule)
-    first_ms = next_due_ms(schedule, observed.now_ms)
-    if next_due_ms(schedule, first_ms) - first_ms >= interval_ms:
+    if times.times_per_day() * interval_ms <= DAY_MS:
         return ""
     return (
         f"; with {FULL_PACE_BACKUPS_MAX} backups or more, this schedule takes at most one every "

@@ -111,7 +111,7 @@ def phase_of(facts: Facts) -> str:
         return "Blocked"
     if state.ensemble is None:
         return _phase_without_leader(facts)
-    if state.is_held or state.importing:
+    if state.is_held:
         return "Importing"
     if set(facts.members_by_slot(state.ensemble)) != set(facts.all_wanted_slots):
         return "Scaling"
@@ -156,10 +156,10 @@ def _ready(facts: Facts, plan: Plan) -> Verdict:
     if (foreign := explain_cluster_id_mismatch(facts)) is not None:
         return no(C.READY, R.CLUSTER_ID_MISMATCH, foreign.message)
     progress = import_status(facts)
-    if ensemble is not None and progress is not None and facts.state.importing:
+    if facts.state.is_held and progress is not None and facts.state.importing:
         reason = R.IMPORT_FAILED if progress.phase == "Failed" else R.IMPORTING
         return no(C.READY, reason, f"clients are not admitted yet: {progress.message}")
-    if ensemble is not None and facts.state.is_held:
+    if facts.state.is_held:
         return no(
             C.READY,
             R.IMPORTING,

@@ -5,6 +5,7 @@ Every action is idempotent.
 """
 
 import math
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -28,7 +29,11 @@ CONCURRENT_BACKUPS_MAX = 2
 A member streams at most four snapshots at a time, so backups must leave some capacity for its peers.
 """
 REMOVALS_MAX = 100
-"""Maximum number of removal Jobs per schedule. A shorter `maxAge` can expire thousands of backups at once."""
+"""Maximum number of removal Jobs per schedule and destination.
+
+A shorter `maxAge` can expire thousands of backups at once. Removals at a former destination may never succeed, and
+must not hold up the others. Only an edit of the schedule adds a destination.
+"""
 FULL_PACE_BACKUPS_MAX = 10_000
 """Number of backups at which a schedule slows down to this many per `maxAge`. It then keeps at most twice as many.
 
@@ -112,7 +117,7 @@ def why_backups_wait(facts: Facts) -> str:
         return "the cluster is being deleted"
     if facts.desired.hibernate:
         return "the cluster is hibernated"
-    if state.importing or state.is_held:
+    if state.is_held:
         return "the cluster's import has not completed"
     if facts.desired.site and not any(pod.ready for pod in state.pods):
         return "this site has no ready member"
@@ -226,12 +231,12 @@ def _remove_outdated(
     observed: ObservedBackups, schedule: ObservedSchedule
 ) -> Iterator[BackupAction]:
     expired = outdated(observed, schedule)
-    removals = sum(backup.removal is not None for backup in expired)
+    removals = Counter(backup.spec.destination for backup in expired if backup.removal is not None)
     for backup in expired:
         if backup.phase == "Failed" or (backup.removal is not None and backup.removal.succeeded):
             yield DeleteBackup(backup.name, backup.uid)
-        elif backup.removal is None and removals < REMOVALS_MAX:
-            removals += 1
+        elif backup.removal is None and removals[backup.spec.destination] < REMOVALS_MAX:
+            removals[backup.spec.destination] += 1
             yield DeleteBackupFile(backup.name, backup.uid, backup.sha256)
 
 

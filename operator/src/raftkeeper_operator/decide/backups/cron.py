@@ -34,6 +34,11 @@ class Schedule:
         found = self._first(until_ms // 1000 + 1, reverse=True)
         return found if found > after_ms else 0
 
+    def times_per_day(self) -> int:
+        """Return the number of scheduled times on a day that has any."""
+        fields = CronSim(self.expression, datetime.fromtimestamp(0, UTC))
+        return len(fields.hours) * len(fields.minutes)
+
     def _first(self, start_s: int, *, reverse: bool) -> int:
         times = CronSim(self.expression, datetime.fromtimestamp(start_s, UTC), reverse=reverse)
         found = next(times, None)

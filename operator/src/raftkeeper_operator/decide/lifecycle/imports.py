@@ -69,7 +69,7 @@ def import_data(facts: Facts) -> Plan | None:
         return wait(STARTING, "the import is waiting for a leader")
     if (job := state.imports.job(COPY)) is not None:
         return _follow(state.ensemble, request, job)
-    if state.ensemble.leader_state == "serving":
+    if state.ensemble.admits_clients:
         return wait(
             FAILED,
             "the cluster adopted the volumes of an ensemble that admits clients, which an import would overwrite. "
@@ -112,6 +112,9 @@ def _conclude(facts: Facts) -> Plan | None:
     record = released_record(facts)
     if record is not None and record.phase == "released":
         return wait(AWAITING_CLIENTS, "waiting for the source's clients to resume their sessions")
+    if record is not None and observed.jobs and facts.state.previous.completed_import is None:
+        # A Job may be the only proof that the import was this cluster's (`observe/data_source.py`).
+        return wait(COMPLETED, "the import has ended; recording that in the status")
     if plan := _delete(facts, observed.jobs, COMPLETED, "the import has ended"):
         return plan
     if observed.restarted:
@@ -141,7 +144,9 @@ def _discard_jobs(facts: Facts, request: ImportRequest) -> Plan | None:
             "spec.bootstrap.import.cutover to false",
             target=copy.name,
         )
-    record = facts.state.ensemble.import_record if facts.state.ensemble else None
+    if facts.state.ensemble is None:
+        return None  # the import may be complete, and a Job may be the only proof that it was this cluster's
+    record = facts.state.ensemble.import_record
     # Only this Job knows that the request was refused. A replacement would cut over, perhaps days later.
     is_outdated = copy is not None and copy.cutover and not copy.current
     is_ending = copy is not None and (copy.finished_ms or is_outdated)
