@@ -55,6 +55,7 @@ def test_unrestricted_service_stays_internal(service: dict[str, Any], spec: dict
     assert "externalTrafficPolicy" not in build_client_service(cluster)["spec"]
     client, members = why_services_are_withheld(cluster)
     assert "auth.requireSasl" in client
+    assert "networkPolicy.enabled with networkPolicy.clients" in client
     assert "services.members.allowUnauthenticated" in members
 
 

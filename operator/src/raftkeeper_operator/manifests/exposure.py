@@ -16,8 +16,8 @@ from raftkeeper_operator.manifests.node_config import Section, node_settings
 SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"
 """The annotation that Kubernetes reads if a Service has no `loadBalancerSourceRanges`."""
 RESTRICTIONS: Final = (
-    "auth.requireSasl, tls.client.clientAuth: Need, networkPolicy.clients or a load balancer's "
-    "loadBalancerSourceRanges other than /0"
+    "auth.requireSasl, tls.client.clientAuth: Need, networkPolicy.enabled with "
+    "networkPolicy.clients, or a load balancer's loadBalancerSourceRanges other than /0"
 )
 VERIFIED_SCHEMES: Final = frozenset({"sasl", "x509"})
 """The schemes that a stranger cannot use. `digest` accepts any user and password."""
