@@ -11,13 +11,16 @@ endif
 VENV := .venv
 BIN  := $(VENV)/bin
 
-# Keep the interpreter of an existing .venv, and otherwise prefer the newest supported one. Run each candidate, because
-# version managers leave broken shims in PATH.
+# The oldest supported Python. The images have it, and every development tool runs on it.
+PYTHON_PINNED := $(shell cat .python-version)
+IS_SUITABLE := -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < ($(shell tr . , <.python-version)))' 2>/dev/null
+
+# Keep the interpreter of an existing .venv, and otherwise prefer the pinned one. Run each candidate, because version
+# managers leave broken shims in PATH.
 ifndef PYTHON
-SUPPORTED_PYTHONS := $(shell sed -n 's/.*Python :: \(3\.[0-9]*\)".*/python\1/p' node/pyproject.toml | sort -r)
+SUPPORTED_PYTHONS := $(shell sed -n 's/.*Python :: \(3\.[0-9]*\)".*/python\1/p' node/pyproject.toml)
 PYTHON := $(shell for python in $(BIN)/python $(SUPPORTED_PYTHONS) python3; do \
-  $$python -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
-    && echo $$python && break; done)
+  $$python $(IS_SUITABLE) && echo $$python && break; done)
 endif
 PRINT_VERSION := -c 'import sysconfig; print(sysconfig.get_python_version())' 2>/dev/null
 PYTHON_VERSION := $(shell $(or $(PYTHON),false) $(PRINT_VERSION))
@@ -35,7 +38,7 @@ DOCKER ?= docker
 # No image can be pulled from this name, so a node never runs someone else's image by mistake.
 REGISTRY ?= localhost
 # The Python version of the image's base, which may differ from the one in .venv.
-WHEELS_PYTHON ?= 3.11
+WHEELS_PYTHON ?= $(PYTHON_PINNED)
 ARCHES ?= amd64 arm64
 # `dev` and `release` are the profiles in node/Cargo.toml. `wheel` installs the built wheel instead of the sources.
 PROFILE := $(if $(filter bench,$(MAKECMDGOALS)),release,dev)
@@ -89,7 +92,7 @@ help: ## Show this help
 	  'ARGS=' 'Extra flags for the program that the target runs' \
 	  'SEED=' 'Random seed, to reproduce a failure or to search for new ones' \
 	  'PROFILE=dev' 'Engine build: dev compiles faster, and release runs faster' \
-	  'PYTHON=' 'Interpreter for .venv, 3.11 or later'
+	  'PYTHON=' 'Interpreter for .venv, $(PYTHON_PINNED) or later'
 
 .PHONY: run
 run: $(ENGINE_READY) ## Build and start a node on 127.0.0.1, with its console
@@ -191,9 +194,9 @@ endif
 
 .PHONY: need-python need-rust need-pinned-rust need-nightly need-java need-docker
 need-python:
-	@$(or $(PYTHON),false) -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || { \
-	  echo "make: $(if $(PYTHON),$(PYTHON) is not,found no) Python 3.11 or later with venv." \
-	    "Set PYTHON, or install it with: $(APT) python3-venv" >&2; exit 1; }
+	@$(or $(PYTHON),false) $(IS_SUITABLE) || { \
+	  echo "make: $(if $(PYTHON),$(PYTHON) is not,found no) Python $(PYTHON_PINNED) or later with venv." \
+	    "Set PYTHON, or install it, for example with: uv python install $(PYTHON_PINNED)" >&2; exit 1; }
 need-rust: $(if $(HAS_RUST),,$(TOOLCHAIN)/cargo/bin/cargo) $(if $(HAS_CC),,$(TOOLCHAIN)/bin/cc)
 	@RUSTUP_AUTO_INSTALL=0 cargo --version >/dev/null 2>&1 \
 	  || $(STEP) 'installing Rust $(RUST_PINNED)' \
@@ -424,7 +427,7 @@ linked-crates:
 	  | awk 'NF { print $$1, substr($$2, 2) }' | grep -v '^raftkeeper-' | sort -u
 
 # The pins contain hashes but no URLs, so they work with any package mirror.
-LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --universal --python-version 3.11 \
+LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --universal --python-version $(PYTHON_PINNED) \
 	--no-emit-index-url --no-emit-find-links --no-annotate --no-header $(if $(UPGRADE),--upgrade)
 .PHONY: lock
 lock: $(VENV_READY) ## Regenerate requirements/*.txt (UPGRADE=1 for newer versions)

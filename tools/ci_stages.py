@@ -18,7 +18,8 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "raft
 """The programs that CI installs for itself. Each has a directory here, and those for PATH a link in `bin`."""
 
 OLDEST, *_, NEWEST = re.findall(r'Python :: (3\.\d+)"', (ROOT / "node/pyproject.toml").read_text())
-PYTHONS = {f"python{version}": f"python={version}.* python-gil" for version in (OLDEST, NEWEST)}
+# The build string excludes the free-threaded builds, which cannot load the engine's stable ABI.
+PYTHONS = {f"python{one}": f"python={one}.*=*_cp{one.replace('.', '')}" for one in (OLDEST, NEWEST)}
 
 # The packages that provide a program or a file, if they have another name. The default source is Debian.
 CONDA = PYTHONS | {"helm": "kubernetes-helm"}
@@ -263,7 +264,7 @@ def install(programs: list[str]) -> None:
                     f"cannot install {name}: micromamba not found (https://mamba.readthedocs.io)"
                 )
             options = f"--prefix {shlex.quote(str(CACHE / name))} --override-channels --channel conda-forge"
-            _run(f"micromamba create --quiet --yes {options} {CONDA[name]}")
+            _run(f"micromamba create --quiet --yes {options} {shlex.quote(CONDA[name])}")
             _run(f"ln -sf ../{name}/bin/{name} bin")
         elif name == "promtool":
             # It is only unpacked, because Debian 12 packages it with a server. Later releases split the two.

@@ -197,7 +197,7 @@ def is_node_ready(http_port: int) -> bool:
         try:
             connection.request("GET", "/health/ready")
             return connection.getresponse().status == HTTPStatus.OK
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return False
 
 

@@ -52,7 +52,7 @@ jobs:
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
-        python: ["3.11", "3.12", "3.13", "3.14"]
+        python: ["3.14", "3.15"]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 20
     steps:
@@ -68,7 +68,7 @@ jobs:
           path: dist
       - run: tests/wheel/run python dist
       - name: Test the node's image
-        if: matrix.python == '3.11'
+        if: matrix.python == '3.14'
         run: |
           sudo apt-get update
           sudo apt-get install --yes podman

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from itertools import count, islice
-from typing import Any, TypeVar
+from typing import Any
 
 from .sides import DATABASE, Sample, Side
 
@@ -17,8 +17,6 @@ SYNCS = 100
 
 # An asynchronous insert would wait for a timer instead of the ensemble.
 _INSERT = "INSERT INTO {table} SETTINGS async_insert = 0"
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +82,7 @@ def measure(sides: Sequence[Side], size: Size, log: Callable[[str], None]) -> di
     return {"size": asdict(size), "memory": memory, "samples": samples}
 
 
-def in_turns(sides: Sequence[T], turns: int) -> Iterator[tuple[int, T]]:
+def in_turns[T](sides: Sequence[T], turns: int) -> Iterator[tuple[int, T]]:
     """Yield each turn's number with each side. The order alternates, so that no side always follows the other."""
     for turn in range(turns):
         for side in reversed(sides) if turn % 2 else sides:

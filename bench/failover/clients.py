@@ -156,7 +156,7 @@ class KazooWriter:
             try:
                 result: Any = self._client.set_async(self._path, b"x" * 100)
                 result.get(timeout=RESPONSE_TIMEOUT_S)
-            except (KazooException, KazooTimeoutError):
+            except KazooException, KazooTimeoutError:
                 self.writes.failed_us.append(now_us())
                 self._stopping.wait(RETRY_S)
             else:

@@ -176,7 +176,7 @@ def _synced_followers(leader: Server) -> int:
 def _find(member: Server, word: str, pattern: str) -> str:
     try:
         output = member.four_letter(word, timeout_s=1.0)
-    except (OSError, ProcessError):
+    except OSError, ProcessError:
         return ""
     found = re.search(pattern, output, re.MULTILINE)
     return found[1] if found else ""

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from statistics import median
-from typing import Any, TypeAlias
+from typing import Any
 
 from load import Measurement
 
@@ -39,7 +39,7 @@ class Summary:
     """The summary of each sample, in the order of the turns."""
 
 
-Results: TypeAlias = dict[Case, dict[str, Summary]]
+type Results = dict[Case, dict[str, Summary]]
 """The summaries of a part, by case and system name."""
 
 

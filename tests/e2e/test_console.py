@@ -76,7 +76,7 @@ def test_console_works_on_a_secured_cluster_and_without_a_quorum(
 @contextmanager
 def open_console(
     ensemble: Ensemble, provider: Provider, directory: Path
-) -> Iterator[tuple[ConsoleClient, "subprocess.Popen[str]"]]:
+) -> Iterator[tuple[ConsoleClient, subprocess.Popen[str]]]:
     """Run the plugin with the provider's kubectl, and sign in."""
     kubectl = directory / "kubectl"
     path = os.environ["PATH"]

@@ -18,7 +18,7 @@ def run_command(
     code: int | None = 0,
     stdin: bytes | int = b"",
     variables: Mapping[str, str] | None = None,
-) -> "subprocess.CompletedProcess[str]":
+) -> subprocess.CompletedProcess[str]:
     """Run a `raftkeeper` command and check that it exits with `code`, unless that is None.
 
     The command gets the test nodes' admin token and the environment variables in `variables`. `stdin` is its input,

@@ -3,9 +3,9 @@
 tests/e2e/test_disruptions.py holds it against a real API server.
 """
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
-PodState: TypeAlias = Literal["ready", "unready", "pending"]
+type PodState = Literal["ready", "unready", "pending"]
 """An unready pod is in the phase Running, which it keeps while its container crashes."""
 
 

@@ -14,14 +14,11 @@ from dataclasses import dataclass, field
 from enum import Enum
 from itertools import count, takewhile
 from pathlib import Path
-from typing import Any, NamedTuple, ParamSpec, TypeVar
+from typing import Any, NamedTuple
 
 from raftkeeper.storage.files import DiskWrite, FileStatus
 from raftkeeper.storage.layout import SECTOR_BYTES
 from raftkeeper.storage.write_depth import Fsync
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 UNBOUNDED_BYTES = 1 << 40
 """The capacity of a disk that never fills up."""
@@ -286,7 +283,7 @@ class FaultyFiles:
         """The number of open descriptors."""
         return len(self._open)
 
-    def after_crash(self, survival: Survival, rng: random.Random) -> "FaultyFiles":
+    def after_crash(self, survival: Survival, rng: random.Random) -> FaultyFiles:
         """Simulate a crash, and return the file system that a restarted node would see.
 
         Do not use this instance afterwards.
@@ -319,7 +316,7 @@ class FaultyFiles:
             inode.unsynced.clear()
         return after
 
-    def copy(self) -> "FaultyFiles":
+    def copy(self) -> FaultyFiles:
         """Return an independent copy in which all visible data is durable."""
         after = FaultyFiles(capacity_bytes=self.capacity_bytes, sector_bytes=self.sector_bytes)
         for path, directory in self._directories.items():
@@ -511,7 +508,7 @@ class InlineExecutor(Executor):
         self.manual = manual
         self._waiting: list[Callable[[], None]] = []
 
-    def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
+    def submit[**P, R](self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Future[R]:
         future: Future[R] = Future()
 
         def work() -> None:

@@ -7,9 +7,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 # The timeout is generous, so that an overloaded CI machine does not fail a correct test.
 TIMEOUT_S = 90.0
@@ -20,7 +18,7 @@ class WaitTimeoutError(AssertionError):
     """A condition did not become true before the timeout."""
 
 
-def wait_until(
+def wait_until[T](
     condition: Callable[[], T | None],
     description: str = "",
     *,

@@ -10,7 +10,7 @@ import struct
 from collections.abc import Coroutine
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Self, TypeAlias
+from typing import Self
 
 _CHUNK_BYTES = 64 * 1024
 _CHUNKS_ON_THE_WAY = 256
@@ -21,7 +21,7 @@ It limits the delayed data to 16 MiB for each direction of a connection.
 _RESET_AT_CLOSE = struct.pack("ii", 1, 0)
 
 
-Chunks: TypeAlias = "asyncio.Queue[tuple[float, bytes]]"
+type Chunks = "asyncio.Queue[tuple[float, bytes]]"
 """A queue of chunks with their delivery times. An empty chunk marks the end of the stream."""
 
 
@@ -137,7 +137,7 @@ class TcpProxy:
             self._carried.add(connection)
             connection.start(self._connect(connection))
 
-    async def _connect(self, connection: "_Connection") -> None:
+    async def _connect(self, connection: _Connection) -> None:
         loop = asyncio.get_running_loop()
         try:
             await loop.sock_connect(connection.far, self.target)
@@ -153,7 +153,7 @@ class TcpProxy:
             connection.start(self._write(connection, chunks, sink, way))
 
     async def _read(
-        self, connection: "_Connection", chunks: Chunks, source: socket.socket, way: Direction
+        self, connection: _Connection, chunks: Chunks, source: socket.socket, way: Direction
     ) -> None:
         """Read chunks ahead of their delivery time, so that a delay does not reduce throughput."""
         loop = asyncio.get_running_loop()
@@ -168,7 +168,7 @@ class TcpProxy:
             await chunks.put((loop.time() + way.delay_s, data))
 
     async def _write(
-        self, connection: "_Connection", chunks: Chunks, sink: socket.socket, way: Direction
+        self, connection: _Connection, chunks: Chunks, sink: socket.socket, way: Direction
     ) -> None:
         loop = asyncio.get_running_loop()
         while True:
@@ -191,7 +191,7 @@ class TcpProxy:
                 return
             way.passed_bytes += len(data)
 
-    def _end(self, connection: "_Connection", *, reset: bool) -> None:
+    def _end(self, connection: _Connection, *, reset: bool) -> None:
         self._carried.discard(connection)
         connection.end(reset=reset)
 

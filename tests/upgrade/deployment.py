@@ -50,7 +50,7 @@ class Deployment(AdminEnsemble):
         ports = (node.tls_port if self._authority else node.port for node in nodes or self.members)
         return kazoo_client(",".join(f"127.0.0.1:{port}" for port in ports), **options)
 
-    def run(self, python: str, *words: object) -> "subprocess.CompletedProcess[str]":
+    def run(self, python: str, *words: object) -> subprocess.CompletedProcess[str]:
         """Run a command of the release that `python` has."""
         variables = {
             "RAFTKEEPER_SERVERS": self.address,

@@ -8,7 +8,7 @@ Attributes marked `Final` are read-only from Python, but their values can change
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final, Literal, Protocol, Self, TypeAlias, TypedDict, final, type_check_only
+from typing import Any, Final, Literal, Protocol, Self, TypedDict, final, type_check_only
 
 from typing_extensions import disjoint_base
 
@@ -603,10 +603,10 @@ class Engine:
 
 # Types for inspecting the state of a running member.
 
-_Identities: TypeAlias = Sequence[tuple[str, str]]
+type _Identities = Sequence[tuple[str, str]]
 """Verified (scheme, ID) pairs for ACL checks. Empty for an anonymous caller; ("super", "") bypasses ACLs."""
-_ZnodeKind: TypeAlias = Literal["persistent", "ephemeral", "container", "ttl"]
-_WatchKind: TypeAlias = Literal["data", "children", "persistent", "recursive"]
+type _ZnodeKind = Literal["persistent", "ephemeral", "container", "ttl"]
+type _WatchKind = Literal["data", "children", "persistent", "recursive"]
 
 @type_check_only
 class ZnodeInfo(TypedDict):
@@ -1356,11 +1356,11 @@ def certificate_dates(certificate: bytes) -> tuple[int, int]:
 SECTOR_BYTES_MAX: int
 """The largest supported sector, which is also the unit in which the page cache writes."""
 
-_Mark: TypeAlias = tuple[tuple[int, int], tuple[int, int], tuple[int, int], bool]
+type _Mark = tuple[tuple[int, int], tuple[int, int], tuple[int, int], bool]
 """The durable position of the log, as the fields of `storage.hard_state.LogMark`."""
-_DiskWrite: TypeAlias = tuple[int, int, bytes]
-_Record: TypeAlias = tuple[int, int, int, bytes]
-_RecordPosition: TypeAlias = tuple[int, int, int, int, int]
+type _DiskWrite = tuple[int, int, bytes]
+type _Record = tuple[int, int, int, bytes]
+type _RecordPosition = tuple[int, int, int, int, int]
 
 def crc32c(data: bytes, seed: int = 0) -> int: ...
 def encode_mark(mark: _Mark) -> bytes: ...

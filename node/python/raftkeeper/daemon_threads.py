@@ -12,12 +12,9 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def start_in_daemon_thread(name: str, work: Callable[[], T]) -> Future[T]:
+def start_in_daemon_thread[T](name: str, work: Callable[[], T]) -> Future[T]:
     """Start `work`, and return its future result, which is an OSError if no thread can be started."""
     result: Future[T] = Future()
     result.set_running_or_notify_cancel()  # so that it cannot be canceled
@@ -35,7 +32,7 @@ def start_in_daemon_thread(name: str, work: Callable[[], T]) -> Future[T]:
     return result
 
 
-def run_in_daemon_thread(name: str, work: Callable[[], T]) -> asyncio.Future[T]:
+def run_in_daemon_thread[T](name: str, work: Callable[[], T]) -> asyncio.Future[T]:
     """Start `work`, and return a future of the running event loop. Canceling it only discards the result."""
     loop = asyncio.get_running_loop()
     result: asyncio.Future[T] = loop.create_future()

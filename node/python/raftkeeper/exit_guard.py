@@ -36,6 +36,6 @@ def _abandon_threads(code: int | None) -> None:
     try:
         for stream in filter(None, (sys.stdout, sys.stderr)):
             stream.flush()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return  # The interpreter reports output that it cannot write.
     os._exit(code)

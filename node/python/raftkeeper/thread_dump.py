@@ -12,7 +12,6 @@ A thread of its own therefore waits for the signal. The node and the operator ha
 
 import _thread
 import faulthandler
-import gc
 import os
 import signal
 import sys
@@ -43,12 +42,7 @@ def dump_stacks_on_signals() -> None:
 def _serve_dumps(descriptor: int) -> None:
     while True:
         signal.sigwait({signal.SIGQUIT})
-        # Early releases of Python 3.11 can deadlock if they collect garbage while they list the frames.
-        gc.disable()
-        try:
-            text = _format_stacks().encode(errors="backslashreplace")
-        finally:
-            gc.enable()
+        text = _format_stacks().encode(errors="backslashreplace")
         with suppress(OSError):  # There is nowhere to report that standard error is broken.
             while text:
                 text = text[os.write(descriptor, text) :]

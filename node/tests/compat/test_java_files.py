@@ -41,7 +41,7 @@ def compare(files: Sequence[Path], read: Callable[[Path], dict[str, str]]) -> No
             expected = {b64decode(key).decode(): b64decode(one).decode() for key, one in pairs}
         try:
             actual = read(file)
-        except (ConfigError, KeyError):
+        except ConfigError, KeyError:
             actual = None
         assert actual == expected, file.read_bytes()
 

@@ -49,5 +49,5 @@ def accepts(server: Server, *, read_only: bool) -> bool:
         connection.sock.sendall(wire.connect_frame(10_000, read_only=read_only))
         try:
             return bool(connection.read_frame())
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             return False

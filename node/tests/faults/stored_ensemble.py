@@ -33,7 +33,7 @@ def open_directory(files: FaultyFiles, member_id: int) -> DataDirectory:
 class StoredMember:
     """One process of a member. Its state is the list of the writes that it has applied."""
 
-    def __init__(self, ensemble: "StoredEnsemble", member_id: int, files: FaultyFiles) -> None:
+    def __init__(self, ensemble: StoredEnsemble, member_id: int, files: FaultyFiles) -> None:
         """Start on `files`, or raise StorageError."""
         self.files = files
         self._ensemble = ensemble
@@ -98,7 +98,7 @@ class StoredMember:
     def _load(self, snapshot: SnapshotMeta) -> None:
         self.writes = list(self._data.snapshots.read(snapshot))
 
-    def _fetch_snapshot(self, sender: "StoredMember") -> None:
+    def _fetch_snapshot(self, sender: StoredMember) -> None:
         file = sender._data.snapshots.newest()
         assert file is not None
         meta = receive_snapshot(
@@ -124,7 +124,7 @@ class StoredEnsemble:
         self.network: deque[Message] = deque()
 
     @classmethod
-    def bootstrap(cls, new_files: Callable[[], FaultyFiles] = FaultyFiles) -> "StoredEnsemble":
+    def bootstrap(cls, new_files: Callable[[], FaultyFiles] = FaultyFiles) -> StoredEnsemble:
         """Return a new ensemble that member 1 leads."""
         ensemble = cls()
         for member_id in MEMBER_IDS:

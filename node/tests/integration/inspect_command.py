@@ -6,5 +6,5 @@ from pathlib import Path
 from harness.command import run_command
 
 
-def run_inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
+def run_inspect(directory: Path, *options: str) -> subprocess.CompletedProcess[str]:
     return run_command("data", "inspect", directory, *options, code=None)

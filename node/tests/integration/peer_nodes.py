@@ -21,7 +21,7 @@ from raftkeeper.storage import Identity
 
 CLUSTER = b"c" * 16
 
-_serving: set["PeerNode"] = set()
+_serving: set[PeerNode] = set()
 """The nodes that have been started and not yet stopped."""
 
 
@@ -70,7 +70,7 @@ class PeerNode:
         incarnation: bytes | None = None,
         snapshots: Any = None,
         why_no_snapshot: Callable[[], str] = lambda: "",
-    ) -> "PeerNode":
+    ) -> PeerNode:
         """Start listening, with no known members."""
         await self.transport.start(self.socket)
         _serving.add(self)
@@ -94,7 +94,7 @@ class PeerNode:
             is_awaited=self.awaited.__contains__,
         )
 
-    def set_peers(self, *others: "PeerNode", level: int = 1, **addresses: str) -> None:
+    def set_peers(self, *others: PeerNode, level: int = 1, **addresses: str) -> None:
         """Set the known members and the feature level.
 
         To reach a member through a proxy, pass the proxy's address, for example `m2="host:port"` for member 2.
@@ -111,7 +111,7 @@ class PeerNode:
             level,
         )
 
-    def is_up(self, other: "PeerNode") -> bool:
+    def is_up(self, other: PeerNode) -> bool:
         return self.transport.is_up(other.member_id)
 
     # Callbacks from the peer transport

@@ -381,7 +381,7 @@ def test_member_list_command_lists_all_members(ensemble: AdminEnsemble) -> None:
     assert result.stdout.count(" leader ") == 2, "once in each table"
 
 
-def inspect(directory: Path, *options: str) -> "subprocess.CompletedProcess[str]":
+def inspect(directory: Path, *options: str) -> subprocess.CompletedProcess[str]:
     result = run_inspect(directory, *options)
     result.check_returncode()
     return result

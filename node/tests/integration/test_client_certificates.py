@@ -216,7 +216,7 @@ def node_accepts(node: Node, client: ssl.SSLContext) -> bool:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.sendall(b"ruok")
             return sock.recv(4) == b"imok"
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return False
 
 

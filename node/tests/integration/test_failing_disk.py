@@ -25,7 +25,7 @@ def test_log_write_failure_stops_the_node(tmp_path: Path) -> None:
                     data = b"%d" % number + b" " * 100_000
                     assert client.set("/a", data).error == 0
                     acknowledged = number
-            except (EOFError, ConnectionError):
+            except EOFError, ConnectionError:
                 pass
         assert node.wait() == 1
         assert 0 < acknowledged < 63

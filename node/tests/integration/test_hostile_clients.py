@@ -86,7 +86,7 @@ def test_client_that_never_reads_is_dropped_before_memory_use_grows(
         greedy.sock.settimeout(2.0)  # The server may stop reading.
         try:
             greedy.sock.sendall(request * 5_000)
-        except (TimeoutError, ConnectionError):
+        except TimeoutError, ConnectionError:
             pass
         wait_until(lambda: bool(node.events("client.closed")))
         assert witness.get("/witness").error == 0
@@ -139,7 +139,7 @@ def session_of(port: int) -> int:
     try:
         with RawClient(port) as client:
             return client.handshake().session
-    except (EOFError, ConnectionError):
+    except EOFError, ConnectionError:
         return 0
 
 

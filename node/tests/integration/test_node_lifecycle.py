@@ -84,7 +84,7 @@ class WriteLoad:
                 for number in range(1_000_000):
                     assert client.create(f"/n{number}").error == 0
                     self.acknowledged.append(f"/n{number}")
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             return
 
 

@@ -97,7 +97,7 @@ class Session:
         while len(self._pending) > outstanding_max:
             try:
                 self._check(self._client.read_response())
-            except (ConnectionError, EOFError):
+            except ConnectionError, EOFError:
                 self._move()
                 outstanding_max = 0
 
@@ -135,7 +135,7 @@ class Session:
                 client.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 self._client = client.handshake(*self._connected, self._zxid)
                 on_failure.pop_all()
-        except (ConnectionError, EOFError):
+        except ConnectionError, EOFError:
             return False
         self._connected = wire.ConnectResponse(client.timeout_ms, client.session, client.password)
         assert self._connected.session, "the session must survive its node"

@@ -528,7 +528,7 @@ OTHER_PROCESS = """
 """
 
 
-def start_other(address: str) -> "subprocess.Popen[bytes]":
+def start_other(address: str) -> subprocess.Popen[bytes]:
     """Run member 2 in a subprocess."""
     return subprocess.Popen(
         [sys.executable, "-c", textwrap.dedent(OTHER_PROCESS), address],

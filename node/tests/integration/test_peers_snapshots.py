@@ -37,14 +37,14 @@ class Disk:
         """
 
     # Methods that fake the snapshot store
-    def newest(self) -> "Disk | None":
+    def newest(self) -> Disk | None:
         return self if self.content else None
 
     def quarantine_corrupt(self) -> None:
         self.checks += 1
         self.content = self.fallback or self.content
 
-    def receive(self, index: int, term: int, size: int) -> "Receipt":
+    def receive(self, index: int, term: int, size: int) -> Receipt:
         self.receiving.set()
         assert self.may_receive.wait(10)
         part = self.parts.setdefault((index, term, size), bytearray())

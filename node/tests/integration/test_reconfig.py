@@ -110,7 +110,7 @@ def test_non_incremental_reconfig_replaces_the_membership(
         nonlocal data
         try:
             data, _ = client.reconfig(None, None, "\n".join(members))
-        except (NewConfigNoQuorumError, ReconfigInProcessError):
+        except NewConfigNoQuorumError, ReconfigInProcessError:
             return False
         return True
 

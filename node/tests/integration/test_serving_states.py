@@ -335,7 +335,7 @@ def opens_session(node: Node, *, read_only: bool, patient: bool) -> bool:
             client.sock.sendall(wire.connect_frame(10_000, read_only=read_only))
             client.read_frame()
             return not client.exists("/").error
-        except (EOFError, OSError):
+        except EOFError, OSError:
             return False
 
 

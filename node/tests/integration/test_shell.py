@@ -121,7 +121,7 @@ class Terminal:
 
 
 @contextmanager
-def in_terminal(*words: str, history: Path) -> Iterator[tuple[Terminal, "subprocess.Popen[bytes]"]]:
+def in_terminal(*words: str, history: Path) -> Iterator[tuple[Terminal, subprocess.Popen[bytes]]]:
     controller, terminal = pty.openpty()
     environment = {
         "TERM": "xterm",

@@ -19,9 +19,8 @@ import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
 from enum import Enum
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
-T = TypeVar("T")
 Voters = tuple[frozenset[int], ...]
 """A membership: one set of voters, or the incoming and the outgoing set of a joint membership."""
 
@@ -116,7 +115,7 @@ class Violation(Exception):
     """An invariant does not hold."""
 
 
-def put(values: tuple[T, ...], position: int, value: T) -> tuple[T, ...]:
+def put[T](values: tuple[T, ...], position: int, value: T) -> tuple[T, ...]:
     """Return a copy of `values` with `value` at `position`."""
     return (*values[:position], value, *values[position + 1 :])
 

@@ -24,7 +24,7 @@ TIMEOUT_MS, HOLD_US = 600, 1_500_000
 POLL_US, RESPONSE_US = 30_000, 3_000_000
 ABANDONED, *SESSIONS = (number << 56 | 0x19B5A3C7E0001 for number in (1, 2, 3, -55))
 
-Script = Generator[bytes, bytes, None]
+Script = Generator[bytes, bytes]
 """Yields frames and receives the responses."""
 
 

@@ -33,7 +33,7 @@ class Harness:
         self.loops = ReconcileLoops(reconcile, self.wakeups, self.progress, self.metrics)
         self.stopped = asyncio.Event()
 
-    def start(self, key: Key = KEY) -> "asyncio.Task[None]":
+    def start(self, key: Key = KEY) -> asyncio.Task[None]:
         return asyncio.ensure_future(self.loops.run(key, self.stopped.wait))
 
 

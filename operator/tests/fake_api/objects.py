@@ -49,7 +49,7 @@ class Objects:
 
     The key is the object's key and a flag that is True for the status subresource.
     """
-    _uids: "itertools.count[int]" = field(default_factory=lambda: itertools.count(1))
+    _uids: itertools.count[int] = field(default_factory=lambda: itertools.count(1))
     on_change: list[Callable[[], None]] = field(default_factory=list)
 
     def get(self, key: Key) -> Object:

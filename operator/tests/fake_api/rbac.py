@@ -2,7 +2,6 @@
 
 import re
 from pathlib import Path
-from typing import TypeAlias
 
 import yaml
 from tests.fake_api.objects import Key
@@ -13,7 +12,7 @@ TEMPLATE = Path(__file__).parents[3] / "charts/raftkeeper-operator/templates/_na
 VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 _GROUPS = {resource.plural: resource.group for resource in resources.ALL}
 
-Right: TypeAlias = tuple[str, str]
+type Right = tuple[str, str]
 """A permission, as (`group/resource[/subresource]`, verb)."""
 
 

@@ -8,7 +8,7 @@ See docs/design/operator.md#changes-and-outages.
 import itertools
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Literal, TypeAlias, get_args
+from typing import Literal, get_args
 
 from tests.model.ensemble import InvariantViolation
 from tests.model.kubernetes import (
@@ -35,9 +35,9 @@ RESTART = "`kubectl raftkeeper restart x`"
 STEP_MS = 10_000
 """The time that passes while the operator only waits. Shorter steps would find nothing more."""
 
-Failure: TypeAlias = Literal["container", "reboot", "dead node", "pod"]
+Failure = Literal["container", "reboot", "dead node", "pod"]
 """What happens to a voter: its container exits, its node reboots or stays off, or its pod is deleted."""
-Cause: TypeAlias = Literal["old revision", "network"]
+Cause = Literal["old revision", "network"]
 """Why the voters reach no peer: for a reason that a new revision removes, or for one that outlasts the deadline."""
 
 
@@ -212,7 +212,7 @@ class WrongGuess:
                 raise InvariantViolation(f"the way out needs more help: {run.stall}")
 
 
-ChangeInOutage: TypeAlias = FailedChange | Repair | PartitionInUpgrade | WrongGuess
+type ChangeInOutage = FailedChange | Repair | PartitionInUpgrade | WrongGuess
 
 
 def changes_in_outages() -> Iterator[ChangeInOutage]:

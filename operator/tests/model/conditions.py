@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 C = ConditionType
 
 
-def check_conditions(world: "World", state: ObservedState, plan: Plan) -> list[Verdict]:
+def check_conditions(world: World, state: ObservedState, plan: Plan) -> list[Verdict]:
     """Check the conditions computed from a fresh observation, and return them. Unknown conditions are skipped."""
     _, verdicts = evaluate_cluster(state, plan)
     for kind, status, reason, message in verdicts:
@@ -46,58 +46,58 @@ def check_conditions(world: "World", state: ObservedState, plan: Plan) -> list[V
     return verdicts
 
 
-def _voters(world: "World") -> list[Member]:
+def _voters(world: World) -> list[Member]:
     return [member for member in world.ensemble.members if member.votes]
 
 
-def _up(world: "World") -> list[Member]:
+def _up(world: World) -> list[Member]:
     return [voter for voter in _voters(world) if voter.id in world.ensemble.up]
 
 
-def _serves(world: "World") -> bool:
+def _serves(world: World) -> bool:
     return world.ensemble.serves() and world.is_connected
 
 
-def _replicated(world: "World") -> bool:
+def _replicated(world: World) -> bool:
     ensemble, up = world.ensemble, _up(world)
     behind = [one for one in up if one.id != ensemble.leader_id and not ensemble.caught_up(one.id)]
     return len(up) == len(_voters(world)) and not behind
 
 
-def _has_desired_members(world: "World") -> bool:
+def _has_desired_members(world: World) -> bool:
     wanted = sorted(slot.pod for slot in world.spec_facts().all_wanted_slots)
     return sorted(m.pod for m in world.ensemble.members if not m.is_foreign) == wanted
 
 
-def _observers_serve(world: "World") -> bool:
+def _observers_serve(world: World) -> bool:
     up = {member.pod for member in world.ensemble.members if member.id in world.ensemble.up}
     return all(slot.pod in up for slot in world.spec_facts().observer_slots)
 
 
-def _upgraded(world: "World") -> bool:
+def _upgraded(world: World) -> bool:
     return all(pod.revision == world.desired.revision for pod in world.kube.pods.values())
 
 
-def _tolerates_member_failure(world: "World") -> bool:
+def _tolerates_member_failure(world: World) -> bool:
     return len(_up(world)) - 1 >= quorum(len(_voters(world)))
 
 
-def _tolerates_drain(world: "World") -> bool:
+def _tolerates_drain(world: World) -> bool:
     accepts_outage = world.desired.allow_single_node_drain and not world.may_lose_volumes
     return accepts_outage if len(_voters(world)) == 1 else _tolerates_member_failure(world)
 
 
-def _tolerates_zone_failure(world: "World") -> bool:
+def _tolerates_zone_failure(world: World) -> bool:
     zones = {voter.zone for voter in _voters(world)}
     left = [sum(voter.zone != zone for voter in _up(world)) for zone in zones]
     return min(left, default=0) >= quorum(len(_voters(world)))
 
 
-def _disks_intact(world: "World") -> bool:
+def _disks_intact(world: World) -> bool:
     return all(is_intact(world, voter) for voter in _voters(world) if not voter.is_foreign)
 
 
-def _needs_recovery(world: "World") -> bool:
+def _needs_recovery(world: World) -> bool:
     """Return whether no leader is serving, and a forced recovery is needed or has stalled."""
     return not _serves(world) and (world.is_recovering or world.majority_is_gone())
 

@@ -82,7 +82,7 @@ class ModelEnsemble:
 
     def recover_from(
         self, survivor: Disk, address: str, epoch: int, incarnation: str
-    ) -> "ModelEnsemble":
+    ) -> ModelEnsemble:
         """Return a new single-member ensemble built from a survivor's disk."""
         new = ModelEnsemble()
         new.cluster_id, new.recovery_epoch = f"{self.cluster_id}+{epoch}", epoch

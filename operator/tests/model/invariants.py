@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from tests.model.world import World
 
 
-def check_removal(world: "World", member: Member) -> None:
+def check_removal(world: World, member: Member) -> None:
     """Check that removing a voter is safe.
 
     A running voter may be removed only if all other voters are running, or wait for a place in the pool. If the
@@ -31,7 +31,7 @@ def check_removal(world: "World", member: Member) -> None:
         )
 
 
-def _waiting_for_surplus_pods(world: "World") -> set[int]:
+def _waiting_for_surplus_pods(world: World) -> set[int]:
     """Return the voters that have no place, but would have one without the pods that the spec does not require."""
     kube, pool = world.kube, world.kube.pool
     if pool is None:
@@ -50,7 +50,7 @@ def _waiting_for_surplus_pods(world: "World") -> set[int]:
     return {one.id for one in world.ensemble.members if would_fit(kube.pods.get(one.pod))}
 
 
-def check_claims_remain(world: "World", member: Member) -> None:
+def check_claims_remain(world: World, member: Member) -> None:
     """Check that no claim of a member that is being added or promoted is terminating."""
     for kind in ("data", "log"):
         claim = world.kube.claims.get(f"{kind}-{member.pod}")
@@ -58,20 +58,20 @@ def check_claims_remain(world: "World", member: Member) -> None:
             raise InvariantViolation(f"{member.pod} joins on terminating claim {claim.name}")
 
 
-def check_answer(world: "World", request: str, answer: Answer) -> None:
+def check_answer(world: World, request: str, answer: Answer) -> None:
     """Check that a request is reported as accepted only if it was carried out."""
     if answer.result == "Accepted" and request not in world.carried_out:
         raise InvariantViolation(f"{request} is reported as accepted, but was not carried out")
 
 
-def check_roles(world: "World") -> None:
+def check_roles(world: World) -> None:
     """Check that no observer votes."""
     for member in world.ensemble.members:
         if member.votes and Slot.of(member.pod).stateful_set == OBSERVER_SET:
             raise InvariantViolation(f"observer {member.pod} was promoted")
 
 
-def check_observer_removal(world: "World", member: Member) -> None:
+def check_observer_removal(world: World, member: Member) -> None:
     """Check that an observer is removed only if its disk is unusable or the spec no longer requires it."""
     if Slot.of(member.pod) not in world.spec_facts().observer_slots:
         return
@@ -81,7 +81,7 @@ def check_observer_removal(world: "World", member: Member) -> None:
         raise InvariantViolation(f"observer {member.pod} is removed although its disk is intact")
 
 
-def check_observer_restart(world: "World", pod: ModelPod) -> None:
+def check_observer_restart(world: World, pod: ModelPod) -> None:
     """Check that stopping a serving observer is safe.
 
     All other observers required by the spec must be serving, unless a voter is waiting for a node. The same goes for
@@ -98,14 +98,14 @@ def check_observer_restart(world: "World", pod: ModelPod) -> None:
             raise InvariantViolation(f"{pod.name} was taken down while {name} was unavailable")
 
 
-def _voter_waits_for_node(world: "World") -> bool:
+def _voter_waits_for_node(world: World) -> bool:
     ahead = [member.pod for member in world.ensemble.members if member.votes]
     if len(ahead) % 2 == 0:
         ahead += [slot.pod for slot in world.spec_facts().wanted_slots]
     return any(other.scheduler_message for name, other in world.kube.pods.items() if name in ahead)
 
 
-def check_way_back(world: "World", pod: ModelPod) -> None:
+def check_way_back(world: World, pod: ModelPod) -> None:
     """Check that the scheduler would allow a restarted member's successor on the node of its local volume.
 
     See docs/design/operator.md#local-volumes.
@@ -123,7 +123,7 @@ def check_way_back(world: "World", pod: ModelPod) -> None:
         raise InvariantViolation(f"a restart strands the local volume of {pod.name}: {why}")
 
 
-def _may_lose_its_node(world: "World", pod: ModelPod) -> bool:
+def _may_lose_its_node(world: World, pod: ModelPod) -> bool:
     """Return whether docs/design/operator.md#local-volumes exempts the deletion of this member's pod."""
     order = RecoveryOrder.parse((world.kube.bootstrap or {}).get("recovery", ""))
     if order is not None and world.is_recovering:
@@ -138,7 +138,7 @@ def _may_lose_its_node(world: "World", pod: ModelPod) -> bool:
     return is_replaced or gives_way or world.is_isolated
 
 
-def check_no_spread(world: "World", pod: ModelPod) -> None:
+def check_no_spread(world: World, pod: ModelPod) -> None:
     """Check that an outage gives an earlier, unproven change to no voter that has a node and can start.
 
     See docs/design/operator.md#changes-and-outages.
@@ -160,7 +160,7 @@ def check_no_spread(world: "World", pod: ModelPod) -> None:
         )
 
 
-def check_rollback_can_start(world: "World", pod: ModelPod) -> None:
+def check_rollback_can_start(world: World, pod: ModelPod) -> None:
     """Check that a rollback stops no running voter while another has failed to start on the old revision.
 
     See docs/design/operator.md#changes-and-outages.
@@ -180,7 +180,7 @@ def check_rollback_can_start(world: "World", pod: ModelPod) -> None:
             )
 
 
-def check_commitment(world: "World", pod: ModelPod) -> None:
+def check_commitment(world: World, pod: ModelPod) -> None:
     """Check that a pod is not stopped while its vote may be needed to commit its own removal."""
     ensemble, member = world.ensemble, world.member_of(pod)
     before = {one.id for one in ensemble.before[0] if one.votes} if ensemble.before else set()
@@ -188,7 +188,7 @@ def check_commitment(world: "World", pod: ModelPod) -> None:
         raise InvariantViolation(f"{pod.name} was taken down before its removal was committed")
 
 
-def is_intact(world: "World", member: Member) -> bool:
+def is_intact(world: World, member: Member) -> bool:
     """Return whether the member's volumes are intact, whether or not they can be mounted now."""
     claims = world.kube.claims
     data, log = claims.get(f"data-{member.pod}"), claims.get(f"log-{member.pod}")
@@ -201,7 +201,7 @@ def is_intact(world: "World", member: Member) -> bool:
     return not gone and not corruption_reason(data, log)
 
 
-def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
+def check_deletion(world: World, claim: ModelClaim, *, late: bool) -> None:
     """Check that deleting a volume is safe.
 
     The volume must hold neither a member nor data that a forced recovery has replaced. The retention policy must
@@ -233,7 +233,7 @@ def check_deletion(world: "World", claim: ModelClaim, *, late: bool) -> None:
         raise InvariantViolation(f"volume {claim.name} is deleted although it must be retained")
 
 
-def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> None:
+def check_empty_deletion(world: World, claim: ModelClaim, *, fresh: bool) -> None:
     """Check that a volume holds no data before the operator deletes it as empty.
 
     Like the real delete action, this check queries the node again. It rejects the deletion if the disk now has
@@ -255,7 +255,7 @@ def check_empty_deletion(world: "World", claim: ModelClaim, *, fresh: bool) -> N
         raise Rejected("the node did not confirm that the volume is empty")
 
 
-def is_corrupt(world: "World", claim: ModelClaim) -> bool:
+def is_corrupt(world: World, claim: ModelClaim) -> bool:
     """Return whether a volume of the claim's pod is missing, or its data and log volumes do not match."""
     slot = claim.name.partition("-")[2]
     data, log = world.kube.claims.get(f"data-{slot}"), world.kube.claims.get(f"log-{slot}")
@@ -266,7 +266,7 @@ def is_corrupt(world: "World", claim: ModelClaim) -> bool:
     )
 
 
-def check_drain(world: "World", pod: ModelPod) -> None:
+def check_drain(world: World, pod: ModelPod) -> None:
     """Check that the budget lets a drain evict a running voter, ready or not, only if it is the only disruption.
 
     The site's other voters must be ready. With several sites, this site must also have the grant.

@@ -3,13 +3,13 @@
 import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from tests.model.ensemble import InvariantViolation
 from tests.model.run import CONVERGENCE_STEPS_MAX, Decide
 from tests.model.scarcity import CHANGES, ZONES, ScarceRun, explained, start
 
-Spec: TypeAlias = dict[str, Any]
+type Spec = dict[str, Any]
 
 TRIAL: Spec = {"replicas": 3, "zones": (), "observers": 0, "observer_zones": ()}
 PRODUCTION: Spec = {"replicas": 5, "zones": ZONES, "observers": 1, "observer_zones": ("a",)}

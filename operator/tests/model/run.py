@@ -5,7 +5,7 @@ A run applies random events, followed by a fault-free period in which the cluste
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from tests.model.conditions import check_conditions
 from tests.model.ensemble import InvariantViolation, Rejected
@@ -21,8 +21,8 @@ from raftkeeper_operator.observe.observed_state import DriftedObject, ObservedSt
 from raftkeeper_operator.report.action_report import Report, Result
 from raftkeeper_operator.report.verdict import Verdict
 
-Decide: TypeAlias = Callable[[ObservedState], Plan]
-Move: TypeAlias = tuple[str, int]
+type Decide = Callable[[ObservedState], Plan]
+type Move = tuple[str, int]
 """A random event in a scenario: its kind, and a number that selects its target."""
 
 KEY = ("ns", "x")

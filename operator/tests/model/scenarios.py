@@ -8,7 +8,6 @@ import sys
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from tests.model.changes_in_outages import ChangeInOutage, changes_in_outages
 from tests.model.ensemble import InvariantViolation
@@ -50,7 +49,7 @@ ACCEPTED_FAILURES: Mapping[int, AcceptedFailure] = {
 }
 """The seeds that must keep failing in a known way. They run with the fixed seeds, whatever their numbers."""
 
-Scenario: TypeAlias = ChangeInOutage | PoolUpgrade | Siege | Pair | Seed
+type Scenario = ChangeInOutage | PoolUpgrade | Siege | Pair | Seed
 
 
 def describe(violation: InvariantViolation) -> str:

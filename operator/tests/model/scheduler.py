@@ -6,7 +6,7 @@ tests/e2e/test_scarce_nodes.py meets the same situations on a real cluster.
 import random
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:
     from tests.model.kubernetes import ModelClaim, ModelPod
@@ -25,7 +25,7 @@ PRIORITY_REVISION = "priority"
 PREEMPTION_MS = 30_000
 """How long a preempted pod takes to stop. This is the default grace period of Kubernetes."""
 
-Binding: TypeAlias = Literal["node", "zone", "nothing"]
+type Binding = Literal["node", "zone", "nothing"]
 """What a volume is tied to once a pod has used it, as with a local disk, a cloud disk and NFS."""
 
 
@@ -82,14 +82,14 @@ class NodePool:
         self.nodes[node.name] = node
         return node
 
-    def admits_pod(self, revision: str, pods: Iterable["ModelPod"]) -> bool:
+    def admits_pod(self, revision: str, pods: Iterable[ModelPod]) -> bool:
         used = sum(request_of(pod.revision) for pod in pods)
         return self.requests_quota is None or used + request_of(revision) <= self.requests_quota
 
     def admits_claim(self, claims: int) -> bool:
         return self.claims_quota is None or claims < self.claims_quota
 
-    def can_mount(self, claim: "ModelClaim", node: ModelNode) -> bool:
+    def can_mount(self, claim: ModelClaim, node: ModelNode) -> bool:
         if not claim.bound or self.binding == "nothing":
             return True
         return claim.node == node.name if self.binding == "node" else claim.zone == node.zone
@@ -97,9 +97,9 @@ class NodePool:
     def why_not_on(
         self,
         node: ModelNode,
-        pod: "ModelPod",
-        claims: Iterable["ModelClaim"],
-        pods: Iterable["ModelPod"],
+        pod: ModelPod,
+        claims: Iterable[ModelClaim],
+        pods: Iterable[ModelPod],
     ) -> str:
         """Return the first of the scheduler's filters that keeps `pod` off the node, or '' if it fits beside `pods`."""
         neighbors = [other for other in pods if other.node == node.name and other is not pod]
@@ -120,7 +120,7 @@ class NodePool:
             return "node(s) didn't match pod anti-affinity rules"
         return ""
 
-    def why_no_way_back(self, successor: "ModelPod") -> str:
+    def why_no_way_back(self, successor: ModelPod) -> str:
         """Return what is certain to keep a pod off `successor.node`, if it has a local volume there, or ''."""
         if self.binding != "node" or successor.node not in self.nodes:
             return ""
@@ -129,9 +129,7 @@ class NodePool:
         node = replace(self.nodes[successor.node], capacity=capacity, is_filled=False)
         return self.why_not_on(node, successor, (), ())
 
-    def preempt_for(
-        self, pod: "ModelPod", claims: list["ModelClaim"], pods: list["ModelPod"]
-    ) -> None:
+    def preempt_for(self, pod: ModelPod, claims: list[ModelClaim], pods: list[ModelPod]) -> None:
         """Stop the other workload on a node where the pod would then fit. The pod is unschedulable meanwhile."""
         for node in self.nodes.values():
             emptied = replace(node, is_filled=False)
@@ -141,7 +139,7 @@ class NodePool:
                 return
 
     def choose_node(
-        self, pod: "ModelPod", claims: list["ModelClaim"], pods: list["ModelPod"]
+        self, pod: ModelPod, claims: list[ModelClaim], pods: list[ModelPod]
     ) -> tuple[ModelNode | None, str]:
         """Return a node that fits, or else None and the scheduler's message."""
         reasons = {
@@ -155,7 +153,7 @@ class NodePool:
         )
 
 
-def _repel(one: "ModelPod", other: "ModelPod") -> bool:
+def _repel(one: ModelPod, other: ModelPod) -> bool:
     """Return whether two pods cannot share a node. One pod's required anti-affinity is enough."""
     if one.is_observer or other.is_observer:
         return False

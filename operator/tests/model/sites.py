@@ -40,7 +40,7 @@ SITE_KINDS = (
 class SiteWorld(World):
     """One site: its spec, its Kubernetes objects, and its view of the shared ensemble."""
 
-    def __init__(self, sites: "Sites", name: str, replicas: int) -> None:
+    def __init__(self, sites: Sites, name: str, replicas: int) -> None:
         suffix = f".{dict(SITES)[name]}:2888"
         desired = first_desired(replicas, ())
         super().__init__(replace(desired, site=name, sites=SITES, address_suffix=suffix))

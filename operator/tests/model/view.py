@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 ZONES = ("a", "b", "c", "d")
 
 
-def observe(world: "World") -> ObservedState:
+def observe(world: World) -> ObservedState:
     """Return the current observed state."""
     kube = world.kube
     responds = world.ensemble.serves() and not world.unreachable_ticks and not world.is_isolated
@@ -73,26 +73,26 @@ def observe(world: "World") -> ObservedState:
     )
 
 
-def _requests(world: "World") -> dict[str, Requests]:
+def _requests(world: World) -> dict[str, Requests]:
     in_use = (*world.kube.pods.values(), *world.kube.stateful_sets.values())
     revisions = {world.desired.revision, *world.revisions.known, *(one.revision for one in in_use)}
     return {revision: {"memory": Decimal(request_of(revision))} for revision in revisions}
 
 
-def _live_zones(world: "World") -> frozenset[str]:
+def _live_zones(world: World) -> frozenset[str]:
     if (nodes := _open_nodes(world)) is not None:
         return frozenset(nodes.values())
     return frozenset({"", *ZONES} - world.kube.zones_down)
 
 
-def _open_nodes(world: "World") -> dict[str, str] | None:
+def _open_nodes(world: World) -> dict[str, str] | None:
     if (pool := world.kube.pool) is None:
         return None
     nodes = pool.nodes.values()
     return {node.name: node.zone for node in nodes if not (node.cordoned or node.is_dead)}
 
 
-def _local_nodes(world: "World") -> dict[str, LocalNode]:
+def _local_nodes(world: World) -> dict[str, LocalNode]:
     kube, pool = world.kube, world.kube.pool
     if pool is None or pool.binding != "node":
         return {}
@@ -124,12 +124,12 @@ def _exclusions(node: ModelNode, revision: str, zones: tuple[str, ...]) -> froze
     return frozenset(() if is_allowed else {"the node selector or affinity"})
 
 
-def _excluded_nodes(world: "World", revision: str, zones: tuple[str, ...]) -> frozenset[str]:
+def _excluded_nodes(world: World, revision: str, zones: tuple[str, ...]) -> frozenset[str]:
     nodes = world.kube.pool.nodes.values() if world.kube.pool is not None else ()
     return frozenset(node.name for node in nodes if _exclusions(node, revision, zones))
 
 
-def _rollback_placement(world: "World") -> RollbackPlacement | None:
+def _rollback_placement(world: World) -> RollbackPlacement | None:
     pool, good = world.kube.pool, world.revisions.good
     if pool is None or world.desired.revision not in world.kube.other_requirements(good):
         return None
@@ -141,18 +141,18 @@ def _rollback_placement(world: "World") -> RollbackPlacement | None:
     )
 
 
-def _is_cordoned(world: "World", pod: ModelPod) -> bool:
+def _is_cordoned(world: World, pod: ModelPod) -> bool:
     node = world.kube.pool.nodes.get(pod.node) if world.kube.pool else None
     return node.cordoned if node is not None else pod.uid in world.kube.cordoned
 
 
-def _observe_budget(world: "World") -> DisruptionBudget | None:
+def _observe_budget(world: World) -> DisruptionBudget | None:
     if world.kube.budget is None:
         return None
     return DisruptionBudget(world.kube.budget, str(world.kube.budget_version))
 
 
-def _observe_bootstrap(world: "World") -> BootstrapConfig | None:
+def _observe_bootstrap(world: World) -> BootstrapConfig | None:
     data = world.kube.bootstrap
     if data is None:
         return None
@@ -169,7 +169,7 @@ def _observe_bootstrap(world: "World") -> BootstrapConfig | None:
     )
 
 
-def _observe_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> StatefulSet:
+def _observe_stateful_set(world: World, stateful_set: ModelStatefulSet) -> StatefulSet:
     return StatefulSet(
         stateful_set.name,
         stateful_set.zone,
@@ -190,7 +190,7 @@ def _observe_stateful_set(world: "World", stateful_set: ModelStatefulSet) -> Sta
     )
 
 
-def _observe_pod(world: "World", pod: ModelPod) -> Pod:
+def _observe_pod(world: World, pod: ModelPod) -> Pod:
     why = world.kube.why_no_volume(pod) or world.kube.why_unschedulable(pod)
     bad = pod.revision in world.kube.bad_revisions and not why and not pod.running
     responds = pod.running and not world.unreachable_ticks and pod.revision != SILENT_REVISION
@@ -223,13 +223,13 @@ def _observe_pod(world: "World", pod: ModelPod) -> Pod:
     )
 
 
-def _start_blocker(world: "World", pod: ModelPod) -> str:
+def _start_blocker(world: World, pod: ModelPod) -> str:
     if world.kube.is_on_dead_node(pod):
         return f"its node {pod.node} is not ready"
     return "" if pod.runnable_since_ms else "it is not scheduled yet"
 
 
-def _observe_node(world: "World", pod: ModelPod) -> NodeStatus:
+def _observe_node(world: World, pod: ModelPod) -> NodeStatus:
     disk = world.claim_of(pod).disk
     ensembles = (world.ensemble, *world.replaced)
     logged = next((e for e in ensembles if e.cluster_id == disk.cluster_id), None)
@@ -255,7 +255,7 @@ def _observe_node(world: "World", pod: ModelPod) -> NodeStatus:
     )
 
 
-def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
+def _observe_claim(world: World, claim: ModelClaim) -> Volume:
     return Volume(
         claim.name,
         claim.stateful_set,
@@ -282,21 +282,21 @@ def _observe_claim(world: "World", claim: ModelClaim) -> Volume:
     )
 
 
-def _nodes_of_claim(world: "World", claim: ModelClaim) -> frozenset[str] | None:
+def _nodes_of_claim(world: World, claim: ModelClaim) -> frozenset[str] | None:
     pool = world.kube.pool
     if pool is None or not claim.bound or pool.binding == "nothing":
         return None
     return frozenset(node.name for node in pool.nodes.values() if pool.can_mount(claim, node))
 
 
-def _zone_of_claim(world: "World", claim: ModelClaim) -> str:
+def _zone_of_claim(world: World, claim: ModelClaim) -> str:
     if (pool := world.kube.pool) is not None:
         return claim.zone if pool.binding == "zone" or pool.local_volumes_name_zones else ""
     is_observer = claim.stateful_set == OBSERVER_SET
     return claim.zone if is_observer else claim.stateful_set.partition("-")[2]
 
 
-def _ensemble_with_levels(world: "World") -> Ensemble | None:
+def _ensemble_with_levels(world: World) -> Ensemble | None:
     ensemble = world.ensemble.view()
     if ensemble is None or not world.has_releases:
         return ensemble

@@ -195,7 +195,7 @@ class Api:
                 connection.request(method, target, data, {"Content-Type": content})
                 response = connection.getresponse()
                 payload = response.read()
-            except (http.client.HTTPException, OSError):
+            except http.client.HTTPException, OSError:
                 self._local.connection = None
                 connection.close()
                 # If the connection was reused, the server may have closed it while it was idle. In that case, retry

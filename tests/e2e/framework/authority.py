@@ -35,7 +35,10 @@ class Authority:
         make_key(self._directory / "ca.key")
         run(
             *["openssl", "req", "-x509", "-new", "-sha256", "-days", DAYS, "-subj", subject],
-            *["-addext", "keyUsage=critical,keyCertSign,cRLSign"],  # required since Python 3.13
+            *[
+                "-addext",
+                "keyUsage=critical,keyCertSign,cRLSign",
+            ],  # strict verification requires it
             *["-key", self._directory / "ca.key", "-out", self.certificate],
         )
 

@@ -30,7 +30,7 @@ def collect(api: Api, namespaces: list[str], target: Path) -> None:
             _write_kind(api, kind, namespace, directory / f"{kind}.json")
         try:
             pods = api.list("pods", namespace)
-        except (ApiError, OSError):
+        except ApiError, OSError:
             continue
         for pod in pods:
             for container in pod["spec"]["containers"]:
@@ -74,7 +74,7 @@ def _log_end(api: Api, namespace: str, pod: str) -> Iterator[str]:
         query = {"previous": previous, "tailLines": str(SUMMARY_LOG_LINES)}
         try:
             output = api.text(f"{path_of('pods', namespace, pod)}/log", query)
-        except (ApiError, OSError):
+        except ApiError, OSError:
             continue
         yield from (f"    {line}" for line in output.splitlines())
 
@@ -97,6 +97,6 @@ def _write_logs(api: Api, namespace: str, pod: str, container: str, directory: P
         query = {"container": container, "previous": previous, "timestamps": "true"}
         try:
             output = api.text(f"{path_of('pods', namespace, pod)}/log", query)
-        except (ApiError, OSError):
+        except ApiError, OSError:
             continue  # the requested container (current or previous) has no log
         (directory / f"{pod}.{container}{suffix}").write_text(output)

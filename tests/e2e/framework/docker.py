@@ -4,7 +4,6 @@ A temporary engine has its own data directory and network namespace, so its brid
 rules do not affect the machine. Its containers cannot reach other machines.
 """
 
-import ctypes
 import fcntl
 import os
 import subprocess
@@ -70,11 +69,11 @@ class Engine:
             Path("/proc/thread-self/ns/net").open("rb") as original,
             Path(f"/proc/{self._pid}/ns/net").open("rb") as isolated,
         ):
-            _enter_namespace(isolated.fileno())
+            os.setns(isolated.fileno())
             try:
                 yield
             finally:
-                _enter_namespace(original.fileno())
+                os.setns(original.fileno())
 
 
 @contextmanager
@@ -125,9 +124,3 @@ def engine(name: str = "engine") -> Iterator[Engine]:
             except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
-
-
-def _enter_namespace(fd: int) -> None:
-    # Call libc directly, because os.setns requires Python 3.12.
-    if ctypes.CDLL(None, use_errno=True).setns(fd, 0) != 0:
-        raise OSError(ctypes.get_errno(), "cannot enter the network namespace")

@@ -5,12 +5,10 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from e2e.framework.api import Api, ApiError, Object
 from harness.polling import wait_until
-
-Found = TypeVar("Found")
 
 CLIENT_PORT = 2181
 CLUSTER_LABEL = "raftkeeper.io/cluster"
@@ -174,7 +172,7 @@ class Ensemble:
         subsets = self.api.get("endpoints", self.namespace, self.name).get("subsets", [])
         return {one["targetRef"]["name"] for item in subsets for one in item.get("addresses", [])}
 
-    def wait(
+    def wait[Found](
         self, what: str, check: Callable[[], Found | None], timeout_s: float = STEP_TIMEOUT_S
     ) -> Found:
         """Wait for a condition. The timeout error includes the cluster's status."""
@@ -286,7 +284,7 @@ class AvailabilityWatch:
     def _sample(self) -> None:
         try:
             pods = [(at, pod) for at, site in enumerate(self._sites) for pod in site.pods()]
-        except (ApiError, OSError):
+        except ApiError, OSError:
             return  # the API server may be restarting, so skip this sample
         self.samples += 1
         ready = {f"{name_of(pod)} at site {at}" for at, pod in pods if is_ready(pod)}

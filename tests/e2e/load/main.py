@@ -169,7 +169,7 @@ async def serve(load: Load, reader: asyncio.StreamReader, writer: asyncio.Stream
         head = f"HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
         writer.write(head.encode() + b"\r\nConnection: close\r\n\r\n" + body)
         await writer.drain()
-    except (ValueError, OSError):
+    except ValueError, OSError:
         pass  # ignore TCP probes, which send no request
     finally:
         writer.close()

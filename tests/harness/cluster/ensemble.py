@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from itertools import cycle
 from pathlib import Path
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from harness.polling import wait_until
 
@@ -22,17 +22,15 @@ from .server import MemberPorts, Membership, Server, applied_zxid
 CATCH_UP_TIMEOUT_S = 10.0
 START_INDEX_VARIABLE = "RAFTKEEPER_START_INDEX"
 
-S_co = TypeVar("S_co", bound=Server, covariant=True)
 
-
-class Ensemble(Lifetime, Generic[S_co]):
+class Ensemble[S: Server](Lifetime):
     """A group of server processes that bootstrap one ensemble from a static member list."""
 
     def __init__(
         self,
         directory: Path | None = None,
         *,
-        server: Callable[..., S_co] = Node,  # type: ignore[assignment]
+        server: Callable[..., S] = Node,  # type: ignore[assignment]
         size: int = 3,
         peer_proxy: Callable[[int], int] = lambda port: port,
         start_index: int | None = None,
@@ -76,7 +74,7 @@ class Ensemble(Lifetime, Generic[S_co]):
         self._applied: dict[tuple[str, int], int] = {}
 
     @property
-    def members(self) -> tuple[S_co, ...]:
+    def members(self) -> tuple[S, ...]:
         """The members, ordered by ID."""
         return tuple(self.nodes.values())
 

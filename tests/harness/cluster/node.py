@@ -102,7 +102,7 @@ class Node(Server):
         except urllib.error.HTTPError as error:
             with error:
                 return error.code, json.loads(error.read())
-        except (urllib.error.URLError, ConnectionError):
+        except urllib.error.URLError, ConnectionError:
             return 0, {}
 
     def http_get(self, path: str) -> str:

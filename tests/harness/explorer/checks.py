@@ -122,7 +122,7 @@ class History:
 
     fingerprint: Fingerprint
     committed: tuple[Index, Term]
-    successors: dict[int, "History"] = field(default_factory=dict)
+    successors: dict[int, History] = field(default_factory=dict)
     """The history after each list of reports, by the number of that list."""
 
 
@@ -176,7 +176,7 @@ class Standing:
     lost_tail: tuple[Term, Index]
 
     @staticmethod
-    def of(node: Node) -> "Standing":
+    def of(node: Node) -> Standing:
         restarted = RaftCore(node.alive.config, thaw(freeze(node.disk)).recover())
         logs = (LogView.of(node.alive), LogView.of(restarted))
         return _shared_standing(node.id, logs, node.disk.lost_tail)

@@ -9,12 +9,12 @@ from collections import deque
 from collections.abc import Callable
 from functools import cache
 from operator import attrgetter
-from typing import Any, TypeAlias
+from typing import Any
 
 from raftkeeper.raft import FollowerState, Membership, RaftConfig, ReadGrant, Role
 from raftkeeper.raft.messages import EntryKind, SoftState
 
-Fingerprint: TypeAlias = tuple[Any, ...]
+type Fingerprint = tuple[Any, ...]
 """A type, the names of its attributes if it has any, and their frozen values or its frozen items."""
 
 VALUES = frozenset(

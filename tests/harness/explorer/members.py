@@ -51,10 +51,10 @@ class Member:
     snapshot: SnapshotMeta
     fetch: SnapshotFetch | None
 
-    moves: dict[Step | int, "Move | None"] = field(default_factory=dict)
+    moves: dict[Step | int, Move | None] = field(default_factory=dict)
     """The result of each step. A delivery is keyed by the bit of its message."""
-    own_moves: dict[Spent, list[tuple["Move", Spent]]] = field(default_factory=dict)
-    inboxes: dict[int, "Inbox"] = field(default_factory=dict)
+    own_moves: dict[Spent, list[tuple[Move, Spent]]] = field(default_factory=dict)
+    inboxes: dict[int, Inbox] = field(default_factory=dict)
 
 
 class Move(NamedTuple):
@@ -184,7 +184,7 @@ class Members:
             scenario.network = [step.message] if step.message and command == "deliver" else []
             try:
                 scenario.run(command)
-            except (ChangeRejected, TransferRejected):
+            except ChangeRejected, TransferRejected:
                 return None
             except Exception as error:
                 return Move(step, tuple(commands), member, failure=_failure_of(node, error))

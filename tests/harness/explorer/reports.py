@@ -31,7 +31,7 @@ class LogView(NamedTuple):
     """The membership in effect at each entry."""
 
     @classmethod
-    def of(cls, core: RaftCore) -> "LogView":
+    def of(cls, core: RaftCore) -> LogView:
         indexes = range(core.last_index + 1)
         return cls(
             core.first_index,
@@ -56,7 +56,7 @@ class Before(NamedTuple):
     unapplied: int = 0
 
     @classmethod
-    def of(cls, node: Node) -> "Before":
+    def of(cls, node: Node) -> Before:
         core = node.core
         return cls(core.role, core.commit_index, len(node.to_apply)) if core else cls()
 
@@ -85,7 +85,7 @@ class Report:
     grants: tuple[ReadGrant, ...]
 
     @classmethod
-    def of(cls, node: Node, before: Before, command: str, scenario: ClusterScenario) -> "Report":
+    def of(cls, node: Node, before: Before, command: str, scenario: ClusterScenario) -> Report:
         """Describe a command that has just run. The scenario's network must hold only what the command sent."""
         core, readys = node.alive, scenario.readys
         verb, *words = command.split()
@@ -107,7 +107,7 @@ class Report:
         )
 
     @property
-    def config(self) -> "Report":
+    def config(self) -> Report:
         """The stand-in for `RaftCore.config`, of which the checkers read only `member_id`."""
         return self
 

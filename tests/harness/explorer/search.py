@@ -36,7 +36,7 @@ class State(NamedTuple):
     history: History
     spent: Spent
     network: int
-    parent: "State | None" = None
+    parent: State | None = None
     move: Move | None = None
     """The move that leads here from `parent`."""
 

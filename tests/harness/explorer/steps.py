@@ -22,7 +22,7 @@ class Spent(NamedTuple):
     timeouts: int = 0
     changes: int = 0
 
-    def plus(self, kind: str) -> "Spent":
+    def plus(self, kind: str) -> Spent:
         return self._replace(**{kind: getattr(self, kind) + 1}) if kind else self
 
 

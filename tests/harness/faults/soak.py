@@ -144,7 +144,7 @@ class Workload:
         while not self._stop.wait(0.1):
             try:
                 activity()
-            except (OSError, EOFError):
+            except OSError, EOFError:
                 self.failed[activity.__name__] += 1
             else:
                 self.completed[activity.__name__] += 1

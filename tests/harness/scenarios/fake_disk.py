@@ -1,6 +1,6 @@
 """An in-memory disk for the members in a scenario."""
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raftkeeper.raft import (
     Entry,
@@ -12,7 +12,7 @@ from raftkeeper.raft import (
     SnapshotMeta,
 )
 
-Record: TypeAlias = HardState | SnapshotMeta | Entry
+type Record = HardState | SnapshotMeta | Entry
 
 
 class Write(NamedTuple):
@@ -23,7 +23,7 @@ class Write(NamedTuple):
     """The parts that reach the disk, in order. A crash may keep any prefix of them."""
 
     @classmethod
-    def of(cls, ready: Ready) -> "Write | None":
+    def of(cls, ready: Ready) -> Write | None:
         """Return the write of a Ready, or None if it has nothing to persist."""
         parts: list[Record | None] = [ready.hard_state, ready.snapshot, *ready.entries]
         records = tuple(part for part in parts if part is not None)

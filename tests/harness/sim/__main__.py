@@ -115,7 +115,7 @@ def _run_many(jobs: list[Job], processes: int, keep_going: bool) -> list[Outcome
     return failures
 
 
-def _outcomes(jobs: Iterable[Job], processes: int) -> Generator[Outcome, None, None]:
+def _outcomes(jobs: Iterable[Job], processes: int) -> Generator[Outcome]:
     if processes <= 1:
         yield from map(run_job, jobs)
         return

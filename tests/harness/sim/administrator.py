@@ -37,7 +37,7 @@ VOTERS_MAX = 7
 class Administrator:
     """A simulated administrator that asks the current leader to change the membership until it matches a target."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("operator")
         self._target = set(range(1, world.options.voters + 1))
@@ -68,7 +68,7 @@ class Administrator:
         to = self._rng.pick(voters) if voters and self._rng.happens(600) else NO_MEMBER
         leader.loop.soon(self._transfer, leader, to)
 
-    def may_wipe(self, machine: "Machine") -> bool:
+    def may_wipe(self, machine: Machine) -> bool:
         """Return whether this machine's disk can be wiped without losing an acknowledged entry.
 
         After one disk is wiped, no other may be wiped until all members know that the wiped member
@@ -103,7 +103,7 @@ class Administrator:
         machine = self._machine_of(membership, member)
         return machine is None or machine.is_incomplete
 
-    def _machine_of(self, membership: Membership, member: int) -> "Machine | None":
+    def _machine_of(self, membership: Membership, member: int) -> Machine | None:
         details = membership.member(member)
         for machine in self._world.machines:
             if details is not None and machine.incarnation == details.incarnation:
@@ -157,7 +157,7 @@ class Administrator:
                         machine.bind(member.id)
             machine.start()
 
-    def _propose_next(self, leader: "Machine") -> None:
+    def _propose_next(self, leader: Machine) -> None:
         """Propose the first pending change that the leader accepts."""
         if leader.node is None:
             return
@@ -172,7 +172,7 @@ class Administrator:
             leader.trace("changes", change)
             return
 
-    def _steps(self, leader: "Machine") -> Iterator[Change]:
+    def _steps(self, leader: Machine) -> Iterator[Change]:
         """Yield the possible changes that move the membership toward the target, in order of preference."""
         assert leader.node is not None
         membership = leader.node.core.membership
@@ -232,7 +232,7 @@ class Administrator:
             if machine is None or machine.number not in self._target:
                 yield Remove(old)
 
-    def _may_remove(self, leader: "Machine", voter: int) -> bool:
+    def _may_remove(self, leader: Machine, voter: int) -> bool:
         """Return whether a voter may be removed. The admin API's rule decides if only a diverged voter would remain.
 
         A sole voter that knows of its divergence is never repaired. A seed fails if that rule lets this happen.
@@ -247,11 +247,11 @@ class Administrator:
         keeps_quorum, _ = tally_voters(standings, grant=None)
         return keeps_quorum
 
-    def _transfer(self, leader: "Machine", to: int) -> None:
+    def _transfer(self, leader: Machine, to: int) -> None:
         if leader.node is None:
             return
         try:
             leader.node.core.transfer(to)
-        except (NotLeader, TransferRejected):
+        except NotLeader, TransferRejected:
             return
         leader.trace("transfers", f"leadership to member {to or '(any)'}")

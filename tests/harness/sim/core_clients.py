@@ -23,7 +23,7 @@ This shows that the ensemble has recovered.
 class CoreClients:
     """Generates all client requests in a simulation of the Raft core."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("clients")
         self._forwarding_rng = world.rng.stream("forwarded")
@@ -57,13 +57,13 @@ class CoreClients:
                 return f"read {oldest} on {machine.name} was neither granted nor failed"
         return "" if self._calm_reads else "no reads are granted"
 
-    def node_gone(self, machine: "Machine") -> None:
+    def node_gone(self, machine: Machine) -> None:
         for key in [key for key in self._waiting if key[0] == machine.number]:
             del self._waiting[key]
         for token in [token for token, at in self._reads.items() if at == machine.number]:
             del self._reads[token]
 
-    def applied(self, machine: "Machine", entry: Entry) -> None:
+    def applied(self, machine: Machine, entry: Entry) -> None:
         """Acknowledge the write that `machine` was waiting for at this log index, if any.
 
         A write that was overwritten by an entry from another term is not acknowledged.
@@ -92,7 +92,7 @@ class CoreClients:
         payload = b"write %d " % self._count + bytes(length)
         machine.loop.soon(self._propose, machine, node, payload)
 
-    def _propose(self, machine: "Machine", node: CoreNode, payload: bytes) -> None:
+    def _propose(self, machine: Machine, node: CoreNode, payload: bytes) -> None:
         followers = [
             other
             for other in self._world.running()
@@ -113,7 +113,7 @@ class CoreClients:
             self._token += 1
             machine.loop.soon(self._request_read, machine, machine.node, self._token)
 
-    def _request_read(self, machine: "Machine", node: CoreNode, token: int) -> None:
+    def _request_read(self, machine: Machine, node: CoreNode, token: int) -> None:
         self._world.checks.read_requested(token)
         self._reads[token] = machine.number
         try:

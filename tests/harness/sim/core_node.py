@@ -68,7 +68,7 @@ class ChecksumState:
         return f"{self.index} {self.chain} ".encode().ljust(700, b"x")
 
 
-def core_config(machine: "Machine") -> RaftConfig:
+def core_config(machine: Machine) -> RaftConfig:
     """Return the Raft configuration for a simulated node, with a newly drawn nonce."""
     options = machine.world.options
     return RaftConfig(
@@ -90,7 +90,7 @@ class CoreNode:
     core: RaftCore
     writer: Writer
 
-    def __init__(self, machine: "Machine") -> None:
+    def __init__(self, machine: Machine) -> None:
         assert machine.loop is not None
         self.machine = machine
         self.world = machine.world
@@ -357,7 +357,7 @@ class CoreNode:
         )
         future.add_done_callback(lambda _: self.loop.soon(self._on_fetched, future, node))
 
-    def _on_fetched(self, future: Any, sender: "CoreNode") -> None:
+    def _on_fetched(self, future: Any, sender: CoreNode) -> None:
         meta: SnapshotMeta | None = future.result()
         if meta is None:
             sender.verify_snapshot()

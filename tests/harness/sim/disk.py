@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass
-from typing import Any, NamedTuple, ParamSpec, TypeVar
+from typing import Any, NamedTuple
 
 from harness.faulty_files import Crashed, DiskJob, FaultyDisk, FaultyFiles
 from harness.sim.loop import MachineLoop
@@ -16,9 +16,6 @@ from harness.sim.rng import RandomStream
 from raftkeeper.storage import Writer
 from raftkeeper.storage.hard_state import decode_slot
 from raftkeeper.storage.write_depth import Fsync
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 _SLOT_MAGIC = b"RKHS"
 _BLOCK_MAGIC = b"RKB1"
@@ -187,7 +184,7 @@ class SimExecutor(Executor):
         self._free_at_us = 0
         self._queue: deque[Callable[[], None]] = deque()
 
-    def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
+    def submit[**P, R](self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Future[R]:
         future: Future[R] = Future()
 
         if not self._loop.alive:

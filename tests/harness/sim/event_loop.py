@@ -94,10 +94,10 @@ class SimEventLoop(asyncio.AbstractEventLoop):
     ) -> Any:
         return self.call_later(when - self.time(), callback, *args, context=context)
 
-    def create_future(self) -> "asyncio.Future[Any]":
+    def create_future(self) -> asyncio.Future[Any]:
         return asyncio.Future(loop=self)
 
-    def create_task(self, coro: Coroutine[Any, Any, Any], **_: Any) -> "asyncio.Task[Any]":  # type: ignore[override]
+    def create_task(self, coro: Coroutine[Any, Any, Any], **_: Any) -> asyncio.Task[Any]:
         task = asyncio.Task(coro, loop=self)
         self._tasks[task] = None
         task.add_done_callback(lambda done: self._tasks.pop(done, None))
@@ -125,7 +125,7 @@ class SimEventLoop(asyncio.AbstractEventLoop):
         sock.connect(address, connected)
         await connected
 
-    async def create_connection(self, protocol_factory: Any, *, sock: "SimSocket") -> Any:  # type: ignore[override]
+    async def create_connection(self, protocol_factory: Any, *, sock: SimSocket) -> Any:  # type: ignore[override]
         protocol = protocol_factory()
         sock.attach(protocol)
         return sock, protocol

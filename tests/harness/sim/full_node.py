@@ -55,7 +55,7 @@ PEER_SECRET_FILE = Path(__file__).with_name("peer_secret.txt")
 class FakeSnapshots:
     """Implements `server.interfaces.Snapshots` on a machine's simulated disk and background thread."""
 
-    def __init__(self, node: "FullNode") -> None:
+    def __init__(self, node: FullNode) -> None:
         self._node = node
 
     def read(self, meta: SnapshotMeta) -> Iterator[bytes]:
@@ -80,7 +80,7 @@ class FullNode:
     core: ObservedCore
     driver: Driver
 
-    def __init__(self, machine: "Machine") -> None:
+    def __init__(self, machine: Machine) -> None:
         assert machine.loop is not None
         self.machine = machine
         self.world = machine.world

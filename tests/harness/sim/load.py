@@ -23,7 +23,7 @@ class LoadClient:
     """A client of one machine that writes at a fixed rate. After a disconnect, it opens a new session."""
 
     def __init__(
-        self, machine: "Machine", *, timeout_ms: int = 0, interval_us: int = 0, value_bytes: int = 0
+        self, machine: Machine, *, timeout_ms: int = 0, interval_us: int = 0, value_bytes: int = 0
     ) -> None:
         """Create a client. Parameters that are 0 are drawn from the seed."""
         self.machine = machine

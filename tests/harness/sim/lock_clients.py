@@ -25,7 +25,7 @@ class LockClient:
     tries to resume its session instead.
     """
 
-    def __init__(self, world: "World", name: str, *, competes: bool = True) -> None:
+    def __init__(self, world: World, name: str, *, competes: bool = True) -> None:
         """Create a client. If `competes` is False, it only pings and never tries to acquire the lock."""
         self._competes = competes
         self._world = world

@@ -59,7 +59,7 @@ class Node(Protocol):
 class Machine:
     """A simulated machine. `member` is the member ID stored on its disk, or 0 if the disk has none."""
 
-    def __init__(self, world: "World", number: int) -> None:
+    def __init__(self, world: World, number: int) -> None:
         self.world = world
         self.number = number
         self.name = f"m{number}"

@@ -23,7 +23,7 @@ DROP_PER_MILLE = 5
 class ObservedTransport(PeerTransport):
     """A peer transport that reports each Raft message to the checkers, and drops a few while faults are active."""
 
-    machine: "Machine"
+    machine: Machine
 
     def send(self, message: Message) -> None:
         machine, world = self.machine, self.machine.world
@@ -46,7 +46,7 @@ class ObservedTransport(PeerTransport):
 class ObservedCore(RaftCore):
     """A Raft core that reports each `Ready` and each read request to the checkers."""
 
-    machine: "Machine"
+    machine: Machine
 
     def ready(self) -> Ready:
         ready = super().ready()
@@ -76,7 +76,7 @@ class ObservedCore(RaftCore):
 class ObservedEngine:
     """An engine proxy that reports applied entries and restored snapshots to the checkers."""
 
-    def __init__(self, engine: Engine, machine: "Machine", origin: int) -> None:
+    def __init__(self, engine: Engine, machine: Machine, origin: int) -> None:
         self._engine = engine
         self._origin = origin
         self._machine = machine

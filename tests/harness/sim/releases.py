@@ -25,7 +25,7 @@ DOWN_MAX_US = 300_000
 class Releases:
     """Assigns each machine's initial release and schedules the upgrades."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("releases")
         self._old: list[Machine] = []
@@ -81,7 +81,7 @@ class Releases:
             with suppress(ChangeRejected, NotLeader):
                 node.core.change(RaiseLevel(self.newest), node.core.config_index)
 
-    def _update(self, machine: "Machine") -> None:
+    def _update(self, machine: Machine) -> None:
         machine.feature_level = self.newest
         machine.client_address = f"{machine.name}-updated:2181"
         machine.trace("updated", f"to feature level {self.newest}")

@@ -7,9 +7,6 @@ own stream, so an extra draw in one does not affect the others.
 import random
 import zlib
 from collections.abc import Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 PER_MILLE = 1000
 
@@ -23,7 +20,7 @@ class RandomStream:
         self._seed = seed
         self.bits = random.Random(seed).getrandbits
 
-    def stream(self, name: str) -> "RandomStream":
+    def stream(self, name: str) -> RandomStream:
         """Derive an independent stream. The same name always gives the same stream."""
         return RandomStream((self._seed << 32) ^ zlib.crc32(name.encode()) ^ 0x5EED)
 
@@ -38,10 +35,10 @@ class RandomStream:
     def happens(self, per_mille: int) -> bool:
         return per_mille > 0 and self.bits(30) % PER_MILLE < per_mille
 
-    def pick(self, items: Sequence[T]) -> T:
+    def pick[T](self, items: Sequence[T]) -> T:
         return items[self.below(len(items))]
 
-    def sample(self, items: Sequence[T], count: int) -> list[T]:
+    def sample[T](self, items: Sequence[T], count: int) -> list[T]:
         """Return up to `count` distinct items in random order."""
         rest = list(items)
         return [rest.pop(self.below(len(rest))) for _ in range(min(count, len(rest)))]

@@ -35,7 +35,7 @@ This shows that the ensemble has recovered.
 class Session:
     """A simulated client that sends random requests, and opens a new session whenever its session expires."""
 
-    def __init__(self, clients: "SessionClients", number: int) -> None:
+    def __init__(self, clients: SessionClients, number: int) -> None:
         self.number = number
         self.calm_responses = 0
         self.expired = 0
@@ -222,7 +222,7 @@ class Session:
 class SessionClients:
     """All clients of a full-node simulation, and their shared history."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self.world = world
         self.sessions = [Session(self, number) for number in range(1, world.options.clients + 1)]
         self.lock_clients = [LockClient(world, f"l{n}", competes=n <= 2) for n in range(1, 5)]
@@ -249,7 +249,7 @@ class SessionClients:
             return "some requests have no response"
         return self._read_final_state()
 
-    def node_gone(self, machine: "Machine") -> None:
+    def node_gone(self, machine: Machine) -> None:
         """Do nothing, because clients notice a process exit when their connections close."""
 
     def read_done(self, token: int, index: int | None) -> None:

@@ -20,17 +20,17 @@ CLOSE, ABORT, STOP_READING, READ_AGAIN = 1, 2, 3, 4
 class Client(Protocol):
     """The client end of a connection."""
 
-    def received(self, connection: "SimConnection", data: bytes) -> None:
+    def received(self, connection: SimConnection, data: bytes) -> None:
         """Handle bytes from the node."""
 
-    def lost(self, connection: "SimConnection", reason: str) -> None:
+    def lost(self, connection: SimConnection, reason: str) -> None:
         """Handle the connection closing."""
 
 
 class SimConnection:
     """One TCP connection of a client to a node."""
 
-    def __init__(self, sockets: "SimSockets", client: Client, world_loop: SimLoop) -> None:
+    def __init__(self, sockets: SimSockets, client: Client, world_loop: SimLoop) -> None:
         self._sockets = sockets
         self._node = sockets.node
         self._client = client
@@ -137,7 +137,7 @@ class SimConnection:
 class SimSockets:
     """All client sockets of one process. Implements `server.interfaces.Clients`."""
 
-    def __init__(self, node: "FullNode") -> None:
+    def __init__(self, node: FullNode) -> None:
         self.node = node
         self.by_conn: dict[int, SimConnection] = {}
 

@@ -39,7 +39,7 @@ IP_PREFIX = "ip-"
 class Tcp:
     """All simulated connections between members."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self.world = world
         self.rng = world.rng.stream("links")
         self.reset_per_mille = RESET_PER_MILLE
@@ -56,7 +56,7 @@ class Tcp:
     def start(self) -> None:
         self.world.loop.after(POLL_US, self._poll)
 
-    def is_retransmitting(self, one: "Machine", other: "Machine") -> bool:
+    def is_retransmitting(self, one: Machine, other: Machine) -> bool:
         """Return whether data between two machines is still held up by an earlier network fault."""
         return any(
             sock.held and {sock.host.machine, sock.remote} == {one, other} for sock in self.sockets
@@ -68,7 +68,7 @@ class Tcp:
         delay_us = options.delay_min_us + self.rng.below(options.delay_jitter_us)
         return delay_us + RETRANSMIT_US * self.rng.happens(options.loss_per_mille)
 
-    def reaches(self, machine: "Machine", to: "Machine") -> bool:
+    def reaches(self, machine: Machine, to: Machine) -> bool:
         """Return whether the kernel of `to` receives packets from `machine`."""
         host = self.hosts.get(to.name)
         is_silent = host is not None and host.is_silent
@@ -87,7 +87,7 @@ class Tcp:
 class Host:
     """The network stack of one process."""
 
-    def __init__(self, machine: "Machine") -> None:
+    def __init__(self, machine: Machine) -> None:
         assert machine.loop is not None
         self.machine = machine
         self.loop = machine.loop
@@ -99,7 +99,7 @@ class Host:
     def open_socket(self, *_: int) -> Any:
         return SimSocket(self)
 
-    def look_up(self, name: str, port: int) -> "asyncio.Future[Any]":
+    def look_up(self, name: str, port: int) -> asyncio.Future[Any]:
         """Start a lookup, which takes as long as the name servers do unless the host knows the name itself."""
         result = asyncio.get_running_loop().create_future()
         delay_us = self.tcp.lookup_us
@@ -131,8 +131,8 @@ class Host:
 class SimSocket(asyncio.Transport):
     """One end of a connection, or a listener. It acts as both the socket and its asyncio transport."""
 
-    peer: "SimSocket"
-    remote: "Machine"
+    peer: SimSocket
+    remote: Machine
 
     def __init__(self, host: Host) -> None:
         super().__init__()
@@ -180,13 +180,13 @@ class SimSocket(asyncio.Transport):
         if self._backlog:
             self.host.loop.soon(self._notify_readable)
 
-    def accept(self) -> tuple["SimSocket", tuple[str, int]]:
+    def accept(self) -> tuple[SimSocket, tuple[str, int]]:
         if not self._backlog:
             raise BlockingIOError
         sock = self._backlog.popleft()
         return sock, (sock.remote.name, 0)
 
-    def connect(self, address: tuple[str, int, int], connected: "asyncio.Future[None]") -> None:
+    def connect(self, address: tuple[str, int, int], connected: asyncio.Future[None]) -> None:
         """Send a SYN, and complete `connected` if it is answered."""
         name, port, family = address
         world, wanted = self._tcp.world, f"{name}:{port}"
@@ -201,7 +201,7 @@ class SimSocket(asyncio.Transport):
         elif wanted not in self._tcp.silent_addresses:
             self.host.loop.after(self._tcp.delay_us(), _complete, connected, False)
 
-    def _on_syn(self, family: int, connected: "asyncio.Future[None]") -> None:
+    def _on_syn(self, family: int, connected: asyncio.Future[None]) -> None:
         if self._is_closed or not self.host.loop.alive or not self._is_reachable:
             return
         host = self._tcp.hosts.get(self.remote.name)
@@ -374,7 +374,7 @@ class SimSocket(asyncio.Transport):
             self.close()
 
 
-def _complete(connected: "asyncio.Future[None]", is_accepted: bool) -> None:
+def _complete(connected: asyncio.Future[None], is_accepted: bool) -> None:
     if connected.done():
         return
     if is_accepted:

@@ -296,7 +296,7 @@ fn write(fd: RawFd, data: &[u8], offset: u64) -> Result<ManuallyDrop<File>> {
     Ok(file)
 }
 
-/// Asks the file system for the alignment of direct I/O. Python has no `statx` before 3.15.
+/// Asks the file system for the alignment of direct I/O. Python 3.14 has no `statx`.
 #[pyfunction]
 #[allow(unused_variables)] // on other platforms
 pub fn direct_alignment(fd: RawFd) -> Option<u32> {

@@ -70,7 +70,7 @@ async def sending(request: web.Request, timeout_s: float) -> AsyncIterator[None]
     try:
         async with asyncio.timeout(timeout_s):
             yield
-    except (TimeoutError, ConnectionError):
+    except TimeoutError, ConnectionError:
         log.debug("http.client_disconnected", path=route_of(request))
         if request.transport is not None:
             request.transport.abort()

@@ -131,11 +131,11 @@ class HttpPort:
                 # before their requests are read.
                 await self._owner.scheduler.wait_turn(Lane.HTTP_INPUT, address)
 
-    def _evictable(self) -> "dict[_Connection, str]":
+    def _evictable(self) -> dict[_Connection, str]:
         return {one: one.address for one in self._connections if not one.is_protected}
 
     def _on_opened(
-        self, accepted: socket.socket, connection: "_Connection", opening: "asyncio.Task[object]"
+        self, accepted: socket.socket, connection: _Connection, opening: asyncio.Task[object]
     ) -> None:
         if connection.transport is None:
             accepted.close()
@@ -176,14 +176,14 @@ class HttpPort:
         allowed = (*config.http.allowed_hosts, config.http.listen, config.admin.listen)
         return check_local_request(headers.get("Host"), headers.get("Origin"), allowed)
 
-    def _touch(self, connection: "_Connection") -> asyncio.TimerHandle:
+    def _touch(self, connection: _Connection) -> asyncio.TimerHandle:
         """Mark the connection as most recently used, and return its restarted idle timer."""
         self.remove(connection)
         timer = asyncio.get_running_loop().call_later(limits.HTTP_IDLE_TIMEOUT_S, connection.abort)
         self._connections[connection] = timer
         return timer
 
-    def remove(self, connection: "_Connection") -> None:
+    def remove(self, connection: _Connection) -> None:
         """Remove the connection from the set that counts toward the connection limit."""
         timer = self._connections.pop(connection, None)
         if timer is not None:

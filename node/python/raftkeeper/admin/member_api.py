@@ -191,7 +191,7 @@ class MemberApi:
     async def _metrics(self, _call: Call[NoParameters]) -> Metrics:
         return Metrics(text=(await render_metrics(self._node.view)).decode())
 
-    async def _log_level(self, _call: Call[object]) -> LogLevel:
+    async def _log_level[ParamsT](self, _call: Call[ParamsT]) -> LogLevel:
         level = self._node.view.log_level
         return LogLevel(
             level=cast("LogLevelName", level.current),

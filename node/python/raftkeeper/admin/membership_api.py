@@ -135,8 +135,8 @@ class MembershipApi:
         body = call.params
         return await self._run(call, partial(self.changes().transfer, body.to, leaving=body.from_))
 
-    async def _run(
-        self, call: Call[models.Operation], change: Callable[..., Awaitable[Result]]
+    async def _run[OperationT: models.Operation](
+        self, call: Call[OperationT], change: Callable[..., Awaitable[Result]]
     ) -> web.Response:
         """Run a membership change with the request's timeout, and return the result as JSON.
 
@@ -220,7 +220,7 @@ def _incarnation(text: str) -> bytes:
 @dataclass(slots=True)
 class _Operation:
     fingerprint: str
-    task: "asyncio.Task[Result]"
+    task: asyncio.Task[Result]
 
 
 class OperationIds:
@@ -274,7 +274,7 @@ class OperationIds:
         with self._running:
             return await work()
 
-    def _on_done(self, operation_id: str, task: "asyncio.Task[Result]") -> None:
+    def _on_done(self, operation_id: str, task: asyncio.Task[Result]) -> None:
         if task.cancelled() or task.exception() is not None:
             self._operations.pop(operation_id, None)
         while len(self._operations) > CACHED_RESULTS_MAX:

@@ -14,7 +14,7 @@ from aiohttp import web
 from pydantic import ConfigDict, TypeAdapter, ValidationError
 
 from raftkeeper.admin.api_messages import bad_request
-from raftkeeper.protocol.admin_models.route import RequestT, Route
+from raftkeeper.protocol.admin_models.route import Route
 from raftkeeper.server.logs.log_limiter import truncate
 
 _INTEGER = re.compile(r"-?[0-9]{1,19}")
@@ -23,7 +23,7 @@ _STRICT = ConfigDict(strict=True, str_min_length=0)
 """pydantic checks that a string is valid Unicode only if it has a constraint."""
 
 
-async def parse_request(route: Route[RequestT, Any], request: web.Request) -> RequestT:
+async def parse_request[RequestT](route: Route[RequestT, Any], request: web.Request) -> RequestT:
     """Return the request's parameters as an instance of the route's request model.
 
     Raises:

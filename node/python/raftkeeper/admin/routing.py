@@ -5,7 +5,7 @@ import json
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import asdict, dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from aiohttp import web
 
@@ -21,14 +21,12 @@ from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 
-ParamsT_co = TypeVar("ParamsT_co", covariant=True)
-
 
 @dataclass(slots=True)
-class Call(Generic[ParamsT_co]):
+class Call[ParamsT]:
     """An authorized request with its validated parameters."""
 
-    params: ParamsT_co
+    params: ParamsT
     request: web.Request
     caller: Caller
     identities: tuple[tuple[str, str], ...] = ()

@@ -144,7 +144,7 @@ class SessionsApi:
             self._node.view.clock.now_us() - 1000 * found["window_ms"]
         )
 
-        async def describe(row: "_engine.Hot") -> models.HotPath:
+        async def describe(row: _engine.Hot) -> models.HotPath:
             return models.HotPath(
                 path=await access.visible_path(row["name"], since_zxid),
                 reads=row["reads"],
@@ -153,7 +153,7 @@ class SessionsApi:
                 session=format_hex(row["session"]),
             )
 
-        def sources(rows: "list[_engine.Hot]") -> tuple[models.HotSource, ...]:
+        def sources(rows: list[_engine.Hot]) -> tuple[models.HotSource, ...]:
             return tuple(
                 models.HotSource(
                     name=row["name"], reads=row["reads"], writes=row["writes"], bytes=row["bytes"]
@@ -229,7 +229,7 @@ class SessionsApi:
         )
         return models.Throttles(changed=changed, throttles=throttles)
 
-    async def _find(self, session: str, limit: int) -> "_engine.SessionDetail":
+    async def _find(self, session: str, limit: int) -> _engine.SessionDetail:
         inspector = self._node.inspector()
         found = await when_consistent(
             lambda: inspector.session(_parse_session(session), limit=limit)
@@ -253,7 +253,7 @@ class SessionsApi:
             for row in self._node.inspector().closed_connections(limit=limit, session=session)
         )
 
-    def _describe_session(self, row: "_engine.SessionInfo") -> models.Session:
+    def _describe_session(self, row: _engine.SessionInfo) -> models.Session:
         return models.Session(
             id=format_hex(row["session"]),
             timeout_ms=row["timeout_ms"],
@@ -263,7 +263,7 @@ class SessionsApi:
             connection=self._describe_connection(row["connection"]) if row["connection"] else None,
         )
 
-    def _describe_connection(self, row: "_engine.ConnectionInfo") -> models.Connection:
+    def _describe_connection(self, row: _engine.ConnectionInfo) -> models.Connection:
         return models.Connection(
             port=row["port"],
             identities=tuple(

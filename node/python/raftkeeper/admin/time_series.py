@@ -21,7 +21,7 @@ class Durations:
     counts: Sequence[int]
     total_us: int
 
-    def since(self, earlier: "Durations") -> "Durations":
+    def since(self, earlier: Durations) -> Durations:
         """Return a histogram of the durations recorded since the histogram `earlier` was taken.
 
         If the `srst` command has reset the counts in between, return this histogram unchanged.
@@ -88,7 +88,7 @@ class TimeSeries:
         if previous is None:
             return
         elapsed_s = max(1, now_us - previous[0]) / 1_000_000
-        reads, writes, fsyncs = map(Durations.since, totals, previous[1])
+        reads, writes, fsyncs = map(Durations.since, totals, previous[1], strict=True)
         self._samples.append(
             Sample(
                 time_ms=clock.wall_ms(),

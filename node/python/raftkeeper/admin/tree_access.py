@@ -3,7 +3,7 @@
 import asyncio
 import base64
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 
 from raftkeeper.admin.api_messages import bad_request
 from raftkeeper.admin.errors import AdminApiError, Code
@@ -16,7 +16,6 @@ from raftkeeper.protocol.wire import Stat, format_hex, take_stat
 if TYPE_CHECKING:
     from raftkeeper._engine import Inspector, WatchInfo
 
-T = TypeVar("T")
 
 SUPERUSER = ("super", "")
 
@@ -40,7 +39,7 @@ client could make this very expensive by creating long, deep paths.
 ACL_CHECKS_PER_TURN = 10
 
 
-async def when_consistent(query: Callable[[], T]) -> T:
+async def when_consistent[T](query: Callable[[], T]) -> T:
     """Run an engine query, retrying while the engine is in the middle of applying a write or loading a snapshot."""
     try:
         async with asyncio.timeout(BUSY_TIMEOUT_S):
@@ -60,13 +59,13 @@ async def when_consistent(query: Callable[[], T]) -> T:
 class TreeAccess:
     """ACL-checked access to the znode tree on behalf of one admin API request."""
 
-    def __init__(self, inspector: "Inspector", call: Call[Any]) -> None:
+    def __init__(self, inspector: Inspector, call: Call[Any]) -> None:
         self._inspector = inspector
         self._found: dict[str, Stat | Literal["missing", "hidden"]] = {}
         self._ancestor_characters = 0
         self.identities = call.identities = _identities_of(inspector, call)
 
-    async def read(self, path: str, query: Callable[[], T]) -> T:
+    async def read[T](self, path: str, query: Callable[[], T]) -> T:
         """Run an engine query that checks the ACL of `path`, and convert its failures to API errors."""
         try:
             return await when_consistent(query)
@@ -106,7 +105,7 @@ class TreeAccess:
                 return f"{path[:end]}/{HIDDEN}"
         return path
 
-    async def describe_watch(self, watch: "WatchInfo") -> Watch:
+    async def describe_watch(self, watch: WatchInfo) -> Watch:
         return Watch(
             session=format_hex(watch["session"]),
             address=watch["address"],
@@ -125,7 +124,7 @@ class TreeAccess:
                 self._found[path], _ = take_stat(znode["stat"], 0)
             except FileNotFoundError:
                 self._found[path] = "missing"
-            except (PermissionError, ValueError):
+            except PermissionError, ValueError:
                 self._found[path] = "hidden"
             if len(self._found) % ACL_CHECKS_PER_TURN == 0:
                 await asyncio.sleep(0)
@@ -141,7 +140,7 @@ def _has_kept_children(stat: Stat, since_zxid: int | None) -> bool:
     return has_lost_none or stat.pzxid <= since_zxid
 
 
-def _identities_of(inspector: "Inspector", call: Call[Any]) -> tuple[tuple[str, str], ...]:
+def _identities_of(inspector: Inspector, call: Call[Any]) -> tuple[tuple[str, str], ...]:
     """Return the identities that a client with the caller's address and credentials would have.
 
     A certificate presented to the admin API does not yield an `x509` identity, because the client port may trust a

@@ -120,7 +120,7 @@ class TreeApi:
         access: TreeAccess,
         identities: tuple[tuple[str, str], ...],
         progress: Progress,
-    ) -> "_engine.Usage":
+    ) -> _engine.Usage:
         query, inspector = call.params, self._node.inspector()
         scan = await access.read(
             query.path,
@@ -138,7 +138,7 @@ class TreeApi:
         return usage
 
 
-def _may_hide_long_list(usage: "_engine.Usage") -> bool:
+def _may_hide_long_list(usage: _engine.Usage) -> bool:
     """Return whether the znodes outside the listed child lists are enough to fill a long one."""
     total = usage["total"]
     has_unlisted = total["znodes"] - 1 > sum(row["children"] for row in usage["child_lists"])
@@ -146,7 +146,7 @@ def _may_hide_long_list(usage: "_engine.Usage") -> bool:
 
 
 async def _hidden_long_lists(
-    whole: "_engine.Usage", listed: Sequence[ChildListUsage], access: TreeAccess
+    whole: _engine.Usage, listed: Sequence[ChildListUsage], access: TreeAccess
 ) -> list[ChildListUsage]:
     """Return the long child lists of an unrestricted scan that are not in `listed`, as the caller may see them."""
     paths = {one.path for one in listed}

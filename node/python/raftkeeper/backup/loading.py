@@ -5,7 +5,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TypeVar
 
 from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import empty_engine
@@ -36,10 +35,7 @@ class LoadedSnapshot:
         return int(self.engine.metrics()["znode_count"])
 
 
-SnapshotT = TypeVar("SnapshotT", LoadedSnapshot, VerifiedSnapshot)
-
-
-def fetch_backup(
+def fetch_backup[SnapshotT: (LoadedSnapshot, VerifiedSnapshot)](
     repository: Repository,
     name: str,
     file: Path,

@@ -71,7 +71,7 @@ class EngineClient:
         response = self._exchange(wire.buffer(bytes(4) + request))
         return Reply(int.from_bytes(response[16:20], "big", signed=True), response[20:])
 
-    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> asyncio.Future[list[Reply]]:
         """Execute the requests and return a completed future, matching the interface of a network session."""
         future = asyncio.get_running_loop().create_future()
         future.set_result([self.call(request) for request in requests])

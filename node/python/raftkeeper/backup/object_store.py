@@ -18,7 +18,7 @@ from datetime import datetime, timedelta
 from functools import cache, partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from obstore.exceptions import AlreadyExistsError, BaseError
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from obstore import GetOptions
     from obstore.store import ClientConfig, RetryConfig, S3Config
 
-T = TypeVar("T")
 
 Store = S3Store | GCSStore | AzureStore
 
@@ -200,7 +199,7 @@ class Bucket:
             try:
                 # Only obstore can repeat a single part.
                 self._write(put_parts, retries=round(PATIENCE_S / RETRY_DELAY_S))
-            except (BaseError, FileNotFoundError):
+            except BaseError, FileNotFoundError:
                 # If the reply to the last request is lost, its repetition no longer finds the upload.
                 if file.tell() < size or not self._has_content(key, source):
                     raise
@@ -294,7 +293,7 @@ class _Patience:
         time.sleep(RETRY_DELAY_S)
 
 
-def _retry(operation: Callable[[], T]) -> T:
+def _retry[T](operation: Callable[[], T]) -> T:
     patience = _Patience()
     while True:
         try:
@@ -320,7 +319,7 @@ def _ignoring_missing_key() -> Iterator[None]:
 def _open_store(
     scheme: str,
     name: str,
-    timeouts: "ClientConfig",
+    timeouts: ClientConfig,
     *,
     retries: int = QUICK_RETRIES,
     checksums: bool = False,

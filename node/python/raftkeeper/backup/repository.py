@@ -106,7 +106,7 @@ class BackupRecord:
         return json.dumps(self.as_json(), indent=2).encode() + b"\n"
 
     @classmethod
-    def decode(cls, data: bytes, name: str, location: str) -> "BackupRecord":
+    def decode(cls, data: bytes, name: str, location: str) -> BackupRecord:
         """Parse the record file of the backup `name`, which is at `location`.
 
         Raises:

@@ -179,7 +179,7 @@ def _read_identity(data_dir: Path) -> Identity | None:
         raise BackupError(f"cannot read {data_dir}: {error.strerror}") from error
 
 
-def _work_directory(data_dir: Path) -> "TemporaryDirectory[str]":
+def _work_directory(data_dir: Path) -> TemporaryDirectory[str]:
     """Create a temporary directory on the data volume, which must have room for the snapshot anyway.
 
     Leftovers of interrupted restores are removed first, so that a crash-looping init container

@@ -14,7 +14,7 @@ class Latency:
     counts: Mapping[int, int] = field(default_factory=dict)
     """The number of samples for each duration in nanoseconds."""
 
-    def __add__(self, other: "Latency") -> "Latency":
+    def __add__(self, other: Latency) -> Latency:
         return Latency(Counter(self.counts) + Counter(other.counts))
 
     @property
@@ -74,7 +74,7 @@ class Result:
     """The longest time without any response, with a resolution of 10 ms."""
     generator_cpu_s: float
 
-    def __add__(self, other: "Result") -> "Result":
+    def __add__(self, other: Result) -> Result:
         return Result(
             seconds=self.seconds + other.seconds,
             completed=self.completed + other.completed,

@@ -227,7 +227,7 @@ def _bench_disk(directory: Path, seconds: float, *, as_json: bool) -> None:
     print_result({"fsync": results}, table, as_json=as_json)
 
 
-def _follow(running: "Run", load: Load) -> tuple[Result, bool]:
+def _follow(running: Run, load: Load) -> tuple[Result, bool]:
     """Show the progress of a run. Return its result, and whether Ctrl-C shortened the measurement."""
     with progress_bar() as show:
 

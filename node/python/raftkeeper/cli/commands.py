@@ -5,7 +5,7 @@ import inspect
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import typer
 
@@ -16,8 +16,6 @@ from raftkeeper.server.basics.node_error import (
     InsufficientResources,
     WrongUser,
 )
-
-F = TypeVar("F", bound=Callable[..., None])
 
 JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 ResultFileOption = Annotated[
@@ -69,7 +67,7 @@ class Commands:
         )
         self._usage_errors = usage_errors
 
-    def add(self, name: str, *examples: str) -> Callable[[F], F]:
+    def add[F: Callable[..., None]](self, name: str, *examples: str) -> Callable[[F], F]:
         """Register a command. Each example lists the arguments that follow the command's name."""
 
         def register(function: F) -> F:

@@ -21,7 +21,7 @@ from raftkeeper.cli.connection import (
 )
 from raftkeeper.cli.ensemble_tables import format_members, format_statuses
 from raftkeeper.cli.output import format_fields, paragraph, print_result, progress_bar
-from raftkeeper.client.admin import Access, AdminError, OperationT, split_endpoint
+from raftkeeper.client.admin import Access, AdminError, split_endpoint
 from raftkeeper.diagnostics import Diagnostics
 from raftkeeper.diagnostics.fanout import Fanout, no_response, to_failure
 from raftkeeper.diagnostics.leader import LeaderClient
@@ -96,7 +96,9 @@ class ChangeOptions:
     as_json: JsonOption = False
     client: Admin
 
-    def submit(self, route: Route[OperationT, Any], request: OperationT) -> None:
+    def submit[OperationT: models.Operation](
+        self, route: Route[OperationT, Any], request: OperationT
+    ) -> None:
         _print(self.client.change(route, request, self.config_index), as_json=self.as_json)
 
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any, NoReturn, TypeAlias
+from typing import Annotated, Any, NoReturn
 
 import typer
 
@@ -65,7 +65,7 @@ ZNODE_COPY_LOSSES = (
     " become persistent unless the source is this RaftKeeper. Stop all clients before the cutover"
 )
 
-AnyMigration: TypeAlias = ZnodeCopy | Takeover
+type AnyMigration = ZnodeCopy | Takeover
 
 PathOption = Annotated[str, typer.Option(help="Migrate only the subtree at this path.")]
 AcceptOption = Annotated[
@@ -82,7 +82,7 @@ IgnoreDigestOption = Annotated[
         help="Accept the data even if it does not match the digest that the source recorded.",
     ),
 ]
-NewEnsemble: TypeAlias = Callable[[Server, Path | None, Collection[str]], ZooKeeperEnsemble]
+type NewEnsemble = Callable[[Server, Path | None, Collection[str]], ZooKeeperEnsemble]
 """Builds the source from its client addresses, --source-config and --accept."""
 
 commands = Commands(errors=(AdminError, ClientError))

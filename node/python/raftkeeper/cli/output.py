@@ -160,7 +160,7 @@ def format_table(rows: Iterable[Sequence[object]]) -> str:
         max((len(cell) for cell in column if len(cell) <= COLUMN_WIDTH_MAX), default=0)
         for column in zip(*cells, strict=True)
     ]
-    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in cells)
+    return "\n".join("  ".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in cells)
 
 
 def format_fields(fields: Mapping[str, object]) -> str:

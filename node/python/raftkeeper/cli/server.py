@@ -64,8 +64,8 @@ def serve(
     config: Config,
     reload: Callable[[], Config] | None = None,
     *,
-    tasks: "Sequence[Callable[[NodeView], Awaitable[None]]]" = (),
-    joining: "PendingJoin | None" = None,
+    tasks: Sequence[Callable[[NodeView], Awaitable[None]]] = (),
+    joining: PendingJoin | None = None,
 ) -> int:
     """Run a node until it stops, and return its exit code.
 

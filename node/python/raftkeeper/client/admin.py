@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import asdict, dataclass, replace
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from raftkeeper.client.dial import dial
@@ -25,11 +25,6 @@ from raftkeeper.protocol.admin_models import ensemble as models
 from raftkeeper.protocol.admin_models.fields import TIMEOUT_MS_MAX
 from raftkeeper.protocol.admin_models.route import Route
 from raftkeeper.writeback import write_paced
-
-RequestT = TypeVar("RequestT")
-ResponseT = TypeVar("ResponseT")
-OperationT = TypeVar("OperationT", bound=models.Operation)
-
 
 CHUNK_BYTES = 1024 * 1024
 
@@ -110,8 +105,8 @@ def build_tls(ca: Path | None, certificate: Path | None, key: Path | None) -> ss
 def build_client_context(ca: Path | str | None) -> ssl.SSLContext:
     """Create a client context that trusts `ca`, or the system's CAs if it is None.
 
-    Strict verification is disabled. Python 3.13 enables it by default, and it rejects CAs without a
-    key usage extension, such as those from `openssl req -x509`.
+    Strict verification, Python's default, is disabled. It rejects CAs without a key usage extension, such as those
+    from `openssl req -x509`.
     """
     context = ssl.create_default_context(cafile=ca)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
@@ -147,7 +142,7 @@ def znode_auth(credentials: Sequence[str] = ()) -> dict[str, str]:
     return {"Znode-Auth": ", ".join(values) or "anonymous"}
 
 
-def encode_request(
+def encode_request[RequestT](
     route: Route[RequestT, Any], request: RequestT
 ) -> tuple[str, dict[str, Any] | None]:
     """Encode a typed request, and return its URL path (including the query string) and its JSON body."""
@@ -175,7 +170,7 @@ def _decoder(model: type) -> Callable[[object], Any]:
     return TypeAdapter(model).validate_python
 
 
-def _decode(endpoint: str, route: Route[Any, ResponseT], payload: object) -> ResponseT:
+def _decode[ResponseT](endpoint: str, route: Route[Any, ResponseT], payload: object) -> ResponseT:
     try:
         return _decoder(route.response)(payload)  # type: ignore[no-any-return, arg-type]
     except ValueError as error:
@@ -207,7 +202,7 @@ class AdminClient:
         ) as response:
             return self._parse(endpoint, _read_body(response))
 
-    def call(
+    def call[RequestT, ResponseT](
         self,
         endpoint: str,
         route: Route[RequestT, ResponseT],
@@ -236,7 +231,9 @@ class AdminClient:
         payload = self.ask(endpoint, route.method, target, body, headers, progress=reports)
         return _decode(endpoint, route, payload)
 
-    def fetch(self, endpoint: str, route: Route[RequestT, bytes], request: RequestT) -> bytes:
+    def fetch[RequestT](
+        self, endpoint: str, route: Route[RequestT, bytes], request: RequestT
+    ) -> bytes:
         """Send a typed request to one endpoint, and return its binary response."""
         target, body = encode_request(route, request)
         with self._request(endpoint, route.method, target, body, {}) as response:
@@ -325,7 +322,7 @@ class AdminClient:
             except (OSError, http.client.HTTPException) as error:
                 raise AdminError(f"the download from {endpoint} failed: {error}") from error
 
-    def with_timeout(self, request: OperationT) -> OperationT:
+    def with_timeout[OperationT: models.Operation](self, request: OperationT) -> OperationT:
         """Return `request` with this client's timeout as the time that the member may take, up to the API's limit."""
         timeout_ms = max(1, int(self.access.timeout_s * 1000))
         return replace(request, timeout_ms=min(timeout_ms, TIMEOUT_MS_MAX))

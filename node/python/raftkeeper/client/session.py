@@ -77,7 +77,7 @@ class Reply(NamedTuple):
 class RequestSender(Protocol):
     """An object that executes requests: a session, a pool of sessions, or an in-process engine."""
 
-    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> asyncio.Future[list[Reply]]:
         """Send the requests, and return a future for their responses in request order."""
 
 
@@ -262,7 +262,7 @@ class Session(asyncio.Protocol):
         interval_s = self.granted.timeout_ms / 1000 / PINGS_PER_TIMEOUT
         self._pings = asyncio.get_running_loop().call_later(interval_s, self._ping)
 
-    def send_batch(self, requests: Sequence[bytes], xid: int = 0) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes], xid: int = 0) -> asyncio.Future[list[Reply]]:
         """Send a batch of requests immediately.
 
         Args:
@@ -333,7 +333,7 @@ class Session(asyncio.Protocol):
             bytes_max = REPLY_BYTES_MAX if self._handshake is None else HANDSHAKE_BYTES_MAX
             if int.from_bytes(received[:4], "big") > bytes_max:
                 self.abort()
-        except (struct.error, ValueError):  # the server violated the protocol
+        except struct.error, ValueError:  # the server violated the protocol
             self.abort()
 
     def _on_frame(self, frame: bytes) -> None:
@@ -378,7 +378,7 @@ class Session(asyncio.Protocol):
             self.keep_alive()
 
 
-def _fail(future: "asyncio.Future[list[Reply]]", error: ConnectionLost) -> None:
+def _fail(future: asyncio.Future[list[Reply]], error: ConnectionLost) -> None:
     if not future.done():
         future.set_exception(error)
         # If the caller was cancelled, nothing awaits this future, and asyncio would log "exception was
@@ -403,7 +403,7 @@ class ReaderPool:
         """The number of sessions."""
         return len(self._sessions)
 
-    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> asyncio.Future[list[Reply]]:
         """Split reads across the sessions and return a future for the responses, in request order.
 
         Each session sends `sync` first, because its server may be lagging.
@@ -421,7 +421,7 @@ class ReaderPool:
         return response
 
 
-async def _join(batches: "Sequence[asyncio.Future[list[Reply]]]") -> list[Reply]:
+async def _join(batches: Sequence[asyncio.Future[list[Reply]]]) -> list[Reply]:
     return [reply for responses in await asyncio.gather(*batches) for reply in responses[1:]]
 
 

@@ -22,7 +22,7 @@ def timestamp(time_ms: int, *, precise: bool = False) -> str:
     """Format a time in UTC. An out-of-range time, which imported znodes can have, is shown in raw milliseconds."""
     try:
         moment = datetime.fromtimestamp(time_ms / 1000, UTC).replace(tzinfo=None)
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return f"{time_ms} ms"
     return moment.isoformat(" ", "milliseconds" if precise else "seconds")
 

@@ -110,6 +110,6 @@ def _decompress(data: bytes) -> bytes | None:
         return data
     try:
         content = gzip.GzipFile(fileobj=io.BytesIO(data)).read(BATCH_BYTES_MAX + 1)
-    except (OSError, EOFError, zlib.error):
+    except OSError, EOFError, zlib.error:
         return None
     return content if len(content) <= BATCH_BYTES_MAX else None

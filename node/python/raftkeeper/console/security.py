@@ -120,7 +120,7 @@ async def _receive_form(request: web.Request, bytes_max: int) -> None:
     try:
         async with asyncio.timeout(limits.HTTP_IDLE_TIMEOUT_S):
             await request.post()
-    except (ValueError, LookupError, OSError, web.RequestPayloadError):
+    except ValueError, LookupError, OSError, web.RequestPayloadError:
         raise web.HTTPBadRequest(text="The form is malformed or incomplete.") from None
 
 

@@ -91,7 +91,7 @@ def _indent_json(text: str) -> str | None:
     try:
         if not isinstance(json.loads(text), dict | list):
             return None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     parts, depth = [], 0
     for token in _JSON_TOKEN.findall(text):

@@ -5,7 +5,7 @@ import struct
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from raftkeeper.client.errors import ClientError, ConnectionLost, ZnodeError
 from raftkeeper.client.session import Reply, Server, Session, connected
@@ -15,8 +15,6 @@ from raftkeeper.protocol.paths import describe_missing_parent
 from raftkeeper.protocol.transactions import Seen, check_operation, find_failure, multi_request
 from raftkeeper.protocol.wire import AclEntry, decode_acl, encode_acl
 from raftkeeper.transfer.importer import read_status
-
-T = TypeVar("T")
 
 Identities = tuple[tuple[str, str], ...]
 
@@ -72,7 +70,7 @@ class SessionPool:
                     # instead of queuing behind the unanswered request.
                     session.abort()
                     raise
-        except (ConnectionLost, TimeoutError):
+        except ConnectionLost, TimeoutError:
             message = "the member did not respond, so a change may or may not have been applied"
             raise ZnodeError(wire.CONNECTION_LOSS, message=message) from None
 
@@ -174,10 +172,10 @@ class Znodes:
         """Return the size in bytes above which the member closes the connection instead of answering a request."""
         return (await read_status(self)).frame_bytes_max
 
-    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> asyncio.Future[list[Reply]]:
         return asyncio.ensure_future(self._pool.send(self._identities, requests))
 
-    async def run_blocking(self, work: Callable[[Sender], T]) -> T:
+    async def run_blocking[T](self, work: Callable[[Sender], T]) -> T:
         """Run one of the command line's operations on a subtree in a thread, with this user's session."""
         return await asyncio.to_thread(
             work, _BlockingSender(self._pool, self._identities, asyncio.get_running_loop())

@@ -2,14 +2,11 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
 
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.reports import ActivityReport, Overview, TimelineReport
 from raftkeeper.diagnostics.service import Diagnostics
 from raftkeeper.protocol.admin_models.member import Sample
-
-T = TypeVar("T")
 
 SAMPLE_AGE_MS_MAX = 15_000
 """Maximum age of the load samples that the dashboard requests. This avoids fetching a member's whole time series."""
@@ -36,7 +33,7 @@ def collect_dashboard(diagnostics: Diagnostics, limit: int) -> Dashboard:
     overview = diagnostics.overview()
     errors: list[str] = []
 
-    def attempt(query: Callable[[], T]) -> T | None:
+    def attempt[T](query: Callable[[], T]) -> T | None:
         if overview.summary is None:
             return None
         try:

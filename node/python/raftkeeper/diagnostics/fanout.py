@@ -12,15 +12,11 @@ from concurrent.futures import Future, as_completed, wait
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Generic, TypeVar
 
 from raftkeeper.client.admin import TLS_HINT, Access, AdminClient, AdminError
 from raftkeeper.diagnostics.reports import Failure
 from raftkeeper.protocol.admin_models.route import NoParameters, Route
 from raftkeeper.protocol.admin_routes import REPORT_PROGRESS
-
-RequestT = TypeVar("RequestT")
-ResponseT = TypeVar("ResponseT")
 
 UNREACHABLE = "UNREACHABLE"
 
@@ -54,7 +50,7 @@ class Fanout:
         self._in_flight: Counter[str] = Counter()
         self._hung: set[str] = set()
 
-    def ask(
+    def ask[RequestT, ResponseT](
         self,
         endpoints: Iterable[str],
         route: Route[RequestT, ResponseT],
@@ -104,14 +100,14 @@ class Fanout:
             self._in_flight[endpoint] += 1
             return True
 
-    def _finish(self, endpoint: str, future: Future[ResponseT | AdminError]) -> None:
+    def _finish[ResponseT](self, endpoint: str, future: Future[ResponseT | AdminError]) -> None:
         result = future.exception() or future.result()
         with self._lock:
             self._in_flight -= Counter((endpoint,))
             if not (isinstance(result, AdminError) and result.code == UNREACHABLE):
                 self._hung.discard(endpoint)
 
-    def _collect(
+    def _collect[ResponseT](
         self, endpoint: str, future: Future[ResponseT | AdminError], timeout_s: float
     ) -> ResponseT | AdminError:
         with self._lock:
@@ -122,7 +118,7 @@ class Fanout:
 
 
 @dataclass(frozen=True, slots=True)
-class Responses(Generic[ResponseT]):
+class Responses[ResponseT]:
     """The results of one request to several members. At least one member responded."""
 
     by_member: dict[int, ResponseT]
@@ -144,7 +140,7 @@ class Members:
     """Admin addresses by member ID, starting with the most up-to-date member. An unknown address is empty."""
     headers: Mapping[str, str]
 
-    def only(self, member_id: int) -> "Members":
+    def only(self, member_id: int) -> Members:
         """Return a copy that queries only `member_id`. Raise AdminError if the ensemble has no such member."""
         if member_id not in self.endpoints:
             known = ", ".join(map(str, sorted(self.endpoints)))
@@ -153,7 +149,7 @@ class Members:
             )
         return replace(self, endpoints={member_id: self.endpoints[member_id]})
 
-    def ask_all(
+    def ask_all[RequestT, ResponseT](
         self, route: Route[RequestT, ResponseT], request: RequestT, *, work_s: float = 0.0
     ) -> Responses[ResponseT]:
         """Send a request to every member.
@@ -181,7 +177,7 @@ class Members:
             raise rejections[0] if rejections else no_response(failures)
         return Responses(responses, tuple(failures), collected_ms)
 
-    def ask_one(
+    def ask_one[RequestT, ResponseT](
         self, route: Route[RequestT, ResponseT], request: RequestT, *, work_s: float = 0.0
     ) -> Responses[ResponseT]:
         """Send a request to the first member that is available. Raises AdminError if none accepts it."""
@@ -196,7 +192,7 @@ class Members:
         raise no_response(errors)
 
 
-def probe(
+def probe[ResponseT](
     access: Access, route: Route[NoParameters, ResponseT]
 ) -> dict[str, ResponseT | AdminError]:
     """Ask only the given endpoints, for at most PROBE_TIMEOUT_S. Raise AdminError if one rejects the credentials."""
@@ -243,7 +239,7 @@ def no_response(failures: Sequence[Failure]) -> AdminError:
     return AdminError("; ".join(messages), code=UNREACHABLE, hint=hint)
 
 
-def _call_in_thread(request: Callable[[], ResponseT]) -> Future[ResponseT | AdminError]:
+def _call_in_thread[ResponseT](request: Callable[[], ResponseT]) -> Future[ResponseT | AdminError]:
     """Start a request, and return the future of its response or AdminError.
 
     The thread is a daemon, so that a hung member does not delay the exit of a command.

@@ -3,7 +3,7 @@
 import time
 import uuid
 
-from raftkeeper.client.admin import AdminClient, AdminError, OperationT, ResponseT
+from raftkeeper.client.admin import AdminClient, AdminError
 from raftkeeper.diagnostics.fanout import UNREACHABLE, Fanout, no_response
 from raftkeeper.diagnostics.membership import MemberTracker, query_order
 from raftkeeper.diagnostics.reports import MemberState, Overview
@@ -59,7 +59,7 @@ class LeaderClient(AdminClient):
                 problem = problem or error
         return endpoint, None, problem
 
-    def change(
+    def change[OperationT: models.Operation, ResponseT](
         self, route: Route[OperationT, ResponseT], request: OperationT, config_index: int | None
     ) -> ResponseT:
         """Send a membership change to the leader, retrying across leader changes.

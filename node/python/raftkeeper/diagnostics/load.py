@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, replace
-from typing import TypeVar
 
 from raftkeeper.client.admin import AdminError
 from raftkeeper.diagnostics.fanout import (
@@ -35,8 +34,6 @@ from raftkeeper.protocol.admin_models.sessions import (
     SessionsQuery,
     Throttles,
 )
-
-RowT = TypeVar("RowT", HotPath, HotSource)
 
 PATHS_PER_MEMBER_MIN = 50
 """Minimum number of busiest paths to request from each member, even if fewer are shown.
@@ -137,7 +134,7 @@ def merge_sources(tables: Iterable[tuple[int, Sequence[HotSource]]]) -> tuple[So
     return tuple(SourceLoad(name=row.name, **asdict(load)) for row, load in merged)
 
 
-def _merge(
+def _merge[RowT: (HotPath, HotSource)](
     tables: Iterable[tuple[int, Sequence[RowT]]], key: Callable[[RowT], str]
 ) -> list[tuple[RowT, Rates]]:
     """Return each key's row from its busiest member, with its total load, busiest first."""

@@ -8,9 +8,7 @@ import time
 from collections.abc import Callable, Hashable
 from concurrent.futures import Future
 from dataclasses import dataclass, field
-from typing import Any, TypeVar, cast
-
-T = TypeVar("T")
+from typing import Any, cast
 
 RESULTS_MAX = 128
 """Maximum number of query results in the cache. The oldest is discarded first."""
@@ -30,7 +28,7 @@ class Poller:
         self._lock = threading.Lock()
         self._polls: dict[Hashable, _Poll] = {}
 
-    def get(self, key: Hashable, query: Callable[[], T], max_age_s: float) -> T:
+    def get[T](self, key: Hashable, query: Callable[[], T], max_age_s: float) -> T:
         """Return the result of `query`, sharing a running or recently finished query that has the same `key`.
 
         If the query fails, its exception is raised in every waiting caller. Failures are not cached.

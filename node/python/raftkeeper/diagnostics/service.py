@@ -3,7 +3,7 @@
 import copy
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import asdict
-from typing import Self, TypeVar
+from typing import Self
 
 from raftkeeper.client.admin import Access, znode_auth
 from raftkeeper.diagnostics import (
@@ -24,8 +24,6 @@ from raftkeeper.protocol.admin_models import member as member_models
 from raftkeeper.protocol.admin_models import sessions as session_models
 from raftkeeper.protocol.admin_models import tree
 from raftkeeper.protocol.admin_models.route import NoParameters
-
-T = TypeVar("T")
 
 MEMBERSHIP_AGE_S = 5.0
 """How long the discovered addresses and roles of the members are cached."""
@@ -264,7 +262,7 @@ class Diagnostics:
             ),
         )
 
-    def _shared(
+    def _shared[T](
         self,
         key: tuple[Hashable, ...],
         collect: Callable[[Members], T],

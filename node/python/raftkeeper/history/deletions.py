@@ -72,7 +72,7 @@ class Group:
     """Whether many znodes were created where these were being deleted."""
     excluded: int = 0
     """The number of recent deletes under `path` that were not joined."""
-    doubtful: list["_Fragment"] = field(default_factory=list)
+    doubtful: list[_Fragment] = field(default_factory=list)
     """Fragments that are joined only if their session was evidently deleting recursively."""
     evidence: Counter[int] = field(default_factory=Counter)
     """For each earlier session, the number of parents that it deleted from without looking like a consumer."""
@@ -83,7 +83,7 @@ class Group:
             return "subtree"
         return "routine" if self.is_routine or self.is_by_writer else "znodes"
 
-    def absorb(self, other: "Group") -> None:
+    def absorb(self, other: Group) -> None:
         self.first = min(self.first, other.first, key=lambda change: change.zxid)
         self.last = max(self.last, other.last, key=lambda change: change.zxid)
         add_runs(self.runs, other.runs)
@@ -96,12 +96,12 @@ class Group:
         self.doubtful += other.doubtful
         self.evidence.update(other.evidence)
 
-    def join(self, fragment: "_Fragment") -> None:
+    def join(self, fragment: _Fragment) -> None:
         self.absorb(fragment.merge())
         self.has_subtree = True
         self.is_refilled |= fragment.is_refilled or fragment.own_creates > 0
 
-    def absorb_under(self, parent: str, other: "Group") -> None:
+    def absorb_under(self, parent: str, other: Group) -> None:
         self.absorb(other)
         self.path, self.includes_root = parent, False
         self.is_routine &= other.is_routine
@@ -136,7 +136,7 @@ class _Fragment:
     groups: list[Group] = field(default_factory=list)
     """One group for each deleted subtree, and one for everything else."""
     rest: Group | None = None
-    inner: "_Fragment | None" = None
+    inner: _Fragment | None = None
     """The fragment further down the tree with which the session continued."""
     is_crowded: bool = False
     children: int = 0

@@ -1,12 +1,9 @@
 """A map from znode paths to values, which finds the values of a path's ancestors in linear time."""
 
 from collections.abc import Iterator
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class _Node(Generic[T]):
+class _Node[T]:
     __slots__ = ("children", "value")
 
     def __init__(self) -> None:
@@ -18,7 +15,7 @@ class _Node(Generic[T]):
         return self.value is None and not self.children
 
 
-class PathMap(Generic[T]):
+class PathMap[T]:
     """A trie of names. Looking up each ancestor in a dictionary would copy and hash every prefix of a deep path."""
 
     def __init__(self) -> None:

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final, TypeVar
+from typing import Final
 
 from raftkeeper._engine import EngineError, Replay
 from raftkeeper.backup.inspection import ReadOnlyFiles
@@ -24,8 +24,6 @@ from raftkeeper.server.state.history_bases import Base
 from raftkeeper.storage import Record, SnapshotMeta, StorageError
 from raftkeeper.storage.files import opened
 from raftkeeper.storage.snapshot_file import read_contents, read_raw_bytes
-
-T = TypeVar("T")
 
 ROUNDS_MAX: Final = 3
 """Maximum number of attempts to read the history from the members.
@@ -130,7 +128,7 @@ def rebuild(
     return try_covering(source, [point], rebuild_from)
 
 
-def try_covering(source: Source, points: list[Point], work: Callable[[MemberHistory], T]) -> T:
+def try_covering[T](source: Source, points: list[Point], work: Callable[[MemberHistory], T]) -> T:
     """Call `work` with the most current member that retains `points`. Raise OutsideWindow if there is none."""
 
     def select(members: list[MemberHistory]) -> list[MemberHistory]:
@@ -154,7 +152,7 @@ def bases_until(member: MemberHistory, point: Point) -> list[Base]:
 
 
 @guard_memory()
-def try_members(
+def try_members[T](
     source: Source,
     select: Callable[[list[MemberHistory]], list[MemberHistory]],
     work: Callable[[MemberHistory], T],

@@ -5,7 +5,7 @@ import heapq
 from collections.abc import Awaitable, Callable, Container, Sequence
 from dataclasses import replace as with_fields
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from raftkeeper.backup.creating import prepare_backup
 from raftkeeper.backup.loading import read_snapshot
@@ -28,8 +28,6 @@ from raftkeeper.transfer.findings import SubtreeRestore
 from raftkeeper.transfer.importer import Importer, connected_as_superuser, read_status
 from raftkeeper.transfer.reading import Dialect, TreeReader
 from raftkeeper.transfer.subtree_merge import Mode, SubtreeMerge
-
-T = TypeVar("T")
 
 CONNECT_TIMEOUT_S: Final = 30.0
 
@@ -224,7 +222,9 @@ def restore_backup(
     return {**result, "path": path, "location": f"{repository.url}/{record.name}.snap"}
 
 
-def _run(server: Server, work: Callable[[Session, EnsembleRef], Awaitable[T]], hint: str = "") -> T:
+def _run[T](
+    server: Server, work: Callable[[Session, EnsembleRef], Awaitable[T]], hint: str = ""
+) -> T:
     """Do `work` in a new superuser session."""
 
     async def run() -> T:

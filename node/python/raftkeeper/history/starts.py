@@ -78,14 +78,14 @@ class Run:
     """The number of recreations in the log before the last delete. Any of them may turn out to divide a run."""
     znodes: int = 1
 
-    def continues(self, other: "Run") -> bool:
+    def continues(self, other: Run) -> bool:
         """Return whether one session made both runs, in either order, without a pause."""
         pause_ms = max(
             self.first.time_ms - other.last.time_ms, other.first.time_ms - self.last.time_ms
         )
         return self.last.actor.session == other.last.actor.session and pause_ms <= PAUSE_MS_MAX
 
-    def absorb(self, other: "Run") -> None:
+    def absorb(self, other: Run) -> None:
         if other.first.zxid < self.first.zxid:
             self.first = other.first
         if other.last.zxid >= self.last.zxid:

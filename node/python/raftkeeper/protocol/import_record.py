@@ -48,7 +48,7 @@ class ImportRecord:
         try:
             values = json.loads(data)
             known = {field.name: values[field.name] for field in fields(cls)}
-        except (ValueError, LookupError, TypeError, RecursionError):
+        except ValueError, LookupError, TypeError, RecursionError:
             return None
         types = {name: int if name == "znodes" else str for name in known}
         return cls(**known) if all(type(known[name]) is types[name] for name in known) else None

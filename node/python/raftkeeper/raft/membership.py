@@ -89,7 +89,7 @@ class Membership:
         *,
         level: int = BASE_LEVEL,
         grant: Grant | None = None,
-    ) -> "Membership":
+    ) -> Membership:
         """Build a membership from member IDs, taking each member's attributes from `details` if it is listed there.
 
         A grant ends when its member is no longer listed.
@@ -102,7 +102,7 @@ class Membership:
         return cls(*sets, members, max([next_id - 1, *ids]) + 1, level, grant)
 
     @classmethod
-    def initial(cls, members: Iterable[Member], level: int = BASE_LEVEL) -> "Membership":
+    def initial(cls, members: Iterable[Member], level: int = BASE_LEVEL) -> Membership:
         """Return the initial membership of an ensemble, in which every member is a voter."""
         details = tuple(members)
         return cls.of((member.id for member in details), details=details, level=level)
@@ -152,7 +152,7 @@ class Membership:
         return json.dumps(value, separators=(",", ":")).encode()
 
     @classmethod
-    def decode(cls, payload: bytes) -> "Membership":
+    def decode(cls, payload: bytes) -> Membership:
         """Decode the payload of a CONFIG entry.
 
         Raises:

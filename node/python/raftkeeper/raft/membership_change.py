@@ -28,7 +28,7 @@ See the Raft thesis, section 4.3, and `tests/scenarios/scenarios/replace.txt`.
 
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import TypeAlias, assert_never
+from typing import assert_never
 
 from raftkeeper.raft.membership import Grant, Member, Membership
 from raftkeeper.raft.messages import NO_MEMBER, MemberId
@@ -117,7 +117,7 @@ class SetGrant:
     grant: Grant | None
 
 
-Change: TypeAlias = (
+type Change = (
     AddLearner
     | Promote
     | Remove

@@ -8,12 +8,12 @@ message's sender ID is authentic and that the sender belongs to this cluster.
 
 from dataclasses import dataclass
 from enum import Enum, IntEnum
-from typing import NamedTuple, TypeAlias, get_args
+from typing import NamedTuple, get_args
 
 # These are plain aliases because a NewType would need a cast after every arithmetic operation.
-Index: TypeAlias = int
-Term: TypeAlias = int
-MemberId: TypeAlias = int
+Index = int
+Term = int
+MemberId = int
 
 NO_MEMBER: MemberId = 0
 """The value for no vote or no known leader. Member IDs start at 1."""
@@ -31,7 +31,7 @@ class EntryKind(IntEnum):
 
 
 NOOP, BATCH, CONFIG = EntryKind
-"""Module-level aliases for the hot path. On Python 3.11 and earlier, an enum lookup costs two function calls."""
+"""Module-level aliases, which save an attribute lookup on the hot path."""
 
 
 class Entry(NamedTuple):
@@ -254,7 +254,7 @@ class Receipt(NamedTuple):
     up_to: Index
 
 
-Message: TypeAlias = (
+Message = (
     PreVoteRequest
     | PreVoteReply
     | VoteRequest

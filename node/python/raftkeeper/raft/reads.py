@@ -22,7 +22,7 @@ A follower requests the index from the leader and serves the read from its own s
 
 from collections import deque
 from itertools import chain
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raftkeeper.raft.election_timer import WAIT_TIMEOUTS_MAX
 from raftkeeper.raft.errors import InvalidMessage
@@ -37,7 +37,7 @@ class LeadershipCheck(NamedTuple):
     token: int
 
 
-Read: TypeAlias = int | ReadRequest | LeadershipCheck
+type Read = int | ReadRequest | LeadershipCheck
 """A pending request: the token of a local read, a follower's `ReadRequest`, or a `LeadershipCheck`."""
 
 WAITING_READS_MAX = 4096

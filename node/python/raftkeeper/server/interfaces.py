@@ -5,7 +5,7 @@ may block, and all callbacks run on the event loop's thread.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from raftkeeper.raft import Member, MemberId, Membership, Message
 from raftkeeper.storage import DataFault, SnapshotMeta
@@ -121,7 +121,7 @@ class DiskReport(NamedTuple):
     fsync_us: int
 
 
-ControlMessage: TypeAlias = (
+ControlMessage = (
     Touches
     | LeaseGrant
     | Eligibility

@@ -34,7 +34,7 @@ def read_commit_marker(directory: Path, cluster_id: bytes) -> LogPosition | None
     try:
         data = (directory / COMMIT_MARKER).read_bytes()
         index, term = _POSITION.unpack_from(data)
-    except (FileNotFoundError, struct.error):
+    except FileNotFoundError, struct.error:
         return None
     committed = LogPosition(term, index)
     return committed if data == _encode(cluster_id, committed) else None

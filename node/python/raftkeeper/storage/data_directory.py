@@ -91,7 +91,7 @@ class DataDirectory:
         random_bytes: Callable[[int], bytes] = os.urandom,
         restoring: bool = False,
         recovery_epoch: int = 0,
-    ) -> "DataDirectory":
+    ) -> DataDirectory:
         """Create the directory if necessary, lock it, and finish any interrupted data swap.
 
         Args:

@@ -155,7 +155,7 @@ class HardStateFile:
         replace_file(files, path, bytes(content))
 
     @classmethod
-    def open(cls, files: Files, path: Path) -> "HardStateFile":
+    def open(cls, files: Files, path: Path) -> HardStateFile:
         """Open the file, and repair either copy of the term and vote if it is corrupt or older than the other."""
         fd = files.open(path)
         slots = [decode_slot(files.read(fd, SECTOR_BYTES, offset)) for offset in SLOT_OFFSETS]

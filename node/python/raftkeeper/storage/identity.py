@@ -37,7 +37,7 @@ class Identity:
     """
 
     @classmethod
-    def waiting(cls, incarnation: bytes, recovery_epoch: int = 0) -> "Identity":
+    def waiting(cls, incarnation: bytes, recovery_epoch: int = 0) -> Identity:
         """Return a placeholder identity for a data directory that has not joined an ensemble yet.
 
         The directory keeps its incarnation when it joins.
@@ -48,7 +48,7 @@ class Identity:
     def is_waiting(self) -> bool:
         return self.member_id == 0
 
-    def may_become(self, other: "Identity") -> bool:
+    def may_become(self, other: Identity) -> bool:
         """Return whether `other` may replace this identity.
 
         That is allowed only before the directory has joined an ensemble, and only with the same

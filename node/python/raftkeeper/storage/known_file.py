@@ -32,7 +32,7 @@ class KnownFile:
     """Whether the file itself was seen with another size. Later writes can restore the size, but not the contents."""
 
     @classmethod
-    def of(cls, path: Path, status: FileStatus, *, is_final: bool = False) -> "KnownFile":
+    def of(cls, path: Path, status: FileStatus, *, is_final: bool = False) -> KnownFile:
         return cls(path, status.identity, status.size, status.modified_ns if is_final else None)
 
     def finish(self, files: Files, fd: int) -> None:

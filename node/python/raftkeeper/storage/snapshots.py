@@ -149,7 +149,7 @@ class SnapshotStore:
                     return self._files.size(fd), read_raw_bytes(self._files, fd)
         return 0, 0
 
-    def begin(self, meta: SnapshotMeta) -> "SnapshotJob":
+    def begin(self, meta: SnapshotMeta) -> SnapshotJob:
         """Start writing a snapshot. Only one may be in progress at a time.
 
         Returns:

@@ -184,7 +184,7 @@ def _read_extent(files: Files, extent: Extent, *, fallback_fd: int) -> list[Reco
         try:
             with skip_if_unusable():
                 return decode(segment.read(files, extent.start, extent.end))
-        except (OSError, StorageError):
+        except OSError, StorageError:
             # A fault of the member's own file stops the node. The work of another process must not.
             if segment.is_in_place(files):
                 raise

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
 from contextlib import suppress
 from pathlib import Path
-from typing import ParamSpec, Protocol, Self, TypeGuard, TypeVar
+from typing import Protocol, Self, TypeGuard
 
 from raftkeeper._engine import LogWriter
 from raftkeeper.storage.files import (
@@ -39,8 +39,6 @@ from raftkeeper.storage.zero_fill import ZeroFill
 
 _log = logging.getLogger("raftkeeper.storage")
 
-P = ParamSpec("P")
-R = TypeVar("R")
 
 _STOP = "The node is stopping because the state on disk is unknown. Check the disk, then restart the node"
 
@@ -195,7 +193,7 @@ class Writer(LogWriter):
         """Iterate over the durable entries from `first` to `last`, inclusive. See `read_entries` for errors."""
         return self.wal.read(first, last)
 
-    def read_later(self, first: int, last: int, bytes_max: int) -> "Future[list[Record]]":
+    def read_later(self, first: int, last: int, bytes_max: int) -> Future[list[Record]]:
         """Read about `bytes_max` of the durable entries from `first` to `last` in the background, one call at a time.
 
         The result is empty if `first` is not in the log. The read fails if the entries are purged meanwhile.
@@ -314,7 +312,7 @@ class Writer(LogWriter):
             directory = self._to_remove[0].path.parent
             self._removing = self._submit(remove_segments, self._files, directory, self._to_remove)
 
-    def _submit(self, work: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
+    def _submit[**P, R](self, work: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> Future[R]:
         future = self._executor.submit(work, *args, **kwargs)
         future.add_done_callback(lambda _: self._wakeup.notify())
         return future
@@ -332,7 +330,7 @@ class Writer(LogWriter):
             if error is not None and not self._can_retry(error):
                 self._fail_on(error, "removing old log segments failed")
 
-    def _on_made(self, making: "Future[Segment]") -> None:
+    def _on_made(self, making: Future[Segment]) -> None:
         error = making.exception()
         if self._can_retry(error):
             if not self.allocation_error:

@@ -85,7 +85,7 @@ class Ledger:
         """
         return len(self) if len(self._hashes) < CHANGED_MAX else len(self._hashes)
 
-    def buckets(self) -> "array[int]":
+    def buckets(self) -> array[int]:
         """Return the sum of the znode stamps (version checksums) in each bucket. See `add_to_bucket`."""
         self._merge_changes()
         sums = array("Q", bytes(8 * BUCKETS))
@@ -131,6 +131,6 @@ class Ledger:
         changed.clear()
 
 
-def add_to_bucket(sums: "array[int]", path: str, stamp: int) -> None:
+def add_to_bucket(sums: array[int], path: str, stamp: int) -> None:
     """Add a znode's stamp (version checksum) to the sum for the bucket that its path belongs to."""
     sums[hash(path) % BUCKETS] += stamp

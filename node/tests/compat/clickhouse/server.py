@@ -158,7 +158,7 @@ class ClickHouse(Process):
     def is_ready(self) -> bool:
         try:
             return self.query("SELECT 1") == [["1"]]
-        except (urllib.error.URLError, ConnectionError):
+        except urllib.error.URLError, ConnectionError:
             return False
 
 

@@ -290,7 +290,7 @@ class Client:
     def _results(self, reader: Reader) -> None:
         try:
             results = decode_multi(reader)
-        except (Truncated, KeyError):
+        except Truncated, KeyError:
             self._add(f"  (unreadable results){_leftover(reader)}")
             return
         lines = []

@@ -42,7 +42,7 @@ class Connection(RawConnection):
             return self.read_frame()
         except TimeoutError as error:
             raise ReceiveTimeoutError from error
-        except (EOFError, OSError):
+        except EOFError, OSError:
             return None
 
     def silent_for(self, seconds: float) -> bool:

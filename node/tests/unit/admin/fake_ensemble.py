@@ -221,7 +221,7 @@ class FakeEnsemble:
             capacity_bytes=89 if number in self.small else 90,
         )
 
-    def seen_by(self, own: int) -> "FakeEnsemble":
+    def seen_by(self, own: int) -> FakeEnsemble:
         """Return a copy of the ensemble as member `own` would see it after becoming leader.
 
         Only the replicated state is copied.

@@ -59,7 +59,7 @@ def dump(client: EngineClient, root: str = "/") -> dict[str, tuple[bytes, bytes]
     return found
 
 
-def alter_imports(server: "FakeServer", alter: Callable[[bytes], bytes]) -> None:
+def alter_imports(server: FakeServer, alter: Callable[[bytes], bytes]) -> None:
     """Make the server apply `alter` to the body of each import request before executing it."""
     start = wire.request(wire.IMPORT, b"")
     server.call = lambda request: server.client.call(
@@ -67,7 +67,7 @@ def alter_imports(server: "FakeServer", alter: Callable[[bytes], bytes]) -> None
     )
 
 
-def publish_settings(server: "FakeServer") -> None:
+def publish_settings(server: FakeServer) -> None:
     """Make the server report the default settings to a preflight, as member 1."""
     server.engine.set_public_settings(json.dumps({"id": 1, **public_settings(Translation("").get)}))
 
@@ -114,7 +114,7 @@ class FakeServer:
         self._writers: set[asyncio.StreamWriter] = set()
 
     @asynccontextmanager
-    async def serving(self) -> AsyncIterator["FakeServer"]:
+    async def serving(self) -> AsyncIterator[FakeServer]:
         self._listener = await asyncio.start_server(self._serve, "127.0.0.1", 0)
         self.server = Server(f"127.0.0.1:{self._listener.sockets[0].getsockname()[1]}")
         try:

@@ -42,7 +42,7 @@ class RecoveryRequest:
         return f"uid={self.uid},token={self.token},{step}{accepted}"
 
     @classmethod
-    def parse(cls, text: str) -> "RecoveryRequest | None":
+    def parse(cls, text: str) -> RecoveryRequest | None:
         """Parse a request, whose fields may be in any order. Return None if one is missing, repeated or unknown."""
         items = text.split(",")
         fields = dict(item.partition("=")[::2] for item in items)

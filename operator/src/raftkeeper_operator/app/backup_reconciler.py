@@ -139,7 +139,7 @@ async def report_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[
                     status, verdict = ended_backup_report(status)
                 try:
                     await put_status(kube, resource, body, dict(status), verdict, now_ms=now_ms)
-                except (Conflict, NotFound):
+                except Conflict, NotFound:
                     log.info("backups.orphan_not_found", name=name_of(body))
                 except Rejected as error:
                     log.warning("status.write_failed", name=name_of(body), error=str(error))

@@ -14,11 +14,10 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from http import HTTPStatus
-from typing import TypeAlias
 
 from aiohttp import web
 
-Key: TypeAlias = tuple[str, str]
+type Key = tuple[str, str]
 """A cluster's (namespace, name)."""
 
 LOOP_STALL_S = 30.0

@@ -12,7 +12,7 @@ import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 import aiohttp
 import pydantic
@@ -34,7 +34,6 @@ CONTEXTS_MAX = 256
 UNREACHABLE = "UNREACHABLE"
 
 JsonObject = dict[str, Any]
-Model = TypeVar("Model", bound=Response)
 
 
 class KeeperError(Exception):
@@ -72,8 +71,7 @@ class Operation:
 def trust(ca_pem: str) -> ssl.SSLContext:
     """Return a TLS context that trusts the CA certificates in `ca_pem`."""
     context = ssl.create_default_context(cadata=ca_pem)
-    # Disable strict verification, which Python 3.13 enables by default, because it rejects a CA
-    # certificate without a key usage extension.
+    # Strict verification, Python's default, rejects a CA certificate without a key usage extension.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     return context
@@ -141,7 +139,7 @@ class KeeperClient:
             headers=headers,
         )
 
-    async def _get(
+    async def _get[Model: Response](
         self, access: KeeperAccess, endpoint: str, path: str, model: type[Model]
     ) -> Model:
         body = await self._request(access, endpoint, "GET", path, deadline_s=STATUS_DEADLINE_S)
@@ -195,7 +193,7 @@ async def _read_bounded(response: aiohttp.ClientResponse) -> bytes:
 def _parse_response(endpoint: str, status: int, text: bytes) -> JsonObject:
     try:
         body = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         body = None
     if not isinstance(body, dict):
         raise KeeperError(

@@ -66,7 +66,7 @@ class KubeAccess:
     @classmethod
     def from_environment(
         cls, kubeconfig: str = "", *, connections: int = 16, count: Count | None = None
-    ) -> "KubeAccess":
+    ) -> KubeAccess:
         """Connect using `kubeconfig` if given, otherwise the pod's service account, otherwise the default kubeconfig.
 
         Raises:

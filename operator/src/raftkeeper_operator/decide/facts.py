@@ -45,7 +45,7 @@ class Slot:
         return f"{self.stateful_set}-{self.ordinal}"
 
     @classmethod
-    def of(cls, pod: str) -> "Slot":
+    def of(cls, pod: str) -> Slot:
         """Parse a pod name into its StatefulSet name and ordinal.
 
         A name without an ordinal suffix is treated as a StatefulSet name with ordinal 0.

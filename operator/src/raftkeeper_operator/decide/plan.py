@@ -6,7 +6,6 @@ harmlessly if they are based on stale state. All actions are idempotent.
 
 import hashlib
 from dataclasses import dataclass, field, fields
-from typing import TypeAlias
 
 OPERATION_DIGEST_LENGTH = 24
 """Number of hex digits of the hash in an operation ID. Hashing keeps the ID within the nodes' length limit."""
@@ -480,7 +479,7 @@ class FinishDeletion(Action):
     """Remove the finalizer from a deleted cluster once cleanup is complete."""
 
 
-MembershipAction: TypeAlias = (
+MembershipAction = (
     AddLearner
     | PromoteLearner
     | ReplaceMember
@@ -492,7 +491,7 @@ MembershipAction: TypeAlias = (
     | RevokeGrant
 )
 """Membership actions, which the Raft leader executes with compare-and-swap on the config index."""
-ClientsAction: TypeAlias = DrainMember | UndrainMember | ShedClients
+ClientsAction = DrainMember | UndrainMember | ShedClients
 """Actions on the client connections of one member."""
 
 

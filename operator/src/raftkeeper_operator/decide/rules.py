@@ -38,7 +38,6 @@ rule is tried (`availability/lost_files.py`).
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeAlias
 
 from raftkeeper_operator.decide.availability.address_change import (
     protect_running_members,
@@ -135,8 +134,8 @@ from raftkeeper_operator.decide.storage.volume_expansion import expand_volumes, 
 from raftkeeper_operator.decide.storage.volumes import retire_volumes, wipe_removed
 from raftkeeper_operator.observe.observed_state import ObservedState
 
-Rule: TypeAlias = Callable[[Facts], Plan | None]
-Phase: TypeAlias = tuple[Rule, ...]
+type Rule = Callable[[Facts], Plan | None]
+type Phase = tuple[Rule, ...]
 """Rules with a common purpose, in priority order."""
 
 

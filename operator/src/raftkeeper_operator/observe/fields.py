@@ -103,6 +103,6 @@ def parse_json_object(text: str) -> Object:
     """Parse `text` as a JSON object. Return an empty dict if it is not one."""
     try:
         parsed = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return parsed if isinstance(parsed, dict) else {}

@@ -11,9 +11,9 @@ its claim, whereas a wrong "not lost" only leaves that step to an administrator.
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
-Term: TypeAlias = Mapping[str, frozenset[str]]
+type Term = Mapping[str, frozenset[str]]
 """One node selector term: for each label key, the values of which a node must have one."""
 
 NODE_NAME: Final = "metadata.name"

@@ -7,7 +7,7 @@ no membership is reported.
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from raftkeeper_operator.api.names import ADMIN_PORT
 from raftkeeper_operator.api.status import PODS_MAX
@@ -28,7 +28,6 @@ class AdminPort(NamedTuple):
 
 
 Answers = dict[AdminPort, Status | KeeperError]
-Answer = TypeVar("Answer", Status, Members)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +80,7 @@ async def query_members(
     return MemberResponses(nodes, errors, ensemble, leader, tuple(reports))
 
 
-async def _ask(
+async def _ask[Answer: (Status, Members)](
     query: Callable[[KeeperAccess, str], Awaitable[Answer]], ports: Iterable[AdminPort]
 ) -> dict[AdminPort, Answer | KeeperError]:
     async def ask(port: AdminPort) -> tuple[AdminPort, Answer | KeeperError]:

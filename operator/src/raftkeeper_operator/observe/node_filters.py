@@ -6,13 +6,13 @@ documentation.
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from raftkeeper_operator.manifests.observer_placement import REQUIRED
 from raftkeeper_operator.observe.fields import get_field
 from raftkeeper_operator.observe.hosts import NODE_NAME
 
-Body: TypeAlias = Mapping[str, Any]
+type Body = Mapping[str, Any]
 
 
 def selects(pod_spec: Body, name: str, labels: Mapping[str, str]) -> bool:
@@ -73,7 +73,7 @@ def _meets(requirement: Body, labels: Mapping[str, str]) -> bool:
         case "Gt" | "Lt" as operator:
             try:
                 difference = int(value or "") - int(values[0])
-            except (ValueError, IndexError):
+            except ValueError, IndexError:
                 return False  # the scheduler compares only integers
             return difference > 0 if operator == "Gt" else difference < 0
         case _:

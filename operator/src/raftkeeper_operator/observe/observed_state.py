@@ -10,7 +10,6 @@ on the membership being at least as recent as the pods.
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import TypeAlias
 
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus, SiteReport
@@ -21,7 +20,7 @@ BOOTSTRAP_SUFFIX = "-bootstrap"
 NO_SURVIVOR = "nobody:1"
 """A peer address that matches no pod. It replaces the survivor of a completed recovery, so that no node repeats it."""
 
-Requests: TypeAlias = Mapping[str, Decimal]
+type Requests = Mapping[str, Decimal]
 """The amount of each resource that a pod requests, in cores, bytes or units."""
 
 
@@ -249,7 +248,7 @@ class RecoveryOrder:
     """Peer address of the survivor, or `NO_SURVIVOR` once the recovery is complete."""
 
     @classmethod
-    def completed(cls, epoch: int) -> "RecoveryOrder":
+    def completed(cls, epoch: int) -> RecoveryOrder:
         """Return the order of a completed recovery. It only makes nodes set older data aside."""
         return cls(epoch, NO_SURVIVOR)
 
@@ -267,7 +266,7 @@ class RecoveryOrder:
         return f"{self.epoch}@{self.survivor}"
 
     @classmethod
-    def parse(cls, text: str) -> "RecoveryOrder | None":
+    def parse(cls, text: str) -> RecoveryOrder | None:
         """Parse `<epoch>@<address>`. Return None if the text is empty or malformed."""
         epoch, _, survivor = text.partition("@")
         return cls(int(epoch), survivor) if epoch.isdecimal() and survivor else None

@@ -45,7 +45,7 @@ def _amounts(body: Object, kind: str) -> Requests:
     given = get_field(body, "resources", kind)
     try:
         return {name: parse_amount(str(amount)) for name, amount in dict(given or {}).items()}
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return {}  # the API server rejects such a template, so no pod gets it
 
 

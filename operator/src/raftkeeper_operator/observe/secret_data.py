@@ -27,7 +27,7 @@ def decode(secret: Mapping[str, Any] | None) -> dict[str, str]:
     for key, value in (get_field(secret or {}, "data") or {}).items():
         try:
             found[key] = base64.b64decode(value or "", validate=True).decode()
-        except (binascii.Error, UnicodeDecodeError):
+        except binascii.Error, UnicodeDecodeError:
             continue
     return found
 

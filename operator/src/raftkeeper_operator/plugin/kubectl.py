@@ -32,7 +32,7 @@ class Kubectl:
             raise RequestFailed(f"kubectl {arguments[0]} failed: {errors.strip()}")
         return output
 
-    def start(self, *arguments: str, stderr: int | None = None) -> "subprocess.Popen[str]":
+    def start(self, *arguments: str, stderr: int | None = None) -> subprocess.Popen[str]:
         """Start kubectl with pipes for its input and output."""
         try:
             return subprocess.Popen(

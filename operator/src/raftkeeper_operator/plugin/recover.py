@@ -6,7 +6,6 @@ names the token of the status that was shown, so the operator refuses it if anyt
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TypeAlias
 
 from rich.text import Text
 
@@ -34,7 +33,7 @@ RECENT_S = 3_600.0
 """For how long after its request a completed recovery is reported, if the command is run again."""
 CONTINUES = "The recovery continues without this command."
 
-_Offer: TypeAlias = tuple[str, ClusterStatus, RecoveryStatus]
+type _Offer = tuple[str, ClusterStatus, RecoveryStatus]
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +71,7 @@ def recover(context: CommandContext, name: str, options: RecoverOptions) -> None
                 return
         command.start()
         command.wait_for_result()
-    except (KeyboardInterrupt, TimedOut, Forbidden, Unavailable):
+    except KeyboardInterrupt, TimedOut, Forbidden, Unavailable:
         command.say_what_continues()
         raise
 

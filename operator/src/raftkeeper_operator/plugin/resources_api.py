@@ -143,7 +143,7 @@ def _error_message(error: Any, plural: str, namespace: str) -> str:
         return f"permission denied for {plural} in namespace {namespace}"
     try:
         message = json.loads(error.body)["message"]
-    except (TypeError, ValueError, KeyError):
+    except TypeError, ValueError, KeyError:
         message = f"{error.status} {error.reason}"
     if error.status == 404 and "could not find the requested resource" in message:
         return f"unknown resource type {plural}; are the RaftKeeper CRDs installed?"

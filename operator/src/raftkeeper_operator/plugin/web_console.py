@@ -212,7 +212,7 @@ def _relay_links(
     lines: queue.Queue[tuple[str, str | None]] = queue.Queue(LINES_QUEUED_MAX)
     with ExitStack() as stack:
 
-        def start(label: str, *arguments: str) -> "subprocess.Popen[str]":
+        def start(label: str, *arguments: str) -> subprocess.Popen[str]:
             process = context.kubectl.start(*arguments)
             reader = threading.Thread(target=_read_lines, args=(label, process, lines), daemon=True)
             reader.start()
@@ -258,7 +258,7 @@ def _relay_links(
                 is_first = False
 
 
-def _stop(process: "subprocess.Popen[str]") -> None:
+def _stop(process: subprocess.Popen[str]) -> None:
     assert process.stdin is not None
     with suppress(BrokenPipeError):
         process.stdin.close()
@@ -267,7 +267,7 @@ def _stop(process: "subprocess.Popen[str]") -> None:
 
 
 def _read_lines(
-    label: str, process: "subprocess.Popen[str]", lines: "queue.Queue[tuple[str, str | None]]"
+    label: str, process: subprocess.Popen[str], lines: queue.Queue[tuple[str, str | None]]
 ) -> None:
     # Close the pipe in this reader thread. Closing it from another thread would block for as long as this thread is
     # waiting for output.

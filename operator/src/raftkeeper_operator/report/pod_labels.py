@@ -99,7 +99,7 @@ async def _label(
     patch = {"metadata": {"uid": uid_of(body), "labels": wanted}}
     try:
         await kube.patch(resource, meta["namespace"], meta["name"], patch)
-    except (Conflict, NotFound):
+    except Conflict, NotFound:
         return
     except KubeError as error:
         log.warning("labels.write_failed", name=meta["name"], error=str(error))

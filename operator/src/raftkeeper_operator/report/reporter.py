@@ -158,7 +158,7 @@ class Reporter:
     async def _put(self, body: Object, status: Object) -> bool:
         try:
             await self._kube.apply_status(CLUSTERS, body, status)
-        except (Conflict, NotFound):
+        except Conflict, NotFound:
             return False
         except KubeError as error:
             log.warning("status.write_failed", cluster=name_of(body), error=str(error))

@@ -1,16 +1,16 @@
 """Helpers for building status conditions."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.availability.leaderless import why_leader_unreachable
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.report.cluster_status import timestamp
 
-Verdict: TypeAlias = tuple[str, str, str, str]
+type Verdict = tuple[str, str, str, str]
 """Type, status, reason and message of a condition."""
-Evaluator: TypeAlias = Callable[[Facts], Verdict]
+type Evaluator = Callable[[Facts], Verdict]
 
 PLANNED_DOWNTIME = frozenset(
     {

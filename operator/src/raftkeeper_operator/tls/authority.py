@@ -114,7 +114,7 @@ def is_signed_by(certificate: str, authority: str) -> bool:
     """Return whether the certificate was issued directly by this CA."""
     try:
         _certificate(certificate).verify_directly_issued_by(_certificate(authority))
-    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+    except ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
         return False
     return True
 

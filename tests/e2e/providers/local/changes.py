@@ -41,5 +41,5 @@ class Changes:
                 self._changed.set()
                 for _ in self._api.watch(kind, version["resourceVersion"], seconds=WATCH_S):
                     self._changed.set()
-            except (ApiError, OSError, ValueError):
+            except ApiError, OSError, ValueError:
                 time.sleep(RETRY_S)

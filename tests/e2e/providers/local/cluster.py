@@ -151,7 +151,7 @@ class LocalCluster(binaries.ClientPrograms):
         try:
             with closing(local_api()) as api:
                 return all(_is_ready(api, item) for item in NODES)
-        except (ApiError, OSError):
+        except ApiError, OSError:
             return False
 
     def _start(self) -> None:
@@ -301,7 +301,7 @@ def _node_of(zone: str) -> Node:
 def _api_is_ready(api: Api) -> bool:
     try:
         return api.text("/readyz") == "ok"
-    except (ApiError, OSError):
+    except ApiError, OSError:
         return False
 
 

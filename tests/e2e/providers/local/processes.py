@@ -79,7 +79,7 @@ class Processes:
     def _pid(self, name: str) -> int | None:
         try:
             record = json.loads((self._records / f"{name}.json").read_text())
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return None
         pid = int(record["pid"])
         return pid if _start_time(pid) == record["started"] is not None else None

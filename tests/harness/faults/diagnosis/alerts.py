@@ -134,7 +134,7 @@ class Recording:
                 async with asyncio.timeout(SCRAPE_TIMEOUT_S), http.get(url) as response:
                     response.raise_for_status()
                     lines = [*(await response.text()).splitlines(), "up 1"]
-            except (aiohttp.ClientError, TimeoutError):
+            except aiohttp.ClientError, TimeoutError:
                 lines = ["up 0"]
         # Parsing all metrics would take CPU time from the nodes.
         used = "\n".join(line for line in lines if re.split("[{ ]", line)[0] in self._used)

@@ -130,5 +130,5 @@ class SlotNode(Node):
         try:
             async with http.get(f"http://{self.admin_address}{path}", timeout=timeout) as response:
                 return dict(await response.json()) if response.status == 200 else None
-        except (aiohttp.ClientError, TimeoutError):
+        except aiohttp.ClientError, TimeoutError:
             return None

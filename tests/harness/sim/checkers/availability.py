@@ -42,7 +42,7 @@ class Availability(Checker):
         self._outages: dict[Machine, deque[tuple[int, int]]] = {}
         """For each machine, the (end, duration) of the intervals in which it was not part of a healthy quorum."""
 
-    def health(self, available: "list[Machine]") -> None:
+    def health(self, available: list[Machine]) -> None:
         world, now_us = self.world, self.world.loop.now_us
         if available != self._available:
             world.log("available", " ".join(machine.name for machine in available) or "nobody")
@@ -58,16 +58,16 @@ class Availability(Checker):
                 f"acknowledged no write for {(now_us - self._progress_us) // 1000} ms"
             )
 
-    def stopped(self, machine: "Machine") -> None:
+    def stopped(self, machine: Machine) -> None:
         self._closed_us[machine] = self.world.loop.now_us
 
-    def replaced(self, machine: "Machine") -> None:
+    def replaced(self, machine: Machine) -> None:
         self._closed_us[machine] = self.world.loop.now_us
 
-    def load_served(self, client: "LoadClient") -> None:
+    def load_served(self, client: LoadClient) -> None:
         self._progress_us = self.world.loop.now_us
 
-    def load_dropped(self, client: "LoadClient", reason: str) -> None:
+    def load_dropped(self, client: LoadClient, reason: str) -> None:
         machine, timeout_us = client.machine, client.timeout_ms * 1000
         installer = getattr(getattr(machine.node, "driver", None), "installer", None)
         # Installing a snapshot disconnects all clients. It happens often here, because simulated logs are short.

@@ -22,57 +22,57 @@ if TYPE_CHECKING:
 class Checker:
     """The base class for invariant checkers. Each hook is called right after its event."""
 
-    world: "World"
+    world: World
 
-    def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
+    def started(self, machine: Machine, core: RaftCore, recovered: Recovered) -> None:
         """Handle the start of a process, after it has recovered its state from disk."""
 
-    def stopped(self, machine: "Machine") -> None:
+    def stopped(self, machine: Machine) -> None:
         """Handle a process exit."""
 
-    def rollback(self, machine: "Machine") -> None:
+    def rollback(self, machine: Machine) -> None:
         """Handle the rollback of a data directory to an older copy."""
 
-    def ready(self, machine: "Machine", ready: Ready) -> None:
+    def ready(self, machine: Machine, ready: Ready) -> None:
         """Inspect a `Ready` (a batch of output from the Raft core) before the driver processes it."""
 
-    def sent(self, machine: "Machine", message: Any) -> None:
+    def sent(self, machine: Machine, message: Any) -> None:
         """Handle an outgoing Raft message."""
 
-    def durable(self, machine: "Machine", what: DurableVote | DurableEntries) -> None:
+    def durable(self, machine: Machine, what: DurableVote | DurableEntries) -> None:
         """Handle a write reaching the disk."""
 
-    def leads(self, machine: "Machine", core: RaftCore) -> None:
+    def leads(self, machine: Machine, core: RaftCore) -> None:
         """Handle a member becoming the leader."""
 
-    def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
+    def committed(self, machine: Machine, core: RaftCore, before: int) -> None:
         """Handle the commit index advancing from `before`."""
 
-    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+    def applied(self, machine: Machine, entry: Entry, digest: int) -> None:
         """Handle an applied entry. `digest` describes the resulting state."""
 
-    def restored(self, machine: "Machine", meta: SnapshotMeta, digest: int) -> None:
+    def restored(self, machine: Machine, meta: SnapshotMeta, digest: int) -> None:
         """Handle a state machine being loaded from a snapshot."""
 
-    def replaced(self, machine: "Machine") -> None:
+    def replaced(self, machine: Machine) -> None:
         """Handle the replacement of a member's state with another member's state."""
 
-    def diverged(self, machine: "Machine") -> None:
+    def diverged(self, machine: Machine) -> None:
         """Handle a member learning that its state has diverged."""
 
-    def serves(self, machine: "Machine") -> None:
+    def serves(self, machine: Machine) -> None:
         """Handle a member accepting a client connection."""
 
     def read_requested(self, token: int) -> None:
         """Handle a request for a linearizable read."""
 
-    def granted(self, machine: "Machine", token: int, index: int) -> None:
+    def granted(self, machine: Machine, token: int, index: int) -> None:
         """Handle the Raft core's confirmation that a linearizable read may be served at `index`."""
 
     def read_served(self, token: int, index: int) -> None:
         """Handle a read being served from the state at `index`."""
 
-    def acknowledged(self, machine: "Machine", entry: Entry) -> None:
+    def acknowledged(self, machine: Machine, entry: Entry) -> None:
         """Handle a write being acknowledged to a client."""
 
     def client(self, event: ClientEvent) -> None:
@@ -88,19 +88,19 @@ class Checker:
     def connection_closed(self, origin: int, conn: int) -> None:
         """Handle either side closing a client connection of the process `origin`."""
 
-    def lease_renewed(self, machine: "Machine", origin: int) -> None:
+    def lease_renewed(self, machine: Machine, origin: int) -> None:
         """Handle the renewal of the lease of the process `origin`."""
 
-    def health(self, available: "list[Machine]") -> None:
+    def health(self, available: list[Machine]) -> None:
         """Handle a sample of the machines that should be serving clients. Only `Incidents` takes samples."""
 
     def session_opened(self, session: int) -> None:
         """Handle a new session of the continuous load."""
 
-    def load_served(self, client: "LoadClient") -> None:
+    def load_served(self, client: LoadClient) -> None:
         """Handle the acknowledgement of a write of the continuous load."""
 
-    def load_dropped(self, client: "LoadClient", reason: str) -> None:
+    def load_dropped(self, client: LoadClient, reason: str) -> None:
         """Handle the disconnect of a client of the continuous load."""
 
     def at_end(self) -> None:
@@ -116,7 +116,7 @@ _HOOKS = [name for name in vars(Checker) if not name.startswith("_") and name !=
 class CheckerDispatcher:
     """Dispatches events to the checkers, and detects role and commit index changes after each simulation event."""
 
-    def __init__(self, world: "World", checkers: list[Checker]) -> None:
+    def __init__(self, world: World, checkers: list[Checker]) -> None:
         self.checkers = checkers
         self._world = world
         self._seen: dict[int, tuple[Role, int, int]] = {}
@@ -135,7 +135,7 @@ class CheckerDispatcher:
         """Raise AttributeError. This exists only so that type checkers accept the dynamically bound hooks."""
         raise AttributeError(name)
 
-    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+    def applied(self, machine: Machine, entry: Entry, digest: int) -> None:
         self._applied(machine, entry, digest)
         on_applied = getattr(self._world.clients, "applied", None)
         if on_applied is not None:
@@ -144,7 +144,7 @@ class CheckerDispatcher:
     def read_served(self, token: int, index: int) -> None:
         self._read_served(token, index)
 
-    def step(self, machine: "Machine") -> None:
+    def step(self, machine: Machine) -> None:
         """Check the Raft core's invariants, and notify the checkers if its role, term or commit index changed.
 
         To save time, simulations of full nodes check the invariants only after such a change.
@@ -174,13 +174,13 @@ class CheckerDispatcher:
         if commit != core.commit_index:
             self._committed(machine, core, commit)
 
-    def assume(self, machine: "Machine") -> None:
+    def assume(self, machine: Machine) -> None:
         """Take a running machine's state as already observed, so that only later changes are reported."""
         core = getattr(machine.node, "core", None)
         if core is not None:
             self._seen[machine.number] = (core.role, core.term, core.commit_index)
 
-    def forget(self, machine: "Machine") -> None:
+    def forget(self, machine: Machine) -> None:
         """Forget a machine's last observed state."""
         self._seen.pop(machine.number, None)
 

@@ -15,13 +15,13 @@ class DivergedMemberFencing(Checker):
         self._diverged: set[int] = set()
         """The IDs of the members that have diverged. A wiped machine gets a new ID, so it is not affected."""
 
-    def diverged(self, machine: "Machine") -> None:
+    def diverged(self, machine: Machine) -> None:
         self._diverged.add(machine.member)
 
-    def replaced(self, machine: "Machine") -> None:
+    def replaced(self, machine: Machine) -> None:
         self._diverged.discard(machine.member)
 
-    def serves(self, machine: "Machine") -> None:
+    def serves(self, machine: Machine) -> None:
         if machine.member in self._diverged:
             self.fail(
                 f"{machine.name} accepted a client although it knows that its state has diverged"

@@ -96,7 +96,7 @@ class Durability(Checker):
         If several heartbeats have the same sequence number, only the first is recorded.
         """
 
-    def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
+    def started(self, machine: Machine, core: RaftCore, recovered: Recovered) -> None:
         self._check_tail(machine, recovered)
         old = self._disks.get(machine.member)
         disk = disk_state_of(recovered)
@@ -114,10 +114,10 @@ class Durability(Checker):
         self._configs[machine.number] = [base, *decoded]
         self._before[machine.number] = core.membership
 
-    def rollback(self, machine: "Machine") -> None:
+    def rollback(self, machine: Machine) -> None:
         del self._disks[machine.member]
 
-    def ready(self, machine: "Machine", ready: Ready) -> None:
+    def ready(self, machine: Machine, ready: Ready) -> None:
         configs = self._configs[machine.number]
         if ready.snapshot is not None:
             configs[:] = [(ready.snapshot.index, ready.snapshot.membership)]
@@ -135,14 +135,14 @@ class Durability(Checker):
             if entry.kind == EntryKind.CONFIG:
                 configs.append((entry.index, Membership.decode(entry.payload)))
 
-    def durable(self, machine: "Machine", what: DurableVote | DurableEntries) -> None:
+    def durable(self, machine: Machine, what: DurableVote | DurableEntries) -> None:
         disk = self._disks[machine.member]
         if isinstance(what, DurableVote):
             disk.vote = (what.term, what.vote)
         else:
             disk.append(what.positions)
 
-    def sent(self, machine: "Machine", message: Any) -> None:
+    def sent(self, machine: Machine, message: Any) -> None:
         if isinstance(message, VoteReply):
             if message.granted:
                 self._check_vote(machine, message.term, message.to)
@@ -158,10 +158,10 @@ class Durability(Checker):
             self._check_reply_term(machine, message)
             self._check_loss(machine, message)
 
-    def leads(self, machine: "Machine", core: RaftCore) -> None:
+    def leads(self, machine: Machine, core: RaftCore) -> None:
         self._check_vote(machine, core.term, machine.member)
 
-    def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
+    def committed(self, machine: Machine, core: RaftCore, before: int) -> None:
         now = core.membership
         previous = self._before.get(machine.number, now)
         self._before[machine.number] = now
@@ -189,7 +189,7 @@ class Durability(Checker):
                 f"members {sorted(holders)} of {describe(newest)} have it on disk"
             )
 
-    def _check_tail(self, machine: "Machine", recovered: Recovered) -> None:
+    def _check_tail(self, machine: Machine, recovered: Recovered) -> None:
         """Check that recovery left nothing on disk after the log's end, where it could later rejoin the log."""
         segment = recovered.log.segments[-1]
         if machine.files.durable_content(segment.path)[segment.end :].strip(b"\0"):
@@ -197,7 +197,7 @@ class Durability(Checker):
                 f"{machine.name} kept stale data after byte {segment.end} of its last segment"
             )
 
-    def _check_vote(self, machine: "Machine", term: int, vote: int) -> None:
+    def _check_vote(self, machine: Machine, term: int, vote: int) -> None:
         disk = self._disks[machine.member]
         if disk.vote[0] < term or (disk.vote[0] == term and disk.vote[1] != vote):
             self.fail(
@@ -205,7 +205,7 @@ class Durability(Checker):
                 f"{disk.vote[0]}, vote {disk.vote[1]}"
             )
 
-    def _check_claim(self, machine: "Machine", request: VoteRequest) -> None:
+    def _check_claim(self, machine: Machine, request: VoteRequest) -> None:
         """Check that a candidate's last log entry is durable before it requests votes.
 
         The votes remain on the voters' disks even if the candidate crashes. The log entry that the candidate
@@ -218,7 +218,7 @@ class Durability(Checker):
                 f"{request.last_term}, but its disk ends at {disk.last}"
             )
 
-    def _check_match(self, machine: "Machine", reply: AppendReply) -> None:
+    def _check_match(self, machine: Machine, reply: AppendReply) -> None:
         disk = self._disks[machine.member]
         index = reply.match_index
         # A reply from an earlier term may have been delayed, and a new leader may have truncated the member's log
@@ -233,7 +233,7 @@ class Durability(Checker):
                 f"{machine.name} replied in term {reply.term}, but its disk has term {disk.vote[0]}"
             )
 
-    def _check_reply_term(self, machine: "Machine", reply: HeartbeatReply) -> None:
+    def _check_reply_term(self, machine: Machine, reply: HeartbeatReply) -> None:
         """Check the term in a heartbeat reply against the term on the sender's disk.
 
         A reply with a sequence number confirms the leader for linearizable reads, so its term must not be older
@@ -247,7 +247,7 @@ class Durability(Checker):
         if not reply.sequence and term < reply.term:
             self.fail(f"{machine.name} reported term {reply.term}, but its disk has term {term}")
 
-    def _check_loss(self, machine: "Machine", reply: HeartbeatReply) -> None:
+    def _check_loss(self, machine: Machine, reply: HeartbeatReply) -> None:
         """Check that a member does not answer a heartbeat that reveals it has lost acknowledged entries."""
         disk = self._disks[machine.member]
         term, sequence, commit = self._heartbeats.get(machine.member, (0, 0, 0))
@@ -261,7 +261,7 @@ class Durability(Checker):
                 f"its disk ends at {disk.last}"
             )
 
-    def _accept_loss(self, machine: "Machine", old: DiskState, new: DiskState) -> None:
+    def _accept_loss(self, machine: Machine, old: DiskState, new: DiskState) -> None:
         """Accept a member's report of a truncated log, provided that the simulator injected the truncation."""
         if machine.files_before_loss is None:
             self.fail(f"{machine.name} reported a truncated log, but none was injected")
@@ -269,7 +269,7 @@ class Durability(Checker):
 
     def _compare(
         self,
-        machine: "Machine",
+        machine: Machine,
         old: DiskState,
         new: DiskState,
         restart: tuple[int, int] | None,

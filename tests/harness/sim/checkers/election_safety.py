@@ -22,10 +22,10 @@ class ElectionSafety(Checker):
         self._votes: dict[int, dict[int, int]] = {}
         """The candidate that each member voted for, keyed by member ID and then by term."""
 
-    def rollback(self, machine: "Machine") -> None:
+    def rollback(self, machine: Machine) -> None:
         self._votes.pop(machine.member, None)
 
-    def sent(self, machine: "Machine", message: Any) -> None:
+    def sent(self, machine: Machine, message: Any) -> None:
         if isinstance(message, PreVoteRequest) and message.last_index > 0:
             self._counted_as_voters.add(message.to)
         elif isinstance(message, VoteReply) and message.granted:
@@ -35,7 +35,7 @@ class ElectionSafety(Checker):
                     f"{machine.name} voted for members {first} and {message.to} in term {message.term}"
                 )
 
-    def leads(self, machine: "Machine", core: RaftCore) -> None:
+    def leads(self, machine: Machine, core: RaftCore) -> None:
         me = (core.config.member_id, machine.runs)
         leader = self._leaders.setdefault(core.term, me)
         if leader != me:

@@ -18,7 +18,7 @@ class FeatureLevels(Checker):
         self._committed: dict[int, int] = {}
         """The feature level of each committed membership, by index."""
 
-    def ready(self, machine: "Machine", ready: Ready) -> None:
+    def ready(self, machine: Machine, ready: Ready) -> None:
         for entry in ready.entries:
             if entry.kind == EntryKind.CONFIG:
                 self._check_supported(Membership.decode(entry.payload))
@@ -28,7 +28,7 @@ class FeatureLevels(Checker):
         if ready.snapshot is not None:
             self._check_monotonic(ready.snapshot.index, ready.snapshot.membership)
 
-    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+    def applied(self, machine: Machine, entry: Entry, digest: int) -> None:
         is_old = self.world.level == "node" and machine.feature_level < DATED_SESSIONS
         if is_old and entry.payload and describe_entry(entry.payload)["dates_sessions"]:
             self.fail(

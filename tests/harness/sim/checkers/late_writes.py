@@ -44,7 +44,7 @@ class LateWrites(Checker):
     def connection_closed(self, origin: int, conn: int) -> None:
         self._closed_us.setdefault((origin, conn), self.world.loop.now_us)
 
-    def lease_renewed(self, machine: "Machine", origin: int) -> None:
+    def lease_renewed(self, machine: Machine, origin: int) -> None:
         now_us = self.world.loop.now_us
         tolerance_us = self.world.options.outage_tolerance_us(machine.number)
         self._lease_us[origin] = longest_lease_us(tolerance_us)
@@ -53,7 +53,7 @@ class LateWrites(Checker):
             self._lapses[origin].append((before_us, now_us))
         self._renewed_us[origin] = now_us
 
-    def ready(self, machine: "Machine", ready: Ready) -> None:
+    def ready(self, machine: Machine, ready: Ready) -> None:
         node = machine.node
         if not ready.entries or not isinstance(node, FullNode) or node.core.leader is None:
             return
@@ -65,7 +65,7 @@ class LateWrites(Checker):
                     for origin, conn in list_connections(batch):
                         self._check(machine, origin, conn)
 
-    def _check(self, leader: "Machine", origin: int, conn: int) -> None:
+    def _check(self, leader: Machine, origin: int, conn: int) -> None:
         closed_us = self._closed_us.get((origin, conn))
         if closed_us is None:
             return

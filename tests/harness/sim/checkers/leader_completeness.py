@@ -24,7 +24,7 @@ class LeaderCompleteness(Checker):
         """The (index, term) of the last entry that any member committed in each term."""
         self._elected_at: dict[int, int] = {}
 
-    def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
+    def committed(self, machine: Machine, core: RaftCore, before: int) -> None:
         term = core.term_at(core.commit_index)
         if term is None:
             return
@@ -40,7 +40,7 @@ class LeaderCompleteness(Checker):
                 f"{core.commit_index} from term {term} without a later entry from its own term"
             )
 
-    def sent(self, machine: "Machine", message: Any) -> None:
+    def sent(self, machine: Machine, message: Any) -> None:
         if not isinstance(message, CommitOffer) or machine.node is None:
             return
         # A commit offer lets a follower commit any prefix of the offered entries. That prefix may end with an entry
@@ -53,7 +53,7 @@ class LeaderCompleteness(Checker):
                 "before committing an entry from its own term"
             )
 
-    def leads(self, machine: "Machine", core: RaftCore) -> None:
+    def leads(self, machine: Machine, core: RaftCore) -> None:
         self._elected_at[machine.number] = self.world.loop.steps
         for committed_in, (index, term) in self._marks.items():
             if committed_in >= core.term or index < core.first_index:

@@ -21,10 +21,10 @@ class LinearizableReads(Checker):
         self._requested: dict[int, int] = {}
         self._granted: dict[int, int] = {}
 
-    def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
+    def committed(self, machine: Machine, core: RaftCore, before: int) -> None:
         self._last = max(self._last, core.commit_index)
 
-    def ready(self, machine: "Machine", ready: Ready) -> None:
+    def ready(self, machine: Machine, ready: Ready) -> None:
         # The Raft core can commit an entry and grant a read at that index before `committed` is called. Record the
         # commit index here too, or the read would appear to be ahead of the last commit.
         if machine.node is not None:
@@ -34,7 +34,7 @@ class LinearizableReads(Checker):
         # A retried read is checked against the commit index at the time of its first request.
         self._requested.setdefault(token, self._last)
 
-    def granted(self, machine: "Machine", token: int, index: int) -> None:
+    def granted(self, machine: Machine, token: int, index: int) -> None:
         requested = self._requested.get(token, 0)
         if index < requested:
             self.fail(

@@ -22,7 +22,7 @@ class LogMatching(Checker):
         self._term_starts: dict[int, int] = {}
         """The index of each term's first entry."""
 
-    def ready(self, machine: "Machine", ready: Ready) -> None:
+    def ready(self, machine: Machine, ready: Ready) -> None:
         if not ready.entries:
             return
         node = machine.node
@@ -41,7 +41,7 @@ class LogMatching(Checker):
                     )
             before = entry.term
 
-    def sent(self, machine: "Machine", message: Any) -> None:
+    def sent(self, machine: Machine, message: Any) -> None:
         if not isinstance(message, Receipt) or machine.node is None:
             return
         core = machine.node.core

@@ -16,10 +16,10 @@ class MemberIds(Checker):
     def __init__(self) -> None:
         self._incarnations: dict[int, bytes] = {}
 
-    def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
+    def started(self, machine: Machine, core: RaftCore, recovered: Recovered) -> None:
         self._note(machine.member, machine.incarnation, machine.name)
 
-    def ready(self, machine: "Machine", ready: Ready) -> None:
+    def ready(self, machine: Machine, ready: Ready) -> None:
         # Check only committed entries. An uncommitted CONFIG entry may still be truncated, and the member ID that
         # it assigned may then be reused.
         for entry in ready.committed:

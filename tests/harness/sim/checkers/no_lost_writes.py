@@ -21,7 +21,7 @@ class NoLostWrites(Checker):
         self._applied: dict[int, tuple[int, int]] = {}
         self.last = 0
 
-    def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
+    def committed(self, machine: Machine, core: RaftCore, before: int) -> None:
         for index in range(before + 1, core.commit_index + 1):
             term = core.term_at(index)
             if term is None or index < core.first_index:
@@ -34,10 +34,10 @@ class NoLostWrites(Checker):
                 )
         self.last = max(self.last, core.commit_index)
 
-    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+    def applied(self, machine: Machine, entry: Entry, digest: int) -> None:
         self._applied[entry.index] = (entry.term, zlib.crc32(entry.payload))
 
-    def acknowledged(self, machine: "Machine", entry: Entry) -> None:
+    def acknowledged(self, machine: Machine, entry: Entry) -> None:
         self._acknowledged[entry.index] = (entry.term, zlib.crc32(entry.payload))
 
     def at_end(self) -> None:

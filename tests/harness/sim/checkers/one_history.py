@@ -27,10 +27,10 @@ class OneHistory(Checker):
         self._committed = (0, 0)
         """The index and term of the latest entry that a new leader has committed."""
 
-    def started(self, machine: "Machine", core: RaftCore, recovered: Recovered) -> None:
+    def started(self, machine: Machine, core: RaftCore, recovered: Recovered) -> None:
         self._restarted.add(machine)
 
-    def leads(self, machine: "Machine", core: RaftCore) -> None:
+    def leads(self, machine: Machine, core: RaftCore) -> None:
         self._new_terms.add(core.term)
         index, term = self._committed
         if index >= core.first_index and core.term_at(index) != term:
@@ -38,7 +38,7 @@ class OneHistory(Checker):
                 f"{machine.name} leads without entry {index} of term {term}, which was committed after the restore"
             )
 
-    def committed(self, machine: "Machine", core: RaftCore, before: int) -> None:
+    def committed(self, machine: Machine, core: RaftCore, before: int) -> None:
         if core.term in self._new_terms and core.leader is not None:
             if core.leader.has_committed_in_term:
                 self._committed = max(self._committed, (core.commit_index, core.term))
@@ -46,11 +46,11 @@ class OneHistory(Checker):
         elif core.leader_id and core.term_at(core.commit_index) in self._new_terms:
             self._join(machine)
 
-    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+    def applied(self, machine: Machine, entry: Entry, digest: int) -> None:
         if machine in self._joined:
             self._compare(machine, entry.index, digest)
 
-    def serves(self, machine: "Machine") -> None:
+    def serves(self, machine: Machine) -> None:
         node = machine.node
         assert isinstance(node, FullNode)
         if machine in self._restarted and node.driver.peering.may_serve:
@@ -58,11 +58,11 @@ class OneHistory(Checker):
             index, _, digest = node.engine.digest()
             self._compare(machine, index, digest)
 
-    def _join(self, machine: "Machine") -> None:
+    def _join(self, machine: Machine) -> None:
         self._joined.add(machine)
         machine.is_rolled_back = False
 
-    def _compare(self, machine: "Machine", index: int, digest: int) -> None:
+    def _compare(self, machine: Machine, index: int, digest: int) -> None:
         known = self._digests.setdefault(index, digest)
         if known != digest:
             self.fail(

@@ -105,7 +105,7 @@ class SessionLease(Checker):
         self._live: set[int] = set()
         self._expired_us: dict[int, int] = {}
 
-    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+    def applied(self, machine: Machine, entry: Entry, digest: int) -> None:
         if entry.index > self._index and (engine := getattr(machine.node, "engine", None)):
             live = {session for session, _, _ in engine.sessions()}
             self._expired_us |= dict.fromkeys(self._live - live, self.world.loop.now_us)

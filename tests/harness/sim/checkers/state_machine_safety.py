@@ -18,7 +18,7 @@ class StateMachineSafety(Checker):
         self._entries: dict[int, tuple[int, int, int]] = {}
         self._digests: dict[int, int] = {}
 
-    def applied(self, machine: "Machine", entry: Entry, digest: int) -> None:
+    def applied(self, machine: Machine, entry: Entry, digest: int) -> None:
         if entry.term < 0:  # the entry was compacted, so compare only the digest
             self._compare(machine, entry.index, digest)
             return
@@ -31,10 +31,10 @@ class StateMachineSafety(Checker):
             )
         self._compare(machine, entry.index, digest)
 
-    def restored(self, machine: "Machine", meta: SnapshotMeta, digest: int) -> None:
+    def restored(self, machine: Machine, meta: SnapshotMeta, digest: int) -> None:
         self._compare(machine, meta.index, digest)
 
-    def _compare(self, machine: "Machine", index: int, digest: int) -> None:
+    def _compare(self, machine: Machine, index: int, digest: int) -> None:
         known = self._digests.setdefault(index, digest)
         if known != digest:
             self.fail(

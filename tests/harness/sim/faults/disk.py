@@ -28,7 +28,7 @@ _SALT = slice(16, 24)
 class DiskFaults:
     """Injects full disks and bit rot, using a separate random stream so that other faults are unaffected."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.rng = world.rng.stream("disk faults")
 
@@ -61,7 +61,7 @@ class DiskFaults:
         machine.is_corrupt = True
 
 
-def free_disk(machine: "Machine") -> None:
+def free_disk(machine: Machine) -> None:
     """Remove a machine's disk capacity limit."""
     if machine.is_full:
         machine.trace("disk freed")

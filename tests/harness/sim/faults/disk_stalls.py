@@ -26,7 +26,7 @@ POLL_US = 2_000
 class DiskStalls:
     """Stalls any set of disks, takes snapshots meanwhile, and cuts the power before some of the stalls end."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._gray = GrayFaults(world)
         self.rng = world.rng.stream("disk stalls")
@@ -49,7 +49,7 @@ class DiskStalls:
             for machine in rng.sample(running, count):
                 self._stall(machine)
 
-    def _stall(self, machine: "Machine") -> None:
+    def _stall(self, machine: Machine) -> None:
         assert machine.loop is not None
         assert machine.node is not None
         rng = self.rng
@@ -60,7 +60,7 @@ class DiskStalls:
         if rng.happens(500):
             self._world.loop.after(duration_us - 1, self._cut_power, machine, machine.loop)
 
-    def _cut_power(self, machine: "Machine", process: "MachineLoop") -> None:
+    def _cut_power(self, machine: Machine, process: MachineLoop) -> None:
         if process.alive and not self._world.calming:
             survival = self.rng.pick([Survival.LOST, Survival.TORN])
             machine.crash(survival, "power failure during a stall")

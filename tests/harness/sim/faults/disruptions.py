@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 class Disruptions:
     """Injects priority changes, demotions and connection resets, using its own random generator."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.rng = world.rng.stream("disruptions")
 
@@ -28,7 +28,7 @@ class Disruptions:
         else:
             leader.loop.soon(self._reconfigure, leader, machine)
 
-    def _reconfigure(self, leader: "Machine", machine: "Machine") -> None:
+    def _reconfigure(self, leader: Machine, machine: Machine) -> None:
         """Change a voter's priority, or demote it to a learner. The administrator promotes it again."""
         assert leader.node is not None
         core = leader.node.core

@@ -21,13 +21,13 @@ if TYPE_CHECKING:
 TIMEOUT_S = 4 * ELECTION_US / 1_000_000
 
 
-def request_grant(leader: "Machine", member: int, *, removal: bool) -> "asyncio.Task[str]":
+def request_grant(leader: Machine, member: int, *, removal: bool) -> asyncio.Task[str]:
     """Ask a full node for the grant, and revoke it after a success. The task returns the refusal, or ''."""
     assert leader.event_loop is not None
     return leader.event_loop.create_task(_request(leader, member, removal=removal))
 
 
-async def _request(leader: "Machine", member: int, *, removal: bool) -> str:
+async def _request(leader: Machine, member: int, *, removal: bool) -> str:
     node: Any = leader.node
     core, world = node.core, leader.world
     changes = MembershipChanges(node.driver, Operations(node.driver), None)

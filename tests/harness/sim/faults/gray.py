@@ -31,7 +31,7 @@ threshold blocks them.
 class GrayFaults:
     """Injects gray failures, either at random or on request from a test."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.rng = world.rng.stream("gray faults")
         self._grant_rng = world.rng.stream("grants")
@@ -46,7 +46,7 @@ class GrayFaults:
         ]
         return [(interval_ms, fault) for interval_ms, fault in kinds if interval_ms]
 
-    def restrict(self, machine: "Machine", limit: int, duration_us: int, *, outbound: bool) -> None:
+    def restrict(self, machine: Machine, limit: int, duration_us: int, *, outbound: bool) -> None:
         """Block messages with at least `limit` payload bytes in one direction. A limit of 0 blocks all messages."""
         world, me = self._world, machine.number
         fault = "size loss" if limit else "one-way stall"
@@ -61,13 +61,13 @@ class GrayFaults:
         if was_calming == self._world.calming:
             self._world.network.size_limits.pop(pair, None)
 
-    def hang_disk(self, machine: "Machine", duration_us: int) -> None:
+    def hang_disk(self, machine: Machine, duration_us: int) -> None:
         """Block all fsyncs of the machine's current process for `duration_us`."""
         if machine.loop is not None:
             machine.trace("disk hangs", f"for {duration_us // 1000} ms")
             machine.loop.disk_hung_until_us = self._world.loop.now_us + duration_us
 
-    def hang_log(self, machine: "Machine", duration_us: int) -> None:
+    def hang_log(self, machine: Machine, duration_us: int) -> None:
         """Block the log's fsyncs for `duration_us`, while snapshots can still be written."""
         if machine.loop is not None:
             machine.trace("log hangs", f"for {duration_us // 1000} ms")

@@ -44,7 +44,7 @@ LONG_TIMEOUTS_US = (
 class Incidents:
     """Runs incidents on an ensemble that has recovered, and reports its members' health to the checkers."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("incidents")
         self._gray = GrayFaults(world)
@@ -73,14 +73,14 @@ class Incidents:
 
     # Incidents. Each returns when its fault has ended.
 
-    def stop(self, machine: "Machine") -> None:
+    def stop(self, machine: Machine) -> None:
         machine.crash(Survival.KILLED, "stopped")
 
-    def pause(self, machine: "Machine", duration_us: int) -> None:
+    def pause(self, machine: Machine, duration_us: int) -> None:
         machine.stall(duration_us)
         self._impair(machine, duration_us)
 
-    def partition(self, machine: "Machine", duration_us: int) -> None:
+    def partition(self, machine: Machine, duration_us: int) -> None:
         """Drop the machine's packets in one direction or in both."""
         outbound = {(machine.number, other.number) for other in self._world.machines}
         inbound = {(to, me) for me, to in outbound}
@@ -92,20 +92,20 @@ class Incidents:
         self._impair(machine, duration_us)
         self._world.network.cuts -= cuts
 
-    def stall_traffic(self, machine: "Machine", duration_us: int) -> None:
+    def stall_traffic(self, machine: Machine, duration_us: int) -> None:
         self._gray.restrict(machine, 0, duration_us, outbound=self._rng.happens(500))
         self._impair(machine, duration_us)
 
-    def hang_disk(self, machine: "Machine", duration_us: int) -> None:
+    def hang_disk(self, machine: Machine, duration_us: int) -> None:
         self._gray.hang_disk(machine, duration_us)
         self._impair(machine, duration_us)
 
-    def restart(self, machine: "Machine", duration_us: int) -> None:
+    def restart(self, machine: Machine, duration_us: int) -> None:
         self.stop(machine)
         self._wait(duration_us)
         machine.start()
 
-    def replay(self, machine: "Machine", duration_us: int) -> None:
+    def replay(self, machine: Machine, duration_us: int) -> None:
         """Make a follower take seconds to load a snapshot or apply its log, and kill the leader meanwhile."""
         if machine is self._world.leader() or self._rng.happens(700):
             self.restart(machine, duration_us // 2)
@@ -138,7 +138,7 @@ class Incidents:
         spread_us = rng.pick([2 * TICK_US, ELECTION_US])
         return timeout_us + rng.between(-spread_us, spread_us)
 
-    def _impair(self, machine: "Machine", duration_us: int) -> None:
+    def _impair(self, machine: Machine, duration_us: int) -> None:
         self._impaired_until_us[machine] = self._world.loop.now_us + duration_us
         self._wait(duration_us)
 
@@ -149,7 +149,7 @@ class Incidents:
             self._world.checks.health(self._find_available())
             loop.run_until(min(until_us, loop.now_us + SAMPLE_US))
 
-    def _find_available(self) -> "list[Machine]":
+    def _find_available(self) -> list[Machine]:
         """Return the machines that should serve clients: the healthy, connected voters, if they form a quorum.
 
         A member that is replaying its log can vote and store entries, so it counts toward the quorum.

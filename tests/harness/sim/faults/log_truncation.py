@@ -34,7 +34,7 @@ SHUTDOWN_PER_MILLE = 250
 class TruncationFaults:
     """Injects log truncations, using a separate random stream so that other faults are unaffected."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.rng = world.rng.stream("lost ends")
 
@@ -62,7 +62,7 @@ class TruncationFaults:
         machine.files = files
         machine.trace("log truncated", self._truncate(files, blocks))
 
-    def _stop(self, machine: "Machine") -> bool:
+    def _stop(self, machine: Machine) -> bool:
         """End the process in a random way, and return whether a power failure has ended it."""
         survival = self.rng.pick(list(Survival))
         if self.rng.happens(SHUTDOWN_PER_MILLE):
@@ -70,7 +70,7 @@ class TruncationFaults:
         machine.crash(survival, "kill or power failure")
         return survival in {Survival.LOST, Survival.TORN}
 
-    def _may_lose(self, machine: "Machine") -> bool:
+    def _may_lose(self, machine: Machine) -> bool:
         if machine.is_corrupt or machine.files_before_loss is not None or machine.node is None:
             return False
         if machine.disk_may_fail:
@@ -120,7 +120,7 @@ def find_durable_end(files: FaultyFiles) -> LogEnd:
     return UNKNOWN_END
 
 
-def clear_recovered(machines: "list[Machine]") -> None:
+def clear_recovered(machines: list[Machine]) -> None:
     """Allow another log truncation on each machine that has recovered its lost entries."""
     for machine in machines:
         core = getattr(machine.node, "core", None)

@@ -44,7 +44,7 @@ class OwnName(Enum):
 class Moves:
     """Moves or copies the members of a healthy ensemble while its clients continue."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("moves")
         world.start_load(interval_us=400_000, value_bytes=10)

@@ -22,7 +22,7 @@ AFTERMATH_US = 1_000_000
 class Outages:
     """Cuts off or pauses members of a healthy ensemble while their clients write."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("outages")
         world.start_load(timeout_ms=30_000, interval_us=50_000, value_bytes=10)
@@ -40,7 +40,7 @@ class Outages:
         rng.pick(kinds)(rng.sample(running, rng.between(1, len(running))), duration_us)
         self.sit_out(duration_us, gives_up=rng.happens(700))
 
-    def cut(self, machines: Sequence["Machine"], duration_us: int) -> None:
+    def cut(self, machines: Sequence[Machine], duration_us: int) -> None:
         """Isolate each of the machines from all others."""
         world = self._world
         world.log("outage", f"{[machine.name for machine in machines]} are cut off")
@@ -52,12 +52,12 @@ class Outages:
                 }
         world.loop.after(duration_us, world.network.calm)
 
-    def mute(self, machines: Sequence["Machine"], duration_us: int) -> None:
+    def mute(self, machines: Sequence[Machine], duration_us: int) -> None:
         """Hold back what the machines send."""
         for machine in machines:
             GrayFaults(self._world).restrict(machine, 0, duration_us, outbound=True)
 
-    def pause(self, machines: Sequence["Machine"], duration_us: int) -> None:
+    def pause(self, machines: Sequence[Machine], duration_us: int) -> None:
         """Stop the processes one after the other, so that data waits in the sockets between them."""
         for machine in machines:
             machine.stall(duration_us)

@@ -39,7 +39,7 @@ Copies = dict[Machine, FaultyFiles]
 class Restores:
     """Copies and restores the disks of a healthy ensemble while its clients continue."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("restores")
         self.members = [machine for machine in world.running() if machine.member]

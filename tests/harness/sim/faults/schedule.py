@@ -32,7 +32,7 @@ STEPS_MAX = 40
 class Faults:
     """Injects each enabled kind of fault at random times, and restarts processes that have exited."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("faults")
         self._stopped = False
@@ -103,7 +103,7 @@ class Faults:
             if machine.node is None and self._rng.happens(150):
                 machine.start()
 
-    def _running(self) -> "Machine | None":
+    def _running(self) -> Machine | None:
         running = self._world.running()
         return self._rng.pick(running) if running else None
 
@@ -112,7 +112,7 @@ class Faults:
         if machine is not None:
             self._crash_machine(machine)
 
-    def _crash_machine(self, machine: "Machine") -> None:
+    def _crash_machine(self, machine: Machine) -> None:
         machine.crash(self._rng.pick(list(Survival)), "kill or power failure")
         self._world.loop.after(self._rng.below(DOWN_MAX_US), machine.start)
 

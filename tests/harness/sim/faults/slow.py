@@ -24,7 +24,7 @@ CPU_QUOTA_PERCENT = 25
 class SlowFaults:
     """Slows down one machine or all machines. Each new slowdown replaces the previous one."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.rng = world.rng.stream("slow faults")
         self._active = ""
@@ -49,19 +49,19 @@ class SlowFaults:
             rates = BYTES_PER_S[1:] if world.load else BYTES_PER_S
             self.limit_bandwidth(machines, rng.pick(rates))
 
-    def slow_disks(self, machines: list["Machine"], delay_us: int) -> None:
+    def slow_disks(self, machines: list[Machine], delay_us: int) -> None:
         """Add `delay_us` to every fsync of the log."""
         self._begin("slow disk", machines, f"{delay_us} us per fsync")
         for machine in machines:
             machine.sync_delay_us = delay_us
 
-    def limit_bandwidth(self, machines: list["Machine"], bytes_per_s: int) -> None:
+    def limit_bandwidth(self, machines: list[Machine], bytes_per_s: int) -> None:
         """Limit the bandwidth of every link of these machines to `bytes_per_s`, in both directions."""
         self._begin("limited bandwidth", machines, f"{bytes_per_s} bytes/s")
         for machine in machines:
             machine.link_bytes_per_s = bytes_per_s
 
-    def throttle(self, machines: list["Machine"], period_us: int) -> None:
+    def throttle(self, machines: list[Machine], period_us: int) -> None:
         """Throttle these machines as a cgroup CPU quota does, so that they run for only a part of each period."""
         self._begin("CPU throttling", machines, f"a period of {period_us} us")
         for machine in machines:
@@ -87,12 +87,12 @@ class SlowFaults:
                 return ""
         return self._active and f"no new entry is committed under {self._active}"
 
-    def _begin(self, kind: str, machines: list["Machine"], amount: str) -> None:
+    def _begin(self, kind: str, machines: list[Machine], amount: str) -> None:
         details = f"on {', '.join(machine.name for machine in machines)}: {amount}"
         self._active = f"{kind} {details}"
         self._world.log(kind, details)
 
-    def _pause(self, machine: "Machine", period_us: int, generation: int) -> None:
+    def _pause(self, machine: Machine, period_us: int, generation: int) -> None:
         if generation == self._generation:
             machine.stall(period_us * (100 - CPU_QUOTA_PERCENT) // 100)
             self._world.loop.after(period_us, self._pause, machine, period_us, generation)

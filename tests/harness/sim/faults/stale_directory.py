@@ -27,7 +27,7 @@ class Copy(NamedTuple):
 class RollbackFaults:
     """Injects data directory rollbacks, using a separate random stream so that other faults are unaffected."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.rng = world.rng.stream("folders set back")
         self._copies: dict[bytes, Copy] = {}
@@ -49,14 +49,14 @@ class RollbackFaults:
                 copy = Copy(machine.files.copy(), log.last_index, log.last_term)
                 self._copies[machine.incarnation] = copy
 
-    def _has_conflicting_copy(self, machine: "Machine") -> bool:
+    def _has_conflicting_copy(self, machine: Machine) -> bool:
         """Return whether the last entry in the saved copy of the machine's disk conflicts with the leader's log."""
         leader, copy = self._world.leader(), self._copies.get(machine.incarnation)
         if copy is None or leader is None or leader.node is None:
             return False
         return leader.node.core.term_at(copy.last_index) not in (None, copy.last_term)
 
-    def _roll_back(self, machine: "Machine") -> None:
+    def _roll_back(self, machine: Machine) -> None:
         machine.trace("rolled back", "to an older copy of its directory")
         machine.crash(Survival.KILLED, "directory rollback")
         machine.restore_files(self._copies[machine.incarnation].files.copy())
@@ -64,7 +64,7 @@ class RollbackFaults:
         self._world.checks.rollback(machine)
         machine.start()
 
-    def _may_roll_back(self, machine: "Machine") -> bool:
+    def _may_roll_back(self, machine: Machine) -> bool:
         leader = self._world.leader()
         if leader is None or leader is machine or self._world.network.cuts:
             return False

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 class DivergenceFaults:
     """Injects state divergence, using a separate random stream so that other faults are unaffected."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self.rng = world.rng.stream("wrong states")
 
@@ -29,7 +29,7 @@ class DivergenceFaults:
             machine.is_diverged = True
 
 
-def adopt_sole_voters_state(world: "World") -> None:
+def adopt_sole_voters_state(world: World) -> None:
     """End the divergence of a sole voter, because a learner has installed a snapshot.
 
     A sole voter cannot be outvoted, so its learners are repaired to its state. No snapshot carries the injected
@@ -43,13 +43,13 @@ def adopt_sole_voters_state(world: "World") -> None:
         leader.is_diverged = False
 
 
-def is_known_diverged(machine: "Machine | None") -> bool:
+def is_known_diverged(machine: Machine | None) -> bool:
     """Return whether a machine's node has found that its state differs from the majority's."""
     driver = getattr(machine.node, "driver", None) if machine else None
     return driver is not None and bool(driver.installer.diverged)
 
 
-def pending_repair(core: "RaftCore", machines: "list[Machine]") -> str:
+def pending_repair(core: RaftCore, machines: list[Machine]) -> str:
     """Describe a member whose divergence has not been repaired, or return '' if there is none."""
     voters = core.membership.voters
     for machine in machines:

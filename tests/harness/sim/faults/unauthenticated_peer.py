@@ -9,7 +9,7 @@ sends a forged leader message, which the checkers detect.
 from collections import deque
 from collections.abc import Callable, Coroutine
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from harness.sim.core_node import CLUSTER_ID
 from raftkeeper.raft import Append, Entry, EntryKind, Heartbeat
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from harness.sim.machine import Machine
     from harness.sim.world import World
 
-T = TypeVar("T")
 
 PAUSE_MS_MAX: Final = 800
 UNKNOWN_ID: Final = 77
@@ -75,7 +74,7 @@ class Attacker:
     It uses its own random stream, so that the rest of the simulation is unaffected.
     """
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: World) -> None:
         self._world = world
         self._rng = world.rng.stream("strangers")
 
@@ -97,7 +96,7 @@ class Attacker:
             machine.trace("accepts", f"an attacker as member {name}")
             self._forge_message(cast("FullNode", machine.node), name)
 
-    def _dial(self, machine: "Machine", name: int) -> bool:
+    def _dial(self, machine: Machine, name: int) -> bool:
         """Connect to a member without a valid proof of the secret, and return whether it accepts.
 
         The proof is missing, random or replayed.
@@ -117,7 +116,7 @@ class Attacker:
         peer = _finish(accept_handshake(cast("PeerConnection", connection), CREDENTIALS))
         return peer is not None and peer.rejection is None
 
-    def _impersonate(self, machine: "Machine", name: int) -> bool:
+    def _impersonate(self, machine: Machine, name: int) -> bool:
         """Pose as the peer that a member connects to, and return whether the member accepts the connection.
 
         The attacker either sends no proof of the secret, or echoes the member's own proof.
@@ -132,11 +131,11 @@ class Attacker:
         response = _finish(dial_handshake(cast("PeerConnection", connection), hello, CREDENTIALS))
         return response is not None and isinstance(response[0], Hello)
 
-    def _introduce(self, name: int, to: "Machine") -> Hello:
+    def _introduce(self, name: int, to: Machine) -> Hello:
         purpose = self._rng.pick(list(Purpose))
         return Hello.of(_local_member(name, bytes(16)), purpose, to.member, to.incarnation)
 
-    def _forge_message(self, node: "FullNode", name: int) -> None:
+    def _forge_message(self, node: FullNode, name: int) -> None:
         """Pose as the leader of a newer term, and commit an entry that does not exist or was never proposed."""
         core, term = node.core, node.core.term + 1
         index = core.last_index + 1
@@ -155,12 +154,12 @@ def _local_member(member: int, incarnation: bytes) -> LocalMember:
     return LocalMember(CLUSTER_ID, member, incarnation, 1, address="", software="")
 
 
-def _finish(handshake: Coroutine[Any, Any, T]) -> T | None:
+def _finish[T](handshake: Coroutine[Any, Any, T]) -> T | None:
     """Run a handshake coroutine synchronously, and return its result. Return None if the handshake is aborted."""
     try:
         handshake.send(None)
     except StopIteration as done:
         return cast("T", done.value)
-    except (CodecError, ConnectionClosed):
+    except CodecError, ConnectionClosed:
         return None
     raise AssertionError("the handshake suspended unexpectedly")

@@ -153,6 +153,9 @@ def format_timeline(entries: Sequence[TimelineEntry]) -> str:
         ]
         *widths, _ = (max(map(len, column)) + 2 for column in zip(*rows, strict=True))
         days.append(
-            "\n".join(paragraph(row[-1], "".join(map(str.ljust, row, widths))) for row in rows)
+            "\n".join(
+                paragraph(row[-1], "".join(map(str.ljust, row[:-1], widths, strict=True)))
+                for row in rows
+            )
         )
     return "\n\n".join(days)

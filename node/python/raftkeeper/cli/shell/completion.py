@@ -25,7 +25,7 @@ class ShellCompleter(Completer):
     ) -> Iterator[Completion]:
         try:
             yield from self._complete(document.text_before_cursor)
-        except (ClientError, UnicodeEncodeError):
+        except ClientError, UnicodeEncodeError:
             return  # offer no completions; running the command will report the error
 
     def _complete(self, line: str) -> Iterator[Completion]:

@@ -214,7 +214,7 @@ def _noting_interruption(context: Context, path: str) -> Iterator[None]:
         yield
     except Stopped:
         raise
-    except (ClientError, KeyboardInterrupt):
+    except ClientError, KeyboardInterrupt:
         context.notify(PARTLY_DELETED.format(path=path))
         raise
 

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
-from raftkeeper.cli.commands import Commands, F
+from raftkeeper.cli.commands import Commands
 from raftkeeper.cli.connection import Connection
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.client.errors import ClientError
@@ -45,7 +45,7 @@ class ZnodeCommands(Commands):
         super().__init__(errors=(ClientError,))
         self.in_shell: dict[str, Callable[..., None]] = {}
 
-    def define(
+    def define[F: Callable[..., None]](
         self, name: str, *examples: str, subcommand: str = "", shell_only: Collection[str] = ()
     ) -> Callable[[F], F]:
         """Register a function that takes a `Context`, followed by Typer parameters.

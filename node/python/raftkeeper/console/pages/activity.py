@@ -10,7 +10,10 @@ from raftkeeper.console.rendering import reload_page, render
 from raftkeeper.diagnostics.reports import TimelineKind
 from raftkeeper.protocol.admin_models.member import EventKind, LogLevelName
 
-KINDS: Final[dict[str, TimelineKind]] = {kind: kind for kind in ("session", *get_args(EventKind))}
+KINDS: Final[dict[str, TimelineKind]] = {
+    "session": "session",
+    **{kind: kind for kind in get_args(EventKind)},
+}
 LEVELS: Final[dict[str, LogLevelName]] = {level: level for level in get_args(LogLevelName)}
 
 routes = web.RouteTableDef()

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Final, TypeVar, get_args
+from typing import Final, get_args
 
 from aiohttp import web
 
@@ -26,8 +26,6 @@ from raftkeeper.history import (
 from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.transfer.subtree_merge import Mode, OpenParents
 from raftkeeper.wording import count
-
-T = TypeVar("T")
 
 ADMIN_TIMEOUT_S: Final = 60.0
 QUEUE_TIMEOUT_S: Final = 60.0
@@ -155,7 +153,7 @@ def _describe_result(report: SubtreeRestore) -> str:
     return f"Deleted {deleted}"
 
 
-async def _replay(request: web.Request, function: Callable[[EnsembleSource], T]) -> T:
+async def _replay[T](request: web.Request, function: Callable[[EnsembleSource], T]) -> T:
     """Run a blocking replay in a thread. Replays run one at a time, because each loads the whole tree."""
     console = request.app[CONSOLE]
     # The history is built by replaying the log, so it shows znode paths regardless of their ACLs. A read-only

@@ -78,7 +78,7 @@ def read_own_number(data_dir: Path) -> int | None:
     """Return the ID in the myid file, or None if the file is missing or invalid."""
     try:
         return int(read_file(data_dir / "myid").split()[0])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
 
 

@@ -121,7 +121,7 @@ def _read_words(file: Path) -> list[str]:
 def _may_have_data(data_dir: Path) -> bool:
     try:
         (data_dir / "version-2").stat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     except PermissionError:
         pass  # only ZooKeeper's user may look

@@ -53,7 +53,7 @@ def _candidates(own: Member, others: Sequence[Member]) -> Iterator[str]:
 def _is_this_host(name: str) -> bool:
     try:
         infos = socket.getaddrinfo(name, 1, type=socket.SOCK_DGRAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False
     for family, kind, _, _, address in infos:
         with suppress(OSError), socket.socket(family, kind) as probe:

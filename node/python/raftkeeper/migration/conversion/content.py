@@ -8,7 +8,6 @@ corrupt.
 import struct
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 CHUNK_BYTES = 1 << 20
 """Size of each read from a file."""
@@ -35,8 +34,7 @@ class CorruptFile(CorruptData):
         super().__init__(f"{path} at byte {offset}: {reason}")
 
 
-T = TypeVar("T")
-Parser = Callable[[bytes, int], tuple[T, int]]
+type Parser[T] = Callable[[bytes, int], tuple[T, int]]
 
 
 class Content:
@@ -54,13 +52,13 @@ class Content:
     def offset(self) -> int:
         return self._discarded + self._pos
 
-    def take(self, parse: Parser[T]) -> T:
+    def take[T](self, parse: Parser[T]) -> T:
         """Parse the next value. Raises CorruptFile if the data is truncated or invalid."""
         while True:
             try:
                 value, self._pos = parse(self._buffer, self._pos)
                 return value
-            except (IndexError, struct.error):
+            except IndexError, struct.error:
                 if not self._read_more():
                     raise self.corrupt(
                         "unexpected end of file: it is truncated, or a length field is corrupt"

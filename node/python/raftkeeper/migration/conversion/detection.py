@@ -5,15 +5,12 @@ import os
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.migration.conversion.raftkeeper_cpp_source import RaftkeeperCppSource
 from raftkeeper.migration.conversion.source import Position, Source
 from raftkeeper.migration.conversion.zookeeper_source import ZookeeperSource
 from raftkeeper.storage.foreign_data import describe_keeper_data
-
-T = TypeVar("T")
 
 FDINFO_FLAGS = 3
 """Index of the `flags` value when /proc/PID/fdinfo/FD is split on whitespace, as in `pos: 0 flags: 0100001`."""
@@ -49,7 +46,7 @@ def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
     return source
 
 
-def select_most_recent(
+def select_most_recent[T](
     directories: Sequence[Path], read: Callable[[Path], tuple[Position, T]]
 ) -> tuple[Path, T, dict[str, str]]:
     """Read every member's directory, and select the one that would win an election.

@@ -84,9 +84,7 @@ class RaftkeeperCppSource:
         self._change_detector = ChangeDetector(self.directories)
 
     @classmethod
-    def find(
-        cls, directory: Path, log_directory: Path | None = None
-    ) -> "RaftkeeperCppSource | None":
+    def find(cls, directory: Path, log_directory: Path | None = None) -> RaftkeeperCppSource | None:
         """Return the source in these directories, or None if they contain no matching files."""
         files = find_raftkeeper_files(directory, log_directory or directory)
         return cls(files) if files else None

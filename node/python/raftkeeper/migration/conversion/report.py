@@ -84,7 +84,7 @@ class Outage:
     """None if there is no session that can be resumed."""
 
     @classmethod
-    def of(cls, loaded: Loaded, read_s: float) -> "Outage":
+    def of(cls, loaded: Loaded, read_s: float) -> Outage:
         timeouts = loaded.state.session_timeouts_ms() if loaded.keeps_sessions else []
         return cls(round((READS_PER_OUTAGE * read_s + START_S) * 1000), min(timeouts, default=None))
 
@@ -123,7 +123,7 @@ class Report:
     """Directory of the member that was converted."""
 
     @classmethod
-    def of(cls, server: str, loaded: Loaded) -> "Report":
+    def of(cls, server: str, loaded: Loaded) -> Report:
         state = loaded.state
         counts = state.counts()
         read, expired = counts.pop("znodes_read"), counts.pop("ephemerals_expired")

@@ -76,7 +76,7 @@ class ZookeeperSource:
         self._epoch_file = directory / "currentEpoch"
 
     @classmethod
-    def find(cls, directory: Path, log_directory: Path | None = None) -> "ZookeeperSource | None":
+    def find(cls, directory: Path, log_directory: Path | None = None) -> ZookeeperSource | None:
         """Return the source in these directories, or None if they contain no ZooKeeper files."""
         snapshots, logs = (
             _version_directory(directory),

@@ -160,7 +160,7 @@ class _ServerProbe:
         while True:
             try:
                 return await self._probe_listed_port()
-            except (OSError, ConnectionLost):
+            except OSError, ConnectionLost:
                 if now() >= deadline:
                     raise
             await asyncio.sleep(RETRY_S)
@@ -217,7 +217,7 @@ class _ServerProbe:
             async with self._session(server) as session:
                 is_connected = True
                 return await self._send_request(session)
-        except (ssl.SSLError, ConnectionResetError, BrokenPipeError, ConnectionLost):
+        except ssl.SSLError, ConnectionResetError, BrokenPipeError, ConnectionLost:
             # With TLS 1.2, the TLS handshake fails. With TLS 1.3, the request for a session does.
             if is_connected:
                 raise

@@ -19,12 +19,12 @@ See docs/design/migration.md#the-preflight.
 import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 from raftkeeper.migration.supervision.client_settings import Objection
 
-Mechanism: TypeAlias = Literal["DIGEST-MD5", "Kerberos"]
-Schemes: TypeAlias = frozenset[str]
+type Mechanism = Literal["DIGEST-MD5", "Kerberos"]
+type Schemes = frozenset[str]
 """The schemes with which one client has authenticated. An anonymous client has none."""
 
 INCONCLUSIVE: Final = "login"

@@ -21,7 +21,7 @@ import math
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.probes import probe_ensemble
@@ -59,7 +59,7 @@ PROBE_S: Final = 2.0
 _REJECTS_WRITES: Final = (Runbook.MEMORY_ALARM, Runbook.WRITES_REJECTED)
 """The target's problems that would fail the clients' writes. Its other problems are warnings."""
 
-MemberSettings: TypeAlias = Mapping[str, Any]
+type MemberSettings = Mapping[str, Any]
 """The `public_settings` of a target member, and its `id`."""
 
 

@@ -11,7 +11,7 @@ import secrets
 import socket
 import ssl
 from collections.abc import Callable
-from typing import Final, Generic, TypeVar, cast
+from typing import Final, cast
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.migration.config.members import Member
@@ -20,10 +20,8 @@ from raftkeeper.migration.takeover.quorum_protocol import QuorumRole
 LAG_S_MAX: Final = 30.0
 """Disconnect if the stream is silent or falls behind for this long. The leader queues for us without a limit."""
 
-R = TypeVar("R", bound=QuorumRole)
 
-
-class LeaderLink(asyncio.Protocol, Generic[R]):
+class LeaderLink[R: QuorumRole](asyncio.Protocol):
     """Runs `role` on a connection to `leader`. Packets are processed as they arrive, so there is no queue."""
 
     def __init__(self, leader: Member, role: R) -> None:

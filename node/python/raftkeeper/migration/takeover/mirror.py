@@ -81,7 +81,7 @@ async def check_target(target: Server, *, resume: bool) -> bool:
 @asynccontextmanager
 async def mirroring(
     target: Server, notify: Callable[[str], None], *, resume: bool
-) -> AsyncIterator["Mirror"]:
+) -> AsyncIterator[Mirror]:
     """Take over the import and hold the target. No earlier process can release it afterward.
 
     The target stays held unless `Mirror.release` is called. See `check_target` for the errors.

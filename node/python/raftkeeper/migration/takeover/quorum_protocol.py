@@ -8,7 +8,7 @@ as INFORM. A follower receives PROPOSAL, and later COMMIT.
 import struct
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.sasl import PasswordLogin
@@ -33,8 +33,7 @@ _NULL: Final = struct.pack(">i", -1)
 _PACKET = struct.Struct(">iq")
 _SASL_PACKET = struct.Struct(">qi")
 
-T = TypeVar("T")
-Parsing: TypeAlias = Generator[None, None, T]
+type Parsing[T] = Generator[None, None, T]
 """A parser that yields whenever it needs more bytes."""
 
 

@@ -29,7 +29,7 @@ class SessionCounts(NamedTuple):
     """Those that their clients ended."""
     expired: int = 0
 
-    def since(self, earlier: "SessionCounts") -> "SessionCounts":
+    def since(self, earlier: SessionCounts) -> SessionCounts:
         return SessionCounts(*(now - then for now, then in zip(self, earlier, strict=True)))
 
 

@@ -85,7 +85,7 @@ def control_of(
     selector: Mapping[str, str],
     ports: Sequence[tuple[int, int]],
     tls_port: int = 0,
-) -> "StatefulSetControl":
+) -> StatefulSetControl:
     """Return the control of the StatefulSet `name` in this pod's namespace. `source` lists its pods in order."""
     hosts = [host for host, _ in source.endpoints()]
     pods = [host for host in hosts if re.match(rf"{re.escape(name)}-\d+\.", host)]

@@ -1,10 +1,9 @@
 """Models of the status, membership, drain and snapshot endpoints."""
 
 from dataclasses import dataclass
-from typing import Annotated, Any, Final, Literal, NotRequired
+from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict
 
 from annotated_types import Interval
-from typing_extensions import TypedDict  # pydantic rejects typing.TypedDict on Python 3.11
 
 from raftkeeper.protocol.admin_models.fields import TIMEOUT_MS, Count, Text, TimeoutMs
 from raftkeeper.protocol.disruption import Disruption, GrantStatus

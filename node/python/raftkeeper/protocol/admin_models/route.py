@@ -2,10 +2,7 @@
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Generic, Literal, TypeVar
-
-RequestT = TypeVar("RequestT")
-ResponseT_co = TypeVar("ResponseT_co", covariant=True)
+from typing import Literal
 
 
 class Role(Enum):
@@ -31,14 +28,14 @@ class NoParameters:
 
 
 @dataclass(frozen=True, slots=True)
-class Route(Generic[RequestT, ResponseT_co]):
+class Route[RequestT, ResponseT]:
     """An endpoint, with its request model, response model and required role."""
 
     method: Literal["GET", "POST", "PUT", "PATCH", "DELETE"]
     path: str
     request: type[RequestT]
     """A dataclass of all parameters. A trailing underscore is not part of a parameter's name."""
-    response: type[ResponseT_co]
+    response: type[ResponseT]
     """The model of the JSON response, or `bytes` for a download."""
     role: Role
     summary: str

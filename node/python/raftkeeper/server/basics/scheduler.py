@@ -21,12 +21,10 @@ from collections.abc import Awaitable, Callable, Generator
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import Clock
-
-T = TypeVar("T")
 
 Cancel = Callable[[], None]
 """A function that removes a callback from the scheduler's queue. It does nothing if the callback has already run."""
@@ -97,7 +95,7 @@ class Scheduler:
         finally:
             cancel()
 
-    async def run(self, lane: Lane, address: str, work: Callable[[], Awaitable[T]]) -> T:
+    async def run[T](self, lane: Lane, address: str, work: Callable[[], Awaitable[T]]) -> T:
         """Await `work()`, letting the scheduler decide when it starts and when it resumes after each suspension.
 
         The work runs in the calling task, so timeouts and cancellation behave as usual. Tasks that
@@ -116,7 +114,7 @@ class Scheduler:
         self._schedule()
 
     @types.coroutine
-    def _drive(
+    def _drive[T](
         self, lane: Lane, address: str, steps: Generator[Any, None, T]
     ) -> Generator[Any, None, T]:
         """Behave like `yield from steps`, but wait for the scheduler before each resumption."""
@@ -162,7 +160,7 @@ class Scheduler:
             # that the task runs first and its CPU time is counted before the next callback is chosen.
             loop.call_soon(self._run_next)
 
-    def _measure(self, queue: _Queue, step: Callable[[], T]) -> T:
+    def _measure[T](self, queue: _Queue, step: Callable[[], T]) -> T:
         started_us = self._clock.now_us()
         try:
             return step()

@@ -3,15 +3,13 @@
 import asyncio
 from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 READ_AHEAD_BYTES: Final = 1024 * 1024
 """Amount of data that the reader thread prepares while its caller processes the previous data."""
 
 
-async def finish_in_thread(work: Callable[[], T]) -> T:
+async def finish_in_thread[T](work: Callable[[], T]) -> T:
     """Run `work` in a thread and return its result. If cancelled, wait for the thread before raising.
 
     A thread cannot be interrupted. With `asyncio.to_thread`, it could keep writing to the data directory after a
@@ -25,7 +23,7 @@ async def finish_in_thread(work: Callable[[], T]) -> T:
         raise
 
 
-def read_ahead(chunks: Iterator[bytes]) -> Generator[bytes, None, None]:
+def read_ahead(chunks: Iterator[bytes]) -> Generator[bytes]:
     """Yield the chunks in order, while another thread produces the next ones."""
 
     def read_batch() -> list[bytes]:

@@ -130,7 +130,7 @@ def read_token(path: Path, server: SocketAddress) -> bytes | None:
             content = json.loads(file.read(FILE_BYTES_MAX))
         is_owner = any(_accepts(listener, server) for listener in content["listeners"])
         return bytes.fromhex(content["token"]) if is_owner else None
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return None
 
 

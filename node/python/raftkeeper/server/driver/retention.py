@@ -348,7 +348,7 @@ class Retention:
         if released_sizes:
             try:
                 await asyncio.to_thread(self._data.snapshots.release, kept)
-            except (OSError, StorageError):
+            except OSError, StorageError:
                 # The space was not freed, and writes may be waiting for a snapshot to free a segment instead.
                 if self._shortfall(self._log_volume):
                     self._snapshot_for_space()

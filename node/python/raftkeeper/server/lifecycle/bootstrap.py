@@ -50,7 +50,7 @@ FOUNDS_ALONE_HINT = (
 class Discovery(Protocol):
     """The part of the peer transport that deals with nodes that may not be members yet."""
 
-    def wait(self, incarnation: bytes, on_adopted: "Callable[[bytes, int], None]") -> None:
+    def wait(self, incarnation: bytes, on_adopted: Callable[[bytes, int], None]) -> None:
         """Start waiting to be added to an ensemble. `on_adopted` is called with the assigned cluster and member IDs."""
 
     async def discover(self, address: str, timeout_s: float) -> Hello | None:
@@ -244,7 +244,7 @@ async def _wait_for_members(
     listed: dict[int, str],
     incarnation: bytes,
     transport: Discovery,
-    adopted: "asyncio.Future[Identity]",
+    adopted: asyncio.Future[Identity],
 ) -> Membership | None:
     """Wait until all listed members respond, and return the initial membership.
 

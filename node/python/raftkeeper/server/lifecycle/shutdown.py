@@ -10,7 +10,7 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from raftkeeper.raft import NO_MEMBER, Role
 from raftkeeper.raft.quorum import has_quorum
@@ -20,8 +20,6 @@ from raftkeeper.server.lifecycle.view import NodeParts
 from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
-
-T = TypeVar("T")
 
 
 class StopRequest:
@@ -51,7 +49,7 @@ class StopRequest:
         """Wait until a stop is requested."""
         await self._event.wait()
 
-    async def unless_stopped(self, work: "asyncio.Future[T]") -> T | None:
+    async def unless_stopped[T](self, work: asyncio.Future[T]) -> T | None:
         """Return the result of `work`, or cancel it and return None if a stop is requested first."""
         stop = asyncio.ensure_future(self._event.wait())
         either: set[asyncio.Future[Any]] = {work, stop}

@@ -34,7 +34,7 @@ _FILE_MODE = 0o600
 """The lines have paths and identities, regardless of ACLs."""
 
 
-def open_audit_log(path: str) -> "AbstractContextManager[AuditLog | None]":
+def open_audit_log(path: str) -> AbstractContextManager[AuditLog | None]:
     """Open the audit log, or return a null context if `path` is empty. Raise NodeError if it is not writable."""
     return closing(AuditLog(path)) if path else nullcontext()
 

@@ -93,7 +93,7 @@ def set_up_logging(level: str, form: str) -> None:
     )
 
 
-def get_logger(name: str) -> "structlog.stdlib.BoundLogger":
+def get_logger(name: str) -> structlog.stdlib.BoundLogger:
     """Return the logger for a module."""
     logger: structlog.stdlib.BoundLogger = structlog.stdlib.get_logger(name)
     return logger

@@ -69,7 +69,7 @@ class MemoryBudget:
     """Memory for a snapshot in progress: its copy-on-write records, and the chunks on their way to the disk."""
 
     @classmethod
-    def divide(cls, limit_bytes: int, clients_bytes: int = 0) -> "MemoryBudget":
+    def divide(cls, limit_bytes: int, clients_bytes: int = 0) -> MemoryBudget:
         """Divide a memory limit into shares. A non-zero `clients_bytes` overrides the share for client connections."""
         return cls(
             limit_bytes=limit_bytes,

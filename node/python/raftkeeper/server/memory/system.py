@@ -148,5 +148,5 @@ def _read_stat(cgroup: Path) -> dict[str, int]:
 def _read(file: Path) -> str:
     try:
         return os.fsdecode(file.read_bytes())
-    except (FileNotFoundError, PermissionError):
+    except FileNotFoundError, PermissionError:
         return ""

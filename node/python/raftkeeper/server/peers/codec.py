@@ -6,7 +6,7 @@ type number is its position in `raft.MESSAGES`. Other messages are numbered from
 """
 
 from collections.abc import Iterator
-from typing import Final, NamedTuple, TypeAlias, cast, get_type_hints
+from typing import Final, NamedTuple, cast, get_type_hints
 
 import msgpack  # type: ignore[import-untyped]
 
@@ -43,7 +43,7 @@ class FragmentAck(NamedTuple):
     """A message that acknowledges the oldest unacknowledged `Fragment`."""
 
 
-NodeMessage: TypeAlias = ForwardedBatch | ControlMessage | Fragment | FragmentAck
+type NodeMessage = ForwardedBatch | ControlMessage | Fragment | FragmentAck
 
 NODE_MESSAGES: tuple[type[NodeMessage], ...] = (
     ForwardedBatch,

@@ -170,7 +170,7 @@ class Hello:
         to_member: int = NO_MEMBER,
         to_incarnation: bytes = b"",
         level_in_use: int = BASE_LEVEL,
-    ) -> "Hello":
+    ) -> Hello:
         return cls(
             purpose=purpose,
             cluster_id=local.cluster_id,

@@ -59,7 +59,7 @@ class LinkContext:
     handler: PeerHandler
     metrics: PeerMetrics
     now_us: Callable[[], int]
-    on_lost: Callable[["Link", "Loss"], None]
+    on_lost: Callable[[Link, Loss], None]
 
 
 class Link(MessageStream, asyncio.Protocol):

@@ -181,7 +181,7 @@ class Listener:
         connection.close()
 
 
-def _close_if_cancelled(sock: socket.socket, task: "asyncio.Task[None]") -> None:
+def _close_if_cancelled(sock: socket.socket, task: asyncio.Task[None]) -> None:
     if task.cancelled():
         sock.close()
 

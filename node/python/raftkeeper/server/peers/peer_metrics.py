@@ -47,7 +47,7 @@ class PeerError:
     """The process that was reached, if it has named itself although authentication then failed. Otherwise 0."""
 
     @classmethod
-    def from_exception(cls, error: Exception, default_message: str = "") -> "PeerError":
+    def from_exception(cls, error: Exception, default_message: str = "") -> PeerError:
         """Classify the exception of a failed connection attempt."""
         is_dns = isinstance(error, NameNotResolved)
         is_vacant = isinstance(error, DialFailed) and error.refused

@@ -14,7 +14,7 @@ with increasing delays.
 import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.peers import codec, link_limits
@@ -192,7 +192,6 @@ async def _receive_map(connection: PeerConnection) -> dict[object, object]:
     return value
 
 
-T = TypeVar("T")
 Connect = Callable[[int, int], Awaitable[PeerConnection]]
 """A function that opens an authenticated snapshot connection, given the member ID and the attempt number."""
 
@@ -266,7 +265,7 @@ class SnapshotFetcher:
         self._thread.shutdown(wait=False, cancel_futures=True)
 
     async def _run(
-        self, sender: int, covers_index: int, previous: "asyncio.Task[None] | None"
+        self, sender: int, covers_index: int, previous: asyncio.Task[None] | None
     ) -> None:
         if previous is not None and not previous.done():
             # Wait for the previous fetch, which may still be writing the partial file that the new
@@ -383,7 +382,7 @@ class SnapshotFetcher:
             connection.write(codec.pack({"received": offset}))
             self._metrics.snapshot_bytes_fetched += len(chunk)
 
-    async def _in_thread(self, call: Callable[..., T], *arguments: object) -> T:
+    async def _in_thread[T](self, call: Callable[..., T], *arguments: object) -> T:
         loop = asyncio.get_running_loop()
         self._waiting_since_s = None
         try:
@@ -392,6 +391,6 @@ class SnapshotFetcher:
             self._waiting_since_s = loop.time()
 
 
-def _close(receiving: "Future[IncomingSnapshot]") -> None:
+def _close(receiving: Future[IncomingSnapshot]) -> None:
     if not receiving.cancelled() and receiving.exception() is None:
         receiving.result().close()

@@ -32,7 +32,7 @@ LookUp = Callable[[str, int], "asyncio.Future[Answer]"]
 """A function that starts to look up a host and a port. Its result is that of `socket.getaddrinfo`."""
 
 
-def look_up_in_thread(host: str, port: int) -> "asyncio.Future[Answer]":
+def look_up_in_thread(host: str, port: int) -> asyncio.Future[Answer]:
     """Start a lookup with the system's resolver, and return its future result."""
     look_up = partial(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
     if not _is_ip_address(host):
@@ -50,7 +50,7 @@ def look_up_in_thread(host: str, port: int) -> "asyncio.Future[Answer]":
 class _Name:
     """The state of one host:port."""
 
-    lookup: "asyncio.Future[Answer] | None" = None
+    lookup: asyncio.Future[Answer] | None = None
     """The lookup in flight."""
     started_s: float = 0.0
     """When that lookup was started, on the event loop's clock."""
@@ -120,7 +120,7 @@ class Resolver:
         return name
 
 
-def _keep_result(name: _Name, lookup: "asyncio.Future[Answer]") -> None:
+def _keep_result(name: _Name, lookup: asyncio.Future[Answer]) -> None:
     name.lookup = None
     name.error = lookup.exception()
     if name.error is None:

@@ -66,7 +66,7 @@ def shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> Sequence[Any]
                 raise HandshakeFailed(error, usage) from error
             del unfinished[end]
         if not unfinished:
-            # Python 3.13 makes this method public.
+            # The public method returns only each certificate's bytes, without its parsed names.
             return dialer._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]
     raise ValueError("a handshake with the certificate does not finish")
 

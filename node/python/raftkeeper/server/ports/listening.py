@@ -7,7 +7,7 @@ import socket
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from raftkeeper.protocol.addresses import ANY_ADDRESS, ANY_ADDRESS_V4, format_address
 from raftkeeper.server.basics import limits
@@ -16,7 +16,6 @@ from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 
-T = TypeVar("T")
 
 NOT_LOCAL_ERRNOS = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL})
 """Errors from binding to an address that this host does not have, such as `::` on a host without IPv6."""
@@ -117,7 +116,7 @@ async def wait_readable(*sockets: socket.socket) -> socket.socket:
     return random.choice(readable)
 
 
-def choose_eviction(addresses: Mapping[T, str]) -> T:
+def choose_eviction[T](addresses: Mapping[T, str]) -> T:
     """Choose a connection to evict: the oldest one from the remote address that has the most connections."""
     [(busiest, _)] = Counter(addresses.values()).most_common(1)
     return next(connection for connection, address in addresses.items() if address == busiest)

@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 from weakref import WeakValueDictionary
 
 from raftkeeper.daemon_threads import start_in_daemon_thread
@@ -27,19 +27,18 @@ from raftkeeper.server.logs.logger import get_logger
 
 log = get_logger(__name__)
 
-T = TypeVar("T")
 
 Fingerprint = tuple[tuple[int, int, int, int], ...]
 
 UNUSABLE = (OSError, ValueError, ssl.SSLError)
 """The exceptions that indicate an unreadable or invalid file."""
 
-watched: "WeakValueDictionary[str, ReloadingFiles[Any]]" = WeakValueDictionary()
+watched: WeakValueDictionary[str, ReloadingFiles[Any]] = WeakValueDictionary()
 """The files that this process uses, by setting."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Change(Generic[T]):
+class _Change[T]:
     """The result of loading the files again: a new value, or why there is none."""
 
     fingerprint: Fingerprint
@@ -48,14 +47,14 @@ class _Change(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True)
-class _Check(Generic[T]):
+class _Check[T]:
     """A check of the files that has been started. Its result is None if they have not changed."""
 
     result: Future[_Change[T] | None]
     started_s: float
 
 
-class ReloadingFiles(Generic[T]):
+class ReloadingFiles[T]:
     """A value that is reloaded whenever its source files change. `name` identifies the setting in logs and metrics."""
 
     def __init__(self, paths: Sequence[Path], load: Callable[[], T], name: str) -> None:

@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from raftkeeper._engine import TlsConfig, certificate_dates, first_certificate
 from raftkeeper.credential_files import read_pem
@@ -38,7 +38,6 @@ from raftkeeper.server.settings.client_sections import Client
 
 log = get_logger(__name__)
 
-T = TypeVar("T")
 
 _CERTIFICATE = re.compile(
     r"-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----(.*?)-----END ", re.DOTALL
@@ -50,7 +49,7 @@ _RENEW_HINT = "replace the file; no restart is needed"
 
 
 @dataclass(frozen=True, slots=True)
-class LoadedTls(Generic[T]):
+class LoadedTls[T]:
     """A port's TLS configuration, with the DER certificates from which it was built."""
 
     config: T
@@ -69,7 +68,7 @@ class LoadedTls(Generic[T]):
         return all(since_s <= now_s <= until_s for since_s, until_s in self.periods_s)
 
 
-class TlsFiles(ABC, Generic[T]):
+class TlsFiles[T](ABC):
     """The certificate, key and CA file of one port, and the configuration that `_build` makes of them."""
 
     def __init__(self, setting: str, certificate: Path, key: Path, ca: Path | None) -> None:
@@ -96,10 +95,7 @@ class TlsFiles(ABC, Generic[T]):
         """
         if connection.context is current:
             return True
-        # Python 3.13 makes this method public.
-        chain = connection._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]
-        verified = {ssl.PEM_cert_to_DER_cert(one.public_bytes()) for one in chain}
-        return not verified.isdisjoint(self.files.value.trusted)
+        return not set(connection.get_verified_chain()).isdisjoint(self.files.value.trusted)
 
     def _load(self) -> LoadedTls[T]:
         # Read the certificates first. If the files change meanwhile, the next check loads them again.

@@ -235,7 +235,7 @@ class FourLetter(Section):
         "serving.",
     )
 
-    def behind_login(self) -> "FourLetter":
+    def behind_login(self) -> FourLetter:
         """Return this section without the default commands that would tell a stranger of clients, or reset counters."""
         if "whitelist" in self.model_fields_set:
             return self

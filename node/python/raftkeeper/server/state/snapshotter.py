@@ -330,14 +330,14 @@ class Snapshotter:
         self._slice_end_us = now_us + min((now_us - began_us) // 2, limits.SNAPSHOT_SLICE_US)
 
 
-def _append(job: SnapshotJob, compressed: "Future[CompressedChunk]") -> int:
+def _append(job: SnapshotJob, compressed: Future[CompressedChunk]) -> int:
     """Append a chunk once it is compressed, and return its uncompressed size."""
     chunk = compressed.result()
     job.append(chunk)
     return chunk.raw_bytes
 
 
-def _abandon(begun: "Future[SnapshotJob]") -> None:
+def _abandon(begun: Future[SnapshotJob]) -> None:
     """Discard a snapshot job if it was created."""
     if not begun.cancelled() and begun.exception() is None:
         begun.result().abandon()

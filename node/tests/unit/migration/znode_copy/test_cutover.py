@@ -89,7 +89,7 @@ class RacedClient(EngineClient):
     at = -1
     """The number of request batches to send before the competing write."""
 
-    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> asyncio.Future[list[Reply]]:
         if self.at == 0:
             write(self, "/a", b"theirs")
         self.at -= 1

@@ -20,7 +20,7 @@ class Echo:
         self._delay_s = delay_s
         self._is_lost = is_lost
 
-    def send_batch(self, requests: Sequence[bytes]) -> "asyncio.Future[list[Reply]]":
+    def send_batch(self, requests: Sequence[bytes]) -> asyncio.Future[list[Reply]]:
         self.asked += requests
         future: asyncio.Future[list[Reply]] = asyncio.get_running_loop().create_future()
         if self._is_lost:

@@ -140,7 +140,7 @@ class Member:
         """Let another process take the rest of the volume."""
         self.files.capacity_bytes = self.files.used_bytes + free_bytes
 
-    def after_power_failure(self) -> "Member":
+    def after_power_failure(self) -> Member:
         return Member(self.data.path, self.files.after_crash(Survival.LOST, random.Random(0)))
 
     @property

@@ -195,7 +195,7 @@ class FakeCore:
         self.role, self.leader_id, self.term = Role.LEADER, self.config.member_id, term
 
     @property
-    def log(self) -> "FakeCore":
+    def log(self) -> FakeCore:
         return self
 
     def release_notices(self) -> None:

@@ -28,7 +28,7 @@ PATIENT_EXIT = "import atexit; atexit.register(background_writer.flush_standard_
 
 
 @contextmanager
-def running(script: str, stderr: int) -> Iterator["subprocess.Popen[str]"]:
+def running(script: str, stderr: int) -> Iterator[subprocess.Popen[str]]:
     command = [sys.executable, "-c", PRELUDE + script]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=stderr, text=True) as process:
         os.close(stderr)

@@ -169,7 +169,7 @@ JSON = st.recursive(
 def test_decoded_integer_fields_are_never_negative(number: int, values: list[Any]) -> None:
     try:
         (message,) = read(frame_body(msgpack.packb([number, *values])))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return
     assert all(value >= 0 for value in message if type(value) is int)
 

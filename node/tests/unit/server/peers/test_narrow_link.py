@@ -27,7 +27,7 @@ class Bottleneck:
         self.round_trip_ms = round_trip_ms
         self.free_us = {1: 0, 2: 0}
 
-    def connect(self) -> tuple["End", "End"]:
+    def connect(self) -> tuple[End, End]:
         one, two = End(self, 1), End(self, 2)
         one.peer, two.peer = two, one
         one.beat()
@@ -40,7 +40,7 @@ class Bottleneck:
 class End:
     """One end of a connection: a link with its transport and its handler."""
 
-    peer: "End"
+    peer: End
 
     def __init__(self, path: Bottleneck, member: int) -> None:
         self.path, self.member = path, member

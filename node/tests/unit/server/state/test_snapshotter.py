@@ -97,7 +97,7 @@ class Fixture:
             raise self.newest_error
         return self.newest
 
-    def begin(self, meta: object) -> "FakeJob":
+    def begin(self, meta: object) -> FakeJob:
         assert threading.get_ident() != self.loop_thread
         self.blocked()
         self.jobs.append(FakeJob(self))

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from operator import attrgetter
-from typing import Any, TypeAlias
+from typing import Any
 
 from raftkeeper_operator.api.scalars import format_duration
 from raftkeeper_operator.decide.backups.cron import InvalidSchedule, parse_schedule
@@ -95,7 +95,7 @@ class DeleteJob:
     uid: str
 
 
-BackupAction: TypeAlias = (
+type BackupAction = (
     StartBackup | FinishBackup | CreateBackup | DeleteBackupFile | DeleteBackup | DeleteJob
 )
 

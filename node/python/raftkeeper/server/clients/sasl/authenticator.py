@@ -40,7 +40,7 @@ class Mechanisms(NamedTuple):
     kerberos: Mechanism | None
 
 
-def open_mechanisms(auth: "Auth") -> Mechanisms:
+def open_mechanisms(auth: Auth) -> Mechanisms:
     """Load the configured mechanisms, or raise NodeError if their files or packages are unusable."""
     password: Mechanism | None = None
     kerberos: Mechanism | None = None

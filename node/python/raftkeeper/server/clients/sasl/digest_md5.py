@@ -31,7 +31,7 @@ class PasswordMechanism:
             [users_file], lambda: read_users(users_file), "auth.sasl_users_file"
         )
 
-    def begin(self) -> "PasswordExchange":
+    def begin(self) -> PasswordExchange:
         """Start an exchange."""
         return PasswordExchange(self._password_of, secrets.token_urlsafe(NONCE_BYTES))
 

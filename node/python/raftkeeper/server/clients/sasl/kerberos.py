@@ -38,7 +38,7 @@ class KerberosMechanism:
         except gssapi.exceptions.GSSError as error:
             raise ValueError(f"{keytab} has no usable key: {error}") from error
 
-    def begin(self) -> "KerberosExchange":
+    def begin(self) -> KerberosExchange:
         """Start an exchange. The client's first token contains its ticket."""
         context = gssapi.SecurityContext(creds=self._credentials, usage="accept")
         return KerberosExchange(context, self._rules)

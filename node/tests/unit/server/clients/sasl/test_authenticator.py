@@ -19,11 +19,11 @@ TOKENS_PER_TURN = 20
 class Echo:
     """A fake SASL mechanism that accepts the client's second token as its user name."""
 
-    def __init__(self, member: "Member") -> None:
+    def __init__(self, member: Member) -> None:
         self.member = member
         self.steps = 0
 
-    def begin(self) -> "Echo":
+    def begin(self) -> Echo:
         return Echo(self.member)
 
     def step(self, token: bytes) -> StepResult:
