@@ -13,7 +13,6 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -72,7 +71,7 @@ static void configure(int fd) {
 }
 
 static void accept_connection(int listener, int target_port) {
-  int fd = accept(listener, NULL, NULL);
+  int fd = accept(listener, nullptr, nullptr);
   if (fd < 0) return;
   if (connection_count == CONNECTIONS_MAX) errx(1, "more than %d connections", CONNECTIONS_MAX);
   configure(fd);
@@ -108,7 +107,7 @@ static void receive(Side *side) {
   if (received < 0 && errno == EAGAIN) return;
 
   size_t length = received < 0 ? 0 : received;
-  struct cmsghdr *stamp = length ? CMSG_FIRSTHDR(&message) : NULL;
+  struct cmsghdr *stamp = length ? CMSG_FIRSTHDR(&message) : nullptr;
   int64_t arrival_ns = stamp ? nanoseconds(*(struct timespec *)CMSG_DATA(stamp)) : now_ns();
   Chunk *chunk = malloc(sizeof *chunk + length);
   if (!chunk) err(1, "malloc");
@@ -217,7 +216,7 @@ int main(int argc, char **argv) {
     int64_t wait_ns = wake_ns - now_ns();
     if (wait_ns < 0) wait_ns = 0;
     struct timespec timeout = {wait_ns / SECOND_NS, wait_ns % SECOND_NS};
-    if (ppoll(polled, argc + 2 * connection_count, &timeout, NULL) <= 0) continue;
+    if (ppoll(polled, argc + 2 * connection_count, &timeout, nullptr) <= 0) continue;
 
     for (int i = 0; i < 2 * connection_count; i++) {
       bool has_input = (sockets[i].events & POLLIN) && (sockets[i].revents & ~POLLOUT);

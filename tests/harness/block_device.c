@@ -11,7 +11,6 @@
 #include <math.h>
 #include <poll.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -136,48 +135,51 @@ static bool run_command(void) {
     return dprintf(STDOUT_FILENO, "%ld %ld %ld %ld\n", writes, overlapping_writes, failed_writes, held_writes) > 0;
 }
 
-static void on_init(void *unused, struct fuse_conn_info *connection) {
+static void on_init(void *, struct fuse_conn_info *connection) {
     connection->max_background = connection->congestion_threshold = 1024;
     connection->want &= ~(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_SPLICE_READ);
 }
 
-static void on_getattr(fuse_req_t handle, fuse_ino_t inode, struct fuse_file_info *file) {
+static void on_getattr(fuse_req_t handle, fuse_ino_t inode, struct fuse_file_info *) {
     struct stat status = {.st_ino = inode, .st_mode = S_IFREG | 0600, .st_nlink = 1, .st_size = size};
     fuse_reply_attr(handle, &status, 1e6);
 }
 
-static void on_read(fuse_req_t handle, fuse_ino_t inode, size_t length, off_t offset, struct fuse_file_info *file) {
-    submit(handle, READ, offset, length, NULL);
+static void on_read(fuse_req_t handle, fuse_ino_t, size_t length, off_t offset, struct fuse_file_info *) {
+    submit(handle, READ, offset, length, nullptr);
 }
 
-static void on_write(fuse_req_t handle, fuse_ino_t inode, const char *data, size_t length, off_t offset,
-                     struct fuse_file_info *file) {
+static void on_write(fuse_req_t handle, fuse_ino_t, const char *data, size_t length, off_t offset,
+                     struct fuse_file_info *) {
     submit(handle, WRITE, offset, length, data);
 }
 
-static void on_fsync(fuse_req_t handle, fuse_ino_t inode, int only_data, struct fuse_file_info *file) {
-    submit(handle, FLUSH, 0, 0, NULL);
+static void on_fsync(fuse_req_t handle, fuse_ino_t, int, struct fuse_file_info *) {
+    submit(handle, FLUSH, 0, 0, nullptr);
 }
 
-int main(int argc, char **argv) {
+int main(int, char **argv) {
     size = atol(argv[2]), sector = atol(argv[3]), has_cache = atoi(argv[4]);
     struct fuse_lowlevel_ops operations = {
         .init = on_init, .getattr = on_getattr, .read = on_read, .write = on_write, .fsync = on_fsync};
     struct fuse_args arguments = FUSE_ARGS_INIT(2, ((char *[]){argv[0], "-oallow_other"}));
-    struct fuse_session *session = fuse_session_new(&arguments, &operations, sizeof operations, NULL);
+    struct fuse_session *session = fuse_session_new(&arguments, &operations, sizeof operations, nullptr);
     if (!(content = calloc(1, size)) || !session || fuse_session_mount(session, argv[1])) return 1;
     // Leave the mount namespace. As its last process, the drive would wait for itself to unmount the file system.
-    if (unshare(CLONE_NEWNS) || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL)) return 1;
+    if (unshare(CLONE_NEWNS) || mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr)) return 1;
     prctl(PR_SET_TIMERSLACK, 1);
-    struct pollfd inputs[] = {{STDIN_FILENO, POLLIN}, {fuse_session_fd(session), POLLIN}};
+    struct pollfd inputs[] = {
+        {.fd = STDIN_FILENO, .events = POLLIN},
+        {.fd = fuse_session_fd(session), .events = POLLIN},
+    };
     struct fuse_buf message = {0};
     while (!fuse_session_exited(session)) {
-        struct request *first = is_hung ? NULL : STAILQ_FIRST(&in_flight);
+        struct request *first = is_hung ? nullptr : STAILQ_FIRST(&in_flight);
         double wait_s = first ? first->due_s - now_s() : 60;
         if (wait_s <= 0) {
             STAILQ_REMOVE_HEAD(&in_flight, next);
             complete(first);
-        } else if (ppoll(inputs, 2, &(struct timespec){wait_s, fmod(wait_s, 1) * 1e9}, NULL) > 0) {
+        } else if (ppoll(inputs, 2, &(struct timespec){wait_s, fmod(wait_s, 1) * 1e9}, nullptr) > 0) {
             if (inputs[0].revents && !run_command()) break;
             if (inputs[1].revents && fuse_session_receive_buf(session, &message) > 0)
                 fuse_session_process_buf(session, &message);

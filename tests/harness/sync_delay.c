@@ -15,7 +15,7 @@ static int call_after_delay(long number, int fd) {
     for (off_t waited_ms = 0; path && stat(path, &file) == 0 && waited_ms < file.st_size;) {
         off_t remaining_ms = file.st_size - waited_ms;
         int step_ms = remaining_ms < STEP_MS ? remaining_ms : STEP_MS;
-        poll(NULL, 0, step_ms);
+        poll(nullptr, 0, step_ms);
         waited_ms += step_ms;
     }
     return syscall(number, fd);

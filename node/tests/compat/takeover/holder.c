@@ -10,7 +10,7 @@ enum { ATTEMPTS = 6000, SESSION_TIMEOUT_MS = 40000 };
 
 static volatile int events;
 
-static void on_event(zhandle_t *zh, int type, int state, const char *path, void *context) {
+static void on_event(zhandle_t *, int type, int, const char *, void *) {
   events += type != ZOO_SESSION_EVENT;
 }
 
@@ -24,12 +24,12 @@ static long long owner(zhandle_t *zh) {
   return stat.ephemeralOwner;
 }
 
-int main(int count, char **arguments) {
+int main(int, char **arguments) {
   zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
-  zhandle_t *zh = zookeeper_init(arguments[1], on_event, SESSION_TIMEOUT_MS, NULL, NULL, 0);
+  zhandle_t *zh = zookeeper_init(arguments[1], on_event, SESSION_TIMEOUT_MS, nullptr, nullptr, 0);
   struct Stat stat;
-  if (zh == NULL || owner(zh) != 0) return 1;
-  if (zoo_create(zh, "/c-holder", "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_EPHEMERAL, NULL, 0) != ZOK) return 1;
+  if (zh == nullptr || owner(zh) != 0) return 1;
+  if (zoo_create(zh, "/c-holder", "", 0, &ZOO_OPEN_ACL_UNSAFE, ZOO_EPHEMERAL, nullptr, 0) != ZOK) return 1;
   if (zoo_exists(zh, "/watched", 1, &stat) != ZOK) return 1;
   for (char line[16]; fgets(line, sizeof line, stdin); fflush(stdout)) {
     long long found = owner(zh);

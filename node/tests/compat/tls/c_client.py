@@ -11,6 +11,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from harness.c_programs import C_FLAGS
 from harness.cluster import ProcessError
 from harness.cluster.process import cache_directory
 
@@ -61,13 +62,18 @@ def build(into: Path, main: Path = PROGRAM) -> Path:
     library = next(source.rglob("libzookeeper_mt.a"))  # linked for its Jute serialization code
     program = into / "client"
     names = ("zookeeper", "recordio", "zk_log", "zk_hashtable", "mt_adaptor", "addrvec")
-    _run(
-        into,
-        *("gcc", "-w", "-O1", "-DTHREADED", "-D_GNU_SOURCE", "-o", program),
+    options = (
+        *("-O1", "-DTHREADED", "-D_GNU_SOURCE"),
         *("-include", source / "config.h", "-include", "poll.h", "-include", "netinet/tcp.h"),
         *(f"-I{directory}" for directory in (source, source / "usr/include/zookeeper")),
         *(f"-I{client / directory}" for directory in ("include", "src")),
-        *(main, *(client / "src" / f"{name}.c" for name in names)),
+    )
+    _run(into, "gcc", *C_FLAGS, "-Werror", *options, "-c", "-o", "main.o", main)
+    _run(
+        into,
+        # ZooKeeper's sources predate C23, and their warnings are not ours to fix.
+        *("gcc", "-std=gnu17", "-w", *options, "-o", program),
+        *("main.o", *(client / "src" / f"{name}.c" for name in names)),
         *sorted((client / "src/hashtable").glob("hashtable*.c")),
         *(library, "-lssl", "-lcrypto", "-lpthread", "-lm"),
     )

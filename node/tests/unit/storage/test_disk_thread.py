@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.c_programs import C_FLAGS
 from harness.polling import TIMEOUT_S
 from raftkeeper._engine import DiskThread, FdWakeup
 from raftkeeper.storage.wakeup import WakeupChannel
@@ -76,7 +77,7 @@ def test_overlapping_jobs_are_done_in_order_whenever_their_fsyncs_end_or_fail(
     tmp_path: Path,
 ) -> None:
     here, library = Path(__file__).parent, tmp_path / "gated_sync.so"
-    build = ["cc", "-shared", "-fPIC", "-o", str(library), str(here / "gated_sync.c")]
+    build = ["cc", *C_FLAGS, "-shared", "-fPIC", "-o", str(library), str(here / "gated_sync.c")]
     subprocess.run(build, check=True, timeout=60)
     subprocess.run(
         [sys.executable, "-P", str(here / "gated_threads.py"), str(tmp_path)],

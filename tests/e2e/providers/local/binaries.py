@@ -5,6 +5,7 @@ from pathlib import Path
 
 from e2e.framework.cache import built_once, progress
 from e2e.framework.shell import MissingTool, require, run
+from harness.c_programs import C_FLAGS
 
 PAUSE_SOURCE = Path(__file__).resolve().parent / "pause.c"
 CONDA_PACKAGES = (
@@ -62,6 +63,6 @@ def pause() -> Path:
     """Return the path of the pause program, linked statically so that it runs in an empty image."""
 
     def build(target: Path) -> None:
-        run("cc", "-static", "-Os", "-o", target, PAUSE_SOURCE)
+        run("cc", *C_FLAGS, "-static", "-Os", "-o", target, PAUSE_SOURCE)
 
     return built_once("binaries", "pause", PAUSE_SOURCE.read_bytes(), build)
