@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import subprocess
+import sys
 import venv
 from pathlib import Path
 
@@ -16,7 +17,7 @@ def environment(name: str, requirements: Path, *options: str) -> Path:
     `options` are passed to `pip install`.
     """
     version = hashlib.sha256(requirements.read_bytes()).hexdigest()[:12]
-    directory = cache_directory() / f"{name}-{version}"
+    directory = cache_directory() / f"{name}-{sys.implementation.cache_tag}-{version}"
     ready = directory / "ready"
     if not ready.exists():
         venv.create(directory, with_pip=True, clear=True)
