@@ -126,6 +126,7 @@ def run_command(root: Path, command: str, log: Path, timeout_s: float) -> int | 
         "PATH": f"{CACHE / 'bin'}:{os.environ['PATH']}:/usr/sbin:/sbin",
     }
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
+    environment.pop("JAVA_HOME", None)  # It would override the JDK that the stage installs.
     deadline = time.monotonic() + timeout_s
     # The output is a file and not a pipe, which a leaked server would keep open.
     with log.open("ab") as output, log.open(encoding="utf-8", errors="replace") as written:

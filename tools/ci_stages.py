@@ -21,8 +21,21 @@ OLDEST, *_, NEWEST = re.findall(r'Python :: (3\.\d+)"', (ROOT / "node/pyproject.
 # The build string excludes the free-threaded builds, which cannot load the engine's stable ABI.
 PYTHONS = {f"python{one}": f"python={one}.*=*_cp{one.replace('.', '')}" for one in (OLDEST, NEWEST)}
 
+# The oldest release of each toolchain, and the option that prints its version. Distributions have older ones.
+TOOLCHAINS = {
+    "cc": ("16", "-dumpversion"),
+    "javac": ("25", "--version"),
+    "mvn": ("3.10", "--version"),
+}
+MAVEN_URL = "https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/3.10.3/apache-maven-3.10.3-bin.tar.gz"
+MAVEN_SHA256 = "b1700e1b386c37af31b844749c33b478b7074646af6bd7f399eede47538176a1"
+
 # The packages that provide a program or a file, if they have another name. The default source is Debian.
 CONDA = PYTHONS | {"helm": "kubernetes-helm"}
+CONDA |= {
+    "cc": f"gcc_impl_linux-{'aarch64' if os.uname().machine == 'aarch64' else '64'}={TOOLCHAINS['cc'][0]}",
+    "javac": f"openjdk={TOOLCHAINS['javac'][0]}",
+}
 CONDA |= {"prometheus": "prometheus"}  # Debian's build cannot discover targets in Kubernetes
 CONDA |= {
     name: name
@@ -41,15 +54,13 @@ DEBIAN = {
     "/usr/include/krb5.h": "libkrb5-dev",
     "/usr/include/openssl": "libssl-dev",
     "/usr/lib/cni/ptp": "containernetworking-plugins",
-    "cc": "gcc libc6-dev",
+    "/usr/include/stdio.h": "libc6-dev",
     "dockerd": "docker.io",
     "dpkg-source": "dpkg-dev",
     "ip": "iproute2",
-    "javac": "default-jdk-headless",
     "krb5kdc": "krb5-kdc krb5-admin-server krb5-user",
     "mkfs.ext4": "e2fsprogs",
     "mkfs.xfs": "xfsprogs",
-    "mvn": "maven",
     "nft": "nftables",
     "qemu-aarch64-static": "qemu-user-static binfmt-support",
     "ss": "iproute2",
@@ -81,7 +92,7 @@ WHEEL = f"make PYTHON=python{OLDEST} VENV=.venv-wheel PROFILE=wheel"
 FAULTS = ".venv-wheel/bin/python -P -m harness.faults"
 CAN_RUN_KUBERNETES = ".venv-wheel/bin/python -P -m e2e check"
 
-BASIC = f"make cc {' '.join(PYTHONS)}"
+BASIC = f"make cc /usr/include/stdio.h {' '.join(PYTHONS)}"
 FOR_TESTS = f"{BASIC} chromium curl helm jq promtool rclone ss"
 FOR_FAULTS = f"{BASIC} ip iptables mkfs.ext4 mkfs.xfs /usr/include/fuse3"
 FOR_IMAGES = f"{BASIC} debootstrap dockerd ip iptables"
@@ -188,7 +199,7 @@ LONG = (
         "e2e-full",
         "All end-to-end tests",
         (f"{WHEEL} engine", CAN_RUN_KUBERNETES, f"{WHEEL} e2e MARK=all"),
-        f"{FOR_KUBERNETES} javac mvn prometheus",
+        f"{FOR_KUBERNETES} curl javac mvn prometheus",
     ),
     Stage(
         "oldest-rust", "A check with the oldest supported Rust", (f"{SOURCES} oldest-rust",), BASIC
@@ -252,7 +263,7 @@ def install(programs: list[str]) -> None:
     """Install the programs that are missing. A machine that has them all needs no network access."""
     missing = [name for name in dict.fromkeys(programs) if not _is_installed(name)]
     (CACHE / "bin").mkdir(parents=True, exist_ok=True)
-    if debian := [DEBIAN.get(name, name) for name in missing if name not in CONDA]:
+    if debian := [DEBIAN.get(name, name) for name in missing if name not in {*CONDA, "mvn"}]:
         # RUNLEVEL=1 keeps the packages from starting their daemons. The tests start their own.
         apt = f"{'sudo' if os.geteuid() else 'env'} DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get -qq"
         _run(f"{apt} update")
@@ -265,7 +276,12 @@ def install(programs: list[str]) -> None:
                 )
             options = f"--prefix {shlex.quote(str(CACHE / name))} --override-channels --channel conda-forge"
             _run(f"micromamba create --quiet --yes {options} {shlex.quote(CONDA[name])}")
-            _run(f"ln -sf ../{name}/bin/{name} bin")
+            _link(name)
+        elif name == "mvn":
+            _run(f"curl --fail --silent --show-error --output mvn.tar.gz {MAVEN_URL}")
+            _run(f"echo '{MAVEN_SHA256}  mvn.tar.gz' | sha256sum --check --quiet")
+            _run("mkdir -p mvn && tar -xf mvn.tar.gz -C mvn --strip-components=1 && rm mvn.tar.gz")
+            _link(name)
         elif name == "promtool":
             # It is only unpacked, because Debian 12 packages it with a server. Later releases split the two.
             _run("apt-get -qq download promtool 2>/dev/null || apt-get -qq download prometheus")
@@ -273,11 +289,31 @@ def install(programs: list[str]) -> None:
             _run("ln -sf ../promtool/usr/bin/promtool bin")
 
 
+def _link(name: str) -> None:
+    """Put a program that was installed into the cache in PATH."""
+    if name == "cc":
+        # conda-forge's GCC has its own C library, and would not find the distribution's headers and libraries.
+        compiler = shlex.quote(str(next((CACHE / "cc/bin").glob("*-linux-gnu-gcc"))))
+        for wrapper in (CACHE / "bin/cc", CACHE / "bin/gcc"):
+            wrapper.write_text(f'#!/bin/sh\nexec {compiler} --sysroot=/ "$@"\n')
+            wrapper.chmod(0o755)
+    else:
+        for program in ("java", "javac") if name == "javac" else (name,):
+            _run(f"ln -sf ../{name}/bin/{program} bin")
+
+
 def _is_installed(name: str) -> bool:
     # An interpreter in PATH may be a broken shim or an old patch release, so CI uses only its own.
     if name in PYTHONS or name.startswith("/"):
         return (CACHE / "bin" / name).exists()
-    return shutil.which(name) is not None
+    return shutil.which(name) is not None and (name not in TOOLCHAINS or _is_recent(name))
+
+
+def _is_recent(name: str) -> bool:
+    oldest, option = TOOLCHAINS[name]
+    output = subprocess.run([name, option], capture_output=True, text=True, check=False).stdout
+    found = re.search(r"\d+(\.\d+)*", output)
+    return found is not None and [*map(int, found[0].split("."))] >= [*map(int, oldest.split("."))]
 
 
 def _run(command: str) -> None:
