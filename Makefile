@@ -238,8 +238,11 @@ need-docker:
 	@command -v $(firstword $(DOCKER)) >/dev/null || { \
 	  echo "make: $(DOCKER) not found. Install it with: $(APT) docker.io" >&2; exit 1; }
 need-java:
-	@{ command -v java && command -v mvn; } >/dev/null || { \
-	  echo "make: java or mvn not found. Install them with: $(APT) default-jdk-headless maven" >&2; exit 1; }
+	@printf '%s\n' 25 "$$("$${JAVA_HOME:+$$JAVA_HOME/bin/}javac" --version 2>/dev/null | cut -d ' ' -f 2)" | sort -CV || { \
+	  echo "make: found no JDK 25 or later. Set JAVA_HOME, or install one, for example with:" \
+	    "micromamba install -c conda-forge openjdk=25" >&2; exit 1; }
+	@printf '%s\n' 3.10 "$$(mvn -B --version 2>/dev/null | awk '/Apache Maven/ { print $$3 }')" | sort -CV || { \
+	  echo "make: found no Maven 3.10 or later. Install it from https://maven.apache.org" >&2; exit 1; }
 need-%:
 	@command -v $* >/dev/null || { \
 	  echo "make: $* not found. Install it, for example with: micromamba install -c conda-forge $*" >&2; exit 1; }

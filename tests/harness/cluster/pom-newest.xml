@@ -1,5 +1,8 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The dependencies of the newest ZooKeeper release, without its AdminServer and its metrics page. -->
+<!--
+  The dependencies of the newest ZooKeeper release, without its AdminServer and its metrics page.
+  The libraries that affect its behavior have the versions that this release ships with.
+-->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>raftkeeper.compat</groupId>
@@ -47,7 +50,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.13</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>

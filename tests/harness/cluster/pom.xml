@@ -2,6 +2,7 @@
 <!--
   The dependencies of the Apache ZooKeeper server that RaftKeeper is compared with.
   Nothing is compiled: zookeeper.py downloads these jars into the user's cache.
+  The libraries that affect its behavior have the versions that this release ships with.
 -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
@@ -15,9 +16,7 @@
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <zookeeper.version>3.9.7</zookeeper.version>
-    <!-- The metrics provider is a plug-in. No later release of it could be resolved. -->
-    <provider.version>3.9.4</provider.version>
-    <jetty.version>9.4.57.v20241219</jetty.version>
+    <jetty.version>9.4.58.v20250814</jetty.version>
   </properties>
 
   <dependencies>
@@ -37,7 +36,7 @@
     <dependency>
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper-prometheus-metrics</artifactId>
-      <version>${provider.version}</version>
+      <version>${zookeeper.version}</version>
     </dependency>
     <!-- Optional in ZooKeeper's own pom, but its server and its shell do not start without them. -->
     <dependency>
@@ -63,7 +62,7 @@
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
-      <version>2.15.2</version>
+      <version>2.22.3</version>
     </dependency>
     <dependency>
       <groupId>commons-cli</groupId>
@@ -73,7 +72,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.13</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>

@@ -48,6 +48,9 @@ REFERENCE = _release_in(POM)
 """The release whose behavior RaftKeeper reproduces."""
 NEWEST = _release_in(NEWEST_POM)
 
+JAVA_RELEASE = 25
+"""The Java release that our programs are compiled for."""
+
 FETCH_DEADLINE_S = 300.0
 KEY_STORE_PASSPHRASE = "for-tests-only"
 
@@ -173,12 +176,12 @@ class ZooKeeper(Server):
         return "".join(f"{key}={value}\n" for key, value in lines.items())
 
 
-def java() -> str:
-    """Return the path of `java`, preferring JAVA_HOME over PATH."""
+def java(program: str = "java") -> str:
+    """Return the path of a program of the JDK, preferring JAVA_HOME over PATH."""
     home = os.environ.get("JAVA_HOME")
-    found = str(Path(home) / "bin" / "java") if home else shutil.which("java")
+    found = str(Path(home) / "bin" / program) if home else shutil.which(program)
     if not found:
-        raise ProcessError("java not found. Install with: apt-get install openjdk-17-jre-headless")
+        raise ProcessError(f"{program} not found. Install JDK {JAVA_RELEASE}, or set JAVA_HOME")
     return found
 
 
@@ -209,7 +212,7 @@ def _resolve(pom: Path, directory: Path) -> None:
     """Download the dependencies of `pom` into a temporary directory, then rename it to `directory` atomically."""
     maven = shutil.which("mvn")
     if not maven:
-        raise ProcessError("mvn not found. Install with: apt-get install maven")
+        raise ProcessError("mvn not found. Install Maven 3.10 from https://maven.apache.org")
     directory.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=directory.parent) as temporary:
         target = Path(temporary) / "jars"

@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.compat, pytest.mark.timeout(600)]
 def _program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     go = shutil.which("go")
     if not go:
-        pytest.skip("go not found. Install it with: apt-get install golang")
+        pytest.skip("go not found. Install Go 1.27 from https://go.dev")
     program = tmp_path_factory.mktemp("go") / "client"
     subprocess.run(
         [go, "build", "-o", program, "."], cwd=HERE, timeout=BUILD_DEADLINE_S, check=True

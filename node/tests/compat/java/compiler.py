@@ -2,27 +2,23 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 from pathlib import Path
 
 from harness.cluster import ProcessError
+from harness.cluster.zookeeper import JAVA_RELEASE, java
 
 COMPILE_DEADLINE_S = 120.0
 
 
 def compile_into(directory: Path, sources: Path, jars: Path) -> None:
     """Compile all Java files below `sources` into `directory`. Raises ProcessError on failure."""
-    javac = shutil.which("javac")
-    if not javac:
-        raise ProcessError(
-            "javac not found. Install it with: apt-get install openjdk-17-jdk-headless"
-        )
     files = sorted(str(path) for path in sources.rglob("*.java"))
     done = subprocess.run(
         # Ignore warnings about classes and paths that third-party JARs refer to but do not include.
         [
-            javac,
+            java("javac"),
+            f"--release={JAVA_RELEASE}",
             "-Xlint:all,-path,-classfile",
             "-Werror",
             "-cp",

@@ -60,6 +60,8 @@ def zookeeper_shell(release: str = REFERENCE) -> Sequence[str]:
     """Return the command that starts the shell of a ZooKeeper release."""
     return (
         *(java(), "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-Dfile.encoding=UTF-8"),
+        # `get -x` loads Netty, and the JVM would print a warning about it among the shell's output.
+        "--sun-misc-unsafe-memory-access=allow",
         *("-cp", class_path(release), "org.apache.zookeeper.ZooKeeperMain"),
     )
 

@@ -24,9 +24,7 @@ def build(directory: Path) -> Path:
     """Compile the Porcupine checker into `directory`, and return the path of the executable."""
     go = shutil.which("go")
     if go is None:
-        raise InconclusiveError(
-            "go not found. Install with `apt-get install golang`, or from go.dev"
-        )
+        raise InconclusiveError("go not found. Install Go 1.27 from https://go.dev")
     program = directory / "porcupine-checker"
     done = subprocess.run(
         [go, "build", "-o", str(program), "."],

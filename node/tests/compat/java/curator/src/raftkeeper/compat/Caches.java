@@ -24,7 +24,7 @@ final class Caches {
                     .addListener(
                             CuratorCacheListener.builder()
                                     .forCreates(node -> seen.add("created " + node.getPath()))
-                                    .forChanges((old, now) -> seen.add("changed " + now.getPath()))
+                                    .forChanges((_, now) -> seen.add("changed " + now.getPath()))
                                     .forDeletes(node -> seen.add("deleted " + node.getPath()))
                                     .build());
             cache.start();
