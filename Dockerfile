@@ -1,14 +1,16 @@
 # `docker build .` builds the node's image from source, and `--target operator` the operator's.
 #
-# With `--build-arg WHEELS=prebuilt`, the wheels come from dist/wheels (`make wheels`). Nothing is
-# compiled then, and nothing is downloaded if the base image has the Debian packages.
-#
-# The images use Debian's Python, because the Kerberos binding (gssapi) has no Linux wheels.
-ARG BASE=debian:bookworm-slim
+# With `--build-arg WHEELS=prebuilt`, the Python packages come from `make wheels`. Only the Kerberos binding is
+# compiled then, and nothing is downloaded if the base images have the Debian packages.
+ARG BASE=python:3.14-slim-trixie
+# A build without network access sets this to BASE with the packages of the stage `kerberos`.
+ARG COMPILER_BASE=${BASE}
 
 FROM ${BASE} AS base
 COPY tools/apt-install /usr/local/sbin/
-RUN apt-install ca-certificates python3 tini
+RUN apt-install ca-certificates tini
+# The base image has no bytecode and the containers write none, so every process would compile its imports again.
+RUN python -m compileall -q -j 0 -x site-packages "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 # Kubernetes checks numeric IDs. No distribution assigns 10001 to a system account.
 RUN groupadd --gid 10001 raftkeeper \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin raftkeeper
@@ -17,18 +19,18 @@ LABEL org.opencontainers.image.licenses=Apache-2.0
 
 # One stage with conditions instead of two, because the legacy builder also builds unused stages.
 FROM base AS wheels
-RUN apt-install python3-venv && python3 -m venv /opt/build
-ENV PATH=/opt/build/bin:$PATH PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
+ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_ROOT_USER_ACTION=ignore
 ARG WHEELS=source
-# cargo-web is a current Rust. The base image must include Debian's security repository, which updates it.
-RUN [ "$WHEELS" = prebuilt ] || apt-install cargo-web gcc libc6-dev
 WORKDIR /src
+# Debian's Rust is too old. The first use of cargo makes rustup install the pinned version.
+COPY rust-toolchain.toml .
+RUN [ "$WHEELS" = prebuilt ] || { apt-install gcc libc6-dev rustup && cargo --version; }
 COPY . .
 COPY docs/runbook node/python/raftkeeper/console/runbook
 # maturin does not recognize that the node's build backend wraps it, and would warn that pip cannot use it.
 ENV MATURIN_NO_MISSING_BUILD_BACKEND_WARNING=1
 RUN [ "$WHEELS" = prebuilt ] || { \
-      rm -rf dist/wheels \
+      rm -rf dist/wheels && mkdir -p build/kerberos \
       && pip install --require-hashes -r requirements/build.txt \
       && pip download --require-hashes --only-binary=:all: -r requirements/runtime.txt -d dist/wheels/node \
       && pip download --require-hashes --only-binary=:all: -r requirements/operator.txt -d dist/wheels/operator \
@@ -36,13 +38,29 @@ RUN [ "$WHEELS" = prebuilt ] || { \
       && (cd node && maturin build --release --locked --out ../dist/wheels/node) \
       && pip wheel --no-deps --no-build-isolation -w dist/wheels/operator ./operator; }
 
-# Install in separate stages, so that the final images contain neither pip nor the wheels.
+# gssapi has no Linux wheels. This stage copies only its own inputs, so that it stays cached when the sources change.
+FROM ${COMPILER_BASE} AS kerberos
+COPY tools/apt-install /usr/local/sbin/
+RUN apt-install gcc libc6-dev libkrb5-dev
+ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_ROOT_USER_ACTION=ignore
+ARG WHEELS=source
+WORKDIR /src
+COPY requirements/kerberos.txt requirements/kerberos-build.txt ./
+COPY --from=wheels /src/build/kerberos downloads
+# The binding only forwards calls to the Kerberos library, so optimizing it would only slow the build down.
+RUN if [ "$WHEELS" = prebuilt ]; then export PIP_NO_INDEX=1 PIP_FIND_LINKS=downloads; fi \
+    && pip install --require-hashes --only-binary=:all: -r kerberos-build.txt \
+    && CFLAGS='-O0 -g0 -DNDEBUG' LDFLAGS=-s \
+      pip wheel --require-hashes --no-build-isolation --check-build-dependencies -r kerberos.txt -w wheels
+
+# Install in separate stages, so that the final images contain neither the build tools nor the wheels.
 FROM wheels AS node-packages
-RUN /usr/bin/python3 -m venv --without-pip --system-site-packages /opt/raftkeeper \
-    && pip --python /opt/raftkeeper/bin/python install --ignore-installed --no-index --find-links dist/wheels/node raftkeeper
+COPY --from=kerberos /src/wheels dist/wheels/node
+RUN python -m venv --without-pip /opt/raftkeeper \
+    && pip --python /opt/raftkeeper/bin/python install --no-index --find-links dist/wheels/node 'raftkeeper[kerberos]'
 
 FROM wheels AS operator-packages
-RUN /usr/bin/python3 -m venv --without-pip /opt/raftkeeper \
+RUN python -m venv --without-pip /opt/raftkeeper \
     && pip --python /opt/raftkeeper/bin/python install --no-index --find-links dist/wheels/operator raftkeeper-operator
 
 FROM base AS operator
@@ -55,7 +73,7 @@ ENTRYPOINT ["tini", "--", "python", "-m", "raftkeeper_operator"]
 # The layers that all server images share. It sets no user, volume or node setting, which a later
 # stage could not undo.
 FROM base AS node-base
-RUN apt-install python3-gssapi
+RUN apt-install libgssapi-krb5-2
 COPY --from=node-packages /opt/raftkeeper /opt/raftkeeper
 # Kerberos writes a replay cache, and /dev/shm is writable even with a read-only root.
 ENV KRB5RCACHEDIR=/dev/shm

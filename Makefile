@@ -51,11 +51,12 @@ SHELL       := bash
 
 TOOLCHAIN := $(CURDIR)/.toolchain
 # Stamp files that record completed steps.
-VENV_READY    := $(VENV)/.ready-python-$(PYTHON_VERSION)
-RUNTIME_READY := $(VENV)/.ready-runtime
-TOOLS_READY   := $(VENV)/.ready-tools
-ENGINE_READY  := $(VENV)/.ready-engine-$(PROFILE)
-WHEELS_READY  := dist/wheels/.ready-$(WHEELS_PYTHON)
+VENV_READY     := $(VENV)/.ready-python-$(PYTHON_VERSION)
+RUNTIME_READY  := $(VENV)/.ready-runtime
+TOOLS_READY    := $(VENV)/.ready-tools
+ENGINE_READY   := $(VENV)/.ready-engine-$(PROFILE)
+WHEELS_READY   := dist/wheels/.ready-$(WHEELS_PYTHON)
+KERBEROS_READY := build/kerberos/.ready-$(WHEELS_PYTHON)
 ASSETS := $(addprefix node/python/raftkeeper/console/static/vendor/,htmx.min.js uplot.js uplot.css)
 
 # The tag of both images.
@@ -145,9 +146,19 @@ $(ASSETS): node/build_backend/console_assets.py | $(VENV_READY)
 
 DOWNLOAD := $(PIP) download --require-hashes --only-binary=:all: --python-version $(WHEELS_PYTHON)
 
-# With these wheels, building an image needs neither a compiler nor network access.
+# With these files, building an image needs neither Rust nor access to PyPI.
 .PHONY: wheels
-wheels: $(WHEELS_READY)
+wheels: $(WHEELS_READY) $(KERBEROS_READY)
+
+# The Dockerfile compiles gssapi. Even to download it, pip runs its setup.py, which gets the pinned build requirements,
+# and variables that keep it from looking for Kerberos on this machine.
+$(KERBEROS_READY): requirements/kerberos.txt requirements/kerberos-build.txt | $(VENV_READY)
+	rm -rf $(@D) $(@D)-tools
+	$(DOWNLOAD) -r requirements/kerberos-build.txt -d $(@D)
+	$(INSTALL) --require-hashes -r requirements/kerberos-build.txt --target $(@D)-tools
+	PYTHONPATH=$(abspath $(@D))-tools GSSAPI_LINKER_ARGS= GSSAPI_COMPILER_ARGS= GSSAPI_SUPPORT_DETECT=false \
+	  $(PIP) download --require-hashes --no-build-isolation --no-binary=gssapi -r requirements/kerberos.txt -d $(@D)
+	@touch $@
 
 $(WHEELS_READY): $(ASSETS) node/THIRD-PARTY-NOTICES requirements/runtime.txt requirements/operator.txt $(RUST_SOURCES) $(PYTHON_SOURCES) | $(RUNTIME_READY) need-rust
 	rm -rf dist/wheels && mkdir -p dist/wheels
@@ -161,14 +172,14 @@ $(WHEELS_READY): $(ASSETS) node/THIRD-PARTY-NOTICES requirements/runtime.txt req
 # The default names match install.yaml and the charts. No images are published.
 .PHONY: images
 images: need-docker ## Build the images of the node, its variants and the operator
-#: REGISTRY=localhost BASE=debian:bookworm-slim
+#: REGISTRY=localhost BASE=python:3.14-slim-trixie
 	$(DOCKER) build $(IMAGE_ARGS) --target node --tag $(REGISTRY)/raftkeeper:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target operator --tag $(REGISTRY)/raftkeeper-operator:$(VERSION) .
 	$(DOCKER) build $(IMAGE_ARGS) --target zookeeper --tag $(REGISTRY)/raftkeeper:$(VERSION)-zookeeper .
 	$(DOCKER) build $(IMAGE_ARGS) --target bitnami-zookeeper --tag $(REGISTRY)/raftkeeper:$(VERSION)-bitnami .
 
 .PHONY: release
-release: $(RUNTIME_READY) need-pinned-rust ## Build the release in dist (docs/internals/releasing.md)
+release: $(RUNTIME_READY) $(KERBEROS_READY) need-pinned-rust ## Build the release in dist (docs/internals/releasing.md)
 	$(IN_VENV) VERSION='$(VERSION)' REGISTRY='$(REGISTRY)' BASE='$(BASE)' ARCHES='$(ARCHES)' \
 	  WHEELS_PYTHON='$(WHEELS_PYTHON)' HELM='$(HELM)' tools/release.sh $(STEPS)
 
@@ -292,7 +303,8 @@ coverage: need-cargo-llvm-cov engine ## Write Python and Rust coverage reports t
 
 .PHONY: audit
 audit: need-cargo-deny $(TOOLS_READY) need-rust ## Check dependencies for vulnerabilities and licenses
-	$(BIN)/pip-audit --strict --disable-pip --require-hashes -r requirements/runtime.txt -r requirements/operator.txt
+	$(BIN)/pip-audit --strict --disable-pip --require-hashes -r requirements/runtime.txt -r requirements/operator.txt \
+	  -r requirements/kerberos.txt
 	cargo deny $(CARGO_IN_NODE) check
 
 .PHONY: oldest-rust
@@ -439,7 +451,7 @@ lock: $(VENV_READY) ## Regenerate requirements/*.txt (UPGRADE=1 for newer versio
 	$(LOCK) node/pyproject.toml operator/pyproject.toml --group dev \
 	  -c requirements/runtime.txt -c requirements/operator.txt -o requirements/dev.txt
 	for group in installer build; do $(LOCK) --group $$group -c requirements/dev.txt -o requirements/$$group.txt; done
-	for group in rust linker fuzz; do $(LOCK) --group $$group -o requirements/$$group.txt; done
+	for group in rust linker fuzz kerberos kerberos-build; do $(LOCK) --group $$group -o requirements/$$group.txt; done
 
 .PHONY: clean
 clean: ## Remove build output, keeping ./data and .toolchain

@@ -16,3 +16,7 @@ updates:
     directory: /images/base
     schedule:
       interval: monthly
+    # The minor version changes together with .python-version.
+    ignore:
+      - dependency-name: python
+        update-types: [version-update:semver-major, version-update:semver-minor]

@@ -49,17 +49,18 @@ build_manifests() {
   sed -E "/^ *(image|value):/$rename" install.yaml >dist/install.yaml
 }
 
-# Fills dist/wheels, which the Dockerfile installs from, for all architectures.
+# Fills dist/wheels and completes build/kerberos, which the Dockerfile installs from, for all architectures.
 collect_wheels() {
   local arch minor platforms
   rm -rf dist/wheels
   for arch in $ARCHES; do
-    # pip does not infer the older glibc versions. Debian 12 has 2.36.
+    # pip does not infer the older glibc versions. Debian 13 has 2.41.
     platforms=("--platform=manylinux2014_${MACHINES[$arch]}")
-    for minor in {17..36}; do platforms+=("--platform=manylinux_2_${minor}_${MACHINES[$arch]}"); done
+    for minor in {17..41}; do platforms+=("--platform=manylinux_2_${minor}_${MACHINES[$arch]}"); done
     set -- --require-hashes --only-binary=:all: --python-version "$WHEELS_PYTHON" "${platforms[@]}"
     python -m pip download "$@" -r requirements/runtime.txt -d dist/wheels/node
     python -m pip download "$@" -r requirements/operator.txt -d dist/wheels/operator
+    python -m pip download "$@" -r requirements/kerberos-build.txt -d build/kerberos
   done
   cp dist/raftkeeper-*.whl dist/wheels/node
   cp dist/raftkeeper_operator-*.whl dist/wheels/operator
@@ -90,6 +91,7 @@ build_sbom() {
   rm -rf "$WORK/pins"
   install -D node/Cargo.lock "$WORK/pins/node/Cargo.lock"
   install -D requirements/runtime.txt "$WORK/pins/node/requirements.txt"
+  install -D requirements/kerberos.txt "$WORK/pins/kerberos/requirements.txt"
   install -D requirements/operator.txt "$WORK/pins/operator/requirements.txt"
   syft scan --quiet "dir:$WORK/pins" --source-name raftkeeper --source-version "$VERSION" \
     --output "spdx-json=dist/raftkeeper-$VERSION.spdx.json"

@@ -68,6 +68,16 @@ def test_image_includes_kerberos_support(docker: Engine, node_image: str) -> Non
     docker.call("run", "--rm", "--read-only", "--entrypoint=python", node_image, "-c", script)
 
 
+def test_image_has_no_build_tools(docker: Engine, node_image: str) -> None:
+    script = "for name in cc gcc cargo maturin cython krb5-config; do command -v $name; done; true"
+    assert docker.call("run", "--rm", "--entrypoint=sh", node_image, "-c", script) == ""
+
+
+def test_image_has_the_bytecode_of_the_standard_library(docker: Engine, node_image: str) -> None:
+    script = "import asyncio, os; os.stat(asyncio.__spec__.cached)"
+    docker.call("run", "--rm", "--read-only", "--entrypoint=python", node_image, "-c", script)
+
+
 def test_compose_example_survives_member_loss_and_recreation(
     docker: Engine, node_image: str
 ) -> None:

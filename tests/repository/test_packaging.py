@@ -96,6 +96,11 @@ def test_released_images_have_the_default_base_apart_from_its_digest() -> None:
     assert f"\nARG BASE={released}\n" in (ROOT / "Dockerfile").read_text()
 
 
+def test_base_image_has_the_pinned_python() -> None:
+    version = (ROOT / ".python-version").read_text().strip()
+    assert f"\nARG BASE=python:{version}-slim-" in (ROOT / "Dockerfile").read_text()
+
+
 def test_operator_directory_does_not_shadow_the_stdlib_operator_module() -> None:
     assert not (ROOT / "operator" / "__init__.py").exists()
 

@@ -1,13 +1,13 @@
 """Builds the node and operator images as archives that a cluster can load.
 
-If no registry is reachable, the base image is built from Debian packages.
+If no registry is reachable, they are built on a stand-in for the base image.
 """
 
 import hashlib
 import os
 from pathlib import Path
 
-from e2e.framework import archive, debian, dockerfile
+from e2e.framework import archive, base_image, dockerfile
 from e2e.framework.cache import REPOSITORY, home, progress
 from e2e.framework.docker import Engine, engine
 from e2e.framework.provider import Provider, choose_name
@@ -24,8 +24,6 @@ TARGETS = {"node": NODE_IMAGE, "operator": OPERATOR_IMAGE}
 PREVIOUS_NODE_IMAGE = f"{LOCAL_REGISTRY}/raftkeeper:previous"
 PREVIOUS_OPERATOR_IMAGE = f"{LOCAL_REGISTRY}/raftkeeper-operator:previous"
 
-DEFAULT_BASE = "debian:bookworm-slim"
-LOCAL_BASE = "localhost/raftkeeper-base"
 WHEELS_TIMEOUT_S = 1200
 
 
@@ -84,12 +82,13 @@ def make_wheels() -> None:
 
 def build_target(docker: Engine, target: str, name: str, sources: Path = REPOSITORY) -> None:
     """Build a Dockerfile target from the wheels in a checkout, such as those of `make_wheels`."""
-    base = _base(docker, target)
+    base = _choose_base(docker, sources)
+    bases = {"BASE": base} if base else base_image.provide(docker, target, sources)
     progress(f"building the image {name}")
     args = ["--target", target, "--tag", name]
-    args += ["--build-arg", f"BASE={base}", "--build-arg", "WHEELS=prebuilt"]
-    if base.startswith(LOCAL_BASE):
-        # The local base image has the packages of this target, and lacks those of the other stages.
+    args += [f"--build-arg={key}={value}" for key, value in {**bases, "WHEELS": "prebuilt"}.items()]
+    if base is None:
+        # The stand-ins have the packages of this target, and lack those of the other stages.
         args += ["--network", "none", "--file", "-"]
         docker.call("build", *args, sources, stdin=dockerfile.reduce_to(target, sources))
     else:
@@ -104,34 +103,29 @@ def _build_one(docker: Engine, target: str, name: str, path: Path, sources: Path
     unfinished.rename(path)
 
 
-def _base(docker: Engine, target: str) -> str:
-    """Return the name of a target's base image, building it from Debian packages if necessary.
+def _choose_base(docker: Engine, sources: Path) -> str | None:
+    """Return the name of the base image, or None if the build needs a stand-in.
 
-    RAFTKEEPER_E2E_BASE overrides the choice.
+    RAFTKEEPER_E2E_BASE overrides the choice, except for the previous release, which may need another Python.
     """
     named = os.environ.get("RAFTKEEPER_E2E_BASE")
-    if named:
+    if named and sources == REPOSITORY:
         return named
+    default = dockerfile.read_base(sources)
     known = docker.call("images", "--format", "{{.Repository}}:{{.Tag}}").split()
     # Building on the default base image requires downloading packages. A temporary Docker engine has no network
-    # access, so it always uses the local base image.
-    if not docker.is_temporary and (DEFAULT_BASE in known or choose_name() != "local"):
-        return DEFAULT_BASE
-    # The build has no network access, so this image must already contain the packages. It gets no others, or a test
-    # could use a program that users do not have. The operator shares the node's, which saves building a second one.
-    packages = dockerfile.list_packages(target) | dockerfile.list_packages("node")
-    packed = debian.root("base", sorted(packages))
-    image = f"{LOCAL_BASE}:{packed.name}"
-    if image not in known:
-        docker.call("import", packed, image)
-    return image
+    # access, so it always uses a stand-in.
+    if not docker.is_temporary and (default in known or choose_name() != "local"):
+        return default
+    return None
 
 
 def _key() -> str:
-    """Return a digest of the image inputs: the Dockerfile, the wheels and the base image name."""
+    """Return a digest of the image inputs: the Dockerfile, the Python packages and the base image name."""
     digest = hashlib.sha256()
     wheels = sorted((REPOSITORY / "dist" / "wheels").rglob("*.whl"))
-    for path in [REPOSITORY / "Dockerfile", *wheels]:
+    kerberos = sorted((REPOSITORY / "requirements").glob("kerberos*.txt"))
+    for path in [REPOSITORY / "Dockerfile", *wheels, *kerberos]:
         digest.update(path.name.encode())
         digest.update(hashlib.sha256(path.read_bytes()).digest())
     digest.update(os.environ.get("RAFTKEEPER_E2E_BASE", "").encode())
