@@ -4,7 +4,7 @@ from pathlib import Path
 
 from e2e.apps import java
 from e2e.apps.pods import USER, restricted_container, restricted_pod
-from e2e.framework import archive, debian
+from e2e.framework import archive
 from e2e.framework.api import Api, Object
 from e2e.framework.cache import built_once
 from e2e.framework.ensemble import is_ready
@@ -29,7 +29,7 @@ SERVING = "exec 3<>/dev/tcp/127.0.0.1/2181 && echo srvr >&3 && grep -q Mode <&3"
 
 def image() -> Path:
     """Return the image archive: Debian with Java, plus ZooKeeper's jars."""
-    root, directory = debian.root("java", java.PACKAGES), jars()
+    root, directory = java.java_root(), jars()
 
     def write(target: Path) -> None:
         files = {f"/zookeeper/{path.name}": path for path in directory.glob("*.jar")}

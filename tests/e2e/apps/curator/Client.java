@@ -48,7 +48,7 @@ public final class Client {
 
   /** Returns the client's SASL identity, or the error of its first request. */
   private static String login(String servers) throws Exception {
-    ZooKeeper client = new ZooKeeper(servers, SESSION_TIMEOUT_MS, event -> {});
+    ZooKeeper client = new ZooKeeper(servers, SESSION_TIMEOUT_MS, _ -> {});
     try {
       client.exists("/", false);
       return client.whoAmI().stream()
