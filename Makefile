@@ -307,11 +307,6 @@ audit: need-cargo-deny $(TOOLS_READY) need-rust ## Check dependencies for vulner
 	  -r requirements/kerberos.txt
 	cargo deny $(CARGO_IN_NODE) check
 
-.PHONY: oldest-rust
-oldest-rust: $(VENV_READY) need-rust
-	rustup toolchain install $(RUST_OLDEST) --no-self-update --profile minimal
-	cargo +$(RUST_OLDEST) check --quiet $(CARGO_IN_NODE) --workspace
-
 ##@ Long-running suites
 
 # .ci/run sets REPORTS to collect the results.

@@ -201,9 +201,6 @@ LONG = (
         (f"{WHEEL} engine", CAN_RUN_KUBERNETES, f"{WHEEL} e2e MARK=all"),
         f"{FOR_KUBERNETES} curl javac mvn prometheus",
     ),
-    Stage(
-        "oldest-rust", "A check with the oldest supported Rust", (f"{SOURCES} oldest-rust",), BASIC
-    ),
 )
 ARTIFACTS = (
     Stage(

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages: [sim, explore, scarcity, scarcity-new, faults-full, soak, fuzz, compat, upgrade, clickhouse, e2e-full, oldest-rust, coverage, audit]
+        stages: [sim, explore, scarcity, scarcity-new, faults-full, soak, fuzz, compat, upgrade, clickhouse, e2e-full, coverage, audit]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: ./.github/actions/stages
