@@ -229,7 +229,7 @@ impl Replay {
         self.changes.push(Change {
             zxid: self.machine.last_zxid(),
             previous_zxid: self.previous_zxid,
-            acl: acl.map(|id| self.machine.acl(id).to_vec()).unwrap_or_default(),
+            acl: acl.map_or_default(|id| self.machine.acl(id).to_vec()),
             operation,
             path: path.to_owned(),
             cause,

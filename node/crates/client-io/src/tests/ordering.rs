@@ -71,7 +71,7 @@ impl Session {
             (SET_DATA, None),
             (GET_DATA, None),
             (GET_DATA, Some(shared)),
-            (SET_DATA, Some(shared).filter(|_| round.is_multiple_of(8))),
+            (SET_DATA, round.is_multiple_of(8).then_some(shared)),
             (GET_DATA, None),
             (GET_DATA, Some(shared)),
         ] {

@@ -131,7 +131,7 @@ fn may_be_issuer(fields: &Fields, candidate: &Fields) -> Result<bool, Error> {
 /// Returns whether the subject contains a name to which OpenSSL applies name constraints: an email address, or a
 /// host name in a client certificate that has no DNS alternative name. `webpki` checks only alternative names.
 fn has_name_in_subject(fields: &Fields, depth: usize) -> Result<bool, Error> {
-    let names = extension::<SubjectAltName>(fields)?.map(|names| names.0).unwrap_or_default();
+    let names = extension::<SubjectAltName>(fields)?.map_or_default(|names| names.0);
     let uses_common_name =
         depth == 0 && !names.iter().any(|name| matches!(name, GeneralName::DnsName(_)));
     Ok(fields.subject().iter().any(|part| {

@@ -92,12 +92,12 @@ fn segment_count(half: &str, may_be_empty: bool) -> usize {
 }
 
 fn put_segments(half: &str, out: &mut [u8]) -> bool {
-    for (segment, slot) in half.split(':').zip(out.chunks_exact_mut(2)) {
+    for (segment, slot) in half.split(':').zip(out.as_chunks_mut().0) {
         if segment.is_empty() || segment.len() > 4 {
             return false;
         }
         match u16::from_str_radix(segment, 16) {
-            Ok(value) => slot.copy_from_slice(&value.to_be_bytes()),
+            Ok(value) => *slot = value.to_be_bytes(),
             Err(_) => return false,
         }
     }

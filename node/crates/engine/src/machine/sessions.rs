@@ -297,7 +297,7 @@ pub fn zookeeper_password(session: i64) -> [u8; 16] {
     const MASK: u64 = (1 << 48) - 1;
     let seed = session ^ PASSWORD_SEED;
     let (mut state, mut out) = ((seed as u64 ^ MULTIPLIER) & MASK, [0; 16]);
-    for word in out.chunks_exact_mut(4) {
+    for word in out.as_chunks_mut::<4>().0 {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(11) & MASK;
         word.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
     }

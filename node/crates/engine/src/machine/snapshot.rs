@@ -236,7 +236,7 @@ impl Machine {
         }
         let mut members = Vec::new();
         self.members.put(&mut members);
-        for member in members.chunks_exact(MEMBER_BYTES) {
+        for member in members.as_chunks::<MEMBER_BYTES>().0 {
             put_frame(MEMBER, &mut after_acls, |out| out.extend_from_slice(member));
             counts.members += 1;
         }

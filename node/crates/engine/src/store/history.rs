@@ -149,7 +149,7 @@ impl<'a> StoreView<'a> {
     /// Returns the name of a znode and its next sibling.
     #[inline]
     pub fn name_and_next(self, id: NodeId) -> (&'a [u8], Option<NodeId>) {
-        self.node(id.0).map(|node| (block::name(node.block), link(node.next))).unwrap_or_default()
+        self.node(id.0).map_or_default(|node| (block::name(node.block), link(node.next)))
     }
 
     pub fn first_child(self, id: NodeId) -> Option<NodeId> {

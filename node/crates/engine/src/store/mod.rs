@@ -182,7 +182,7 @@ impl Store {
     }
 
     pub fn meta(&self, id: NodeId) -> Meta {
-        self.view(id.0).map(|view| view.meta).unwrap_or_default()
+        self.view(id.0).map_or_default(|view| view.meta)
     }
 
     /// Returns a znode's data. `None` means null, which differs from empty.
@@ -196,7 +196,7 @@ impl Store {
 
     /// Returns a znode's name without revalidating it as UTF-8.
     pub fn name_bytes(&self, id: NodeId) -> &[u8] {
-        self.block(id.0).map(block::name).unwrap_or_default()
+        self.block(id.0).map_or_default(block::name)
     }
 
     pub fn parent(&self, id: NodeId) -> Option<NodeId> {

@@ -55,7 +55,7 @@ pub fn apply(
         return if reader.is_empty() { Ok(None) } else { Err(ParseError::Incomplete) };
     }
     let (version, digest) = (reader.i32()?, reader.u64()?);
-    Ok(Some(digest).filter(|_| version == DIGEST_VERSION))
+    Ok((version == DIGEST_VERSION).then_some(digest))
 }
 
 /// Reads the ephemeral paths of a closeSession transaction. Releases before 3.6 do not list them.

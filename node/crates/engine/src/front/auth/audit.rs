@@ -92,7 +92,7 @@ impl Audit {
             ops::SET_DATA => ("setData", body.string().ok()),
             ops::SET_ACL => {
                 let set = SetAcl::read(body).ok();
-                acl = set.map(|set| acl_text(&set)).unwrap_or_default();
+                acl = set.map_or_default(|set| acl_text(&set));
                 ("setAcl", set.map(|set| set.path))
             }
             ops::MULTI | ops::MULTI_WITHOUT_TTL => ("multiOperation", None),
@@ -200,7 +200,7 @@ impl Authenticator {
 
     /// Takes the audit lines logged since the last call, each ending in a newline.
     pub fn take_audit_lines(&mut self) -> String {
-        self.audit.as_mut().map(|audit| core::mem::take(&mut audit.lines)).unwrap_or_default()
+        self.audit.as_mut().map_or_default(|audit| core::mem::take(&mut audit.lines))
     }
 
     /// Logs a `reconfig` request. Such requests bypass the state machine, so they are logged when the response is sent.

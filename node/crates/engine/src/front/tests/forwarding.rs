@@ -10,7 +10,7 @@ fn entry_of(leader: &mut Node, batches: &[&[u8]]) -> Vec<u8> {
 }
 
 pub fn batch_of(node: &mut Node) -> Vec<u8> {
-    node.front.next_batch(usize::MAX).map(|(_, batch)| batch.to_vec()).unwrap_or_default()
+    node.front.next_batch(usize::MAX).map_or_default(|(_, batch)| batch.to_vec())
 }
 
 /// Connects a client to `node`, and commits its session through `leader`.
@@ -304,7 +304,7 @@ fn unsupported_entry_format_error_names_the_format_and_the_fix() {
     let mut entry = node.front.bootstrap_entry(&[1; 16], &[2; 32], 100, 1, false);
     entry[0] = FORMAT_MAX + 1;
     let error = node.front.apply(2, &entry, 1);
-    let text = error.err().map(|error| error.0.into_owned()).unwrap_or_default();
+    let text = error.err().map_or_default(|error| error.0.into_owned());
     let format = format!("format {}", FORMAT_MAX + 1);
     assert!(text.contains(&format) && text.contains("run the RaftKeeper version"), "{text}");
 }

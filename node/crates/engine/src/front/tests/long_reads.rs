@@ -45,7 +45,7 @@ fn long_read_is_isolated_from_concurrent_writes() {
         assert_eq!(bench.node.call(other, &write).error, OK);
     }
     let output = replies(&bench.finish());
-    assert!(output[..1] == expected);
+    assert!(output[..1] == expected, "the reply differs");
     assert_eq!(events(&output[1..]), [(EventKind::ChildrenChanged as i32, "/t")]);
     bench.node.tick(1);
     assert_eq!(bench.node.front.machine.history_bytes(), 0);
@@ -103,7 +103,7 @@ fn old_znode_versions_kept_for_a_long_read_use_bounded_memory() {
     bench.client = other;
     let (op, body) = bench.part(ops::REMOVE_RECURSIVE, "/t");
     bench.run_observed(op, &body, |node| assert!(node.front.machine.history_bytes() < 2 << 20));
-    assert!(bench.node.feed(reader.conn, &[])[..1] == expected);
+    assert!(bench.node.feed(reader.conn, &[])[..1] == expected, "the reply differs");
 }
 
 #[test]

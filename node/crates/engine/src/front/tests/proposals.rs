@@ -46,7 +46,7 @@ impl Trio {
     /// 2, because batch 1 of each member opened a session.
     fn entry(&mut self) -> Vec<(u32, u64)> {
         let payload = self.leader().take_entry(1).unwrap_or_default();
-        let batches = Entry::decode(&payload).map(|entry| entry.batches).unwrap_or_default();
+        let batches = Entry::decode(&payload).map_or_default(|entry| entry.batches);
         batches.iter().map(|batch| (batch.id.member, batch.id.sequence)).collect()
     }
 }

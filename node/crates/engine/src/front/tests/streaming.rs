@@ -76,7 +76,7 @@ fn streamed_response_is_isolated_from_concurrent_writes() {
     output.extend(bench.node.feed_raw(bench.client.conn, &ping()));
     output.extend(bench.finish());
     let output = replies(&output);
-    assert!(output[..1] == expected);
+    assert!(output[..1] == expected, "the reply differs");
     assert_eq!(events(&output[1..4]), [(1, "/missing"), (3, "/t/39"), (3, "/t/0")]);
     assert_eq!(statuses(&output[4..]), [(PING_XID, OK)]);
 }

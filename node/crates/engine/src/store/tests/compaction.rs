@@ -72,7 +72,7 @@ fn compaction_does_not_affect_concurrent_writes_or_a_snapshot_in_progress() {
         fill(store, "again", COUNT);
     }
     assert_eq!(compacted.slots.end(), plain.slots.end(), "freed chunks are reused");
-    assert!(dump(&compacted) == dump(&plain));
+    assert!(dump(&compacted) == dump(&plain), "the trees differ");
     while compacted.walk_next(&mut snapshot, 1000) {}
     assert!(restored(&records(&snapshot)).is_ok_and(|store| dump(&store) == before));
 }
