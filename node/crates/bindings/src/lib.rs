@@ -25,7 +25,7 @@ mod views;
 use pyo3::prelude::*;
 
 #[pymodule(name = "_engine")]
-fn engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
+fn initialize(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(describe::describe_entry, module)?)?;
     module.add_function(wrap_pyfunction!(certificates::certificate_dates, module)?)?;
     module.add_function(wrap_pyfunction!(certificates::certificate_key, module)?)?;
