@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from harness.cluster.node import TOKEN, Node
-from raftkeeper.client.admin import Access, AdminClient, AdminError, RequestT, ResponseT
+from raftkeeper.client.admin import Access, AdminClient, AdminError
 from raftkeeper.protocol.admin_models.route import Route
 
 READER_TOKEN = "a token that can only read"
@@ -29,7 +29,9 @@ class Caller:
         self.client = AdminClient(Access((self.endpoint,), token, None, 60.0))
         self._headers = headers
 
-    def __call__(self, route: Route[RequestT, ResponseT], **parameters: Any) -> ResponseT:
+    def __call__[RequestT, ResponseT](
+        self, route: Route[RequestT, ResponseT], **parameters: Any
+    ) -> ResponseT:
         return self.client.call(self.endpoint, route, route.request(**parameters), self._headers)
 
     def error(self, route: Route[Any, Any], **parameters: Any) -> str:
