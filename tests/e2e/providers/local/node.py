@@ -1,6 +1,7 @@
 """Starts, kills and cleans up one node of the local cluster, including its containerd, kubelet and cgroups."""
 
 import json
+import threading
 import time
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from e2e.providers.local.layout import (
     kubeconfig,
 )
 from e2e.providers.local.processes import Processes, kill_cgroup
+from harness.polling import wait_until
 
 PAUSE_IMAGE = "localhost/pause:1"
 CONTAINERD_TIMEOUT_S = 30.0
@@ -27,6 +29,9 @@ SHORT_BACKOFF = {
     "featureGates": {"KubeletCrashLoopBackOffMax": True},
     "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
 }
+# Each kubelet deletes and binds this socket, whatever its root directory. One exits if another binds it in between.
+DEVICE_PLUGIN_SOCKET = Path("/var/lib/kubelet/device-plugins/kubelet.sock")
+_ONE_KUBELET_STARTS = threading.Lock()
 
 
 def start(node: Node, processes: Processes) -> None:
@@ -67,20 +72,20 @@ def start_kubelet(node: Node, processes: Processes, *, caps_backoff: bool = True
         json.dumps(_kubelet_config(node) | (SHORT_BACKOFF if caps_backoff else {}), indent=1)
     )
     node.volumes.mkdir(parents=True, exist_ok=True)
-    processes.start(
-        f"{node.name}-kubelet",
-        [
-            str(binary("kubelet")),
-            f"--config={config}",
-            f"--kubeconfig={kubeconfig(node.name)}",
-            f"--root-dir={node.directory / 'kubelet'}",
-            f"--cert-dir={node.directory / 'kubelet-pki'}",
-            f"--hostname-override={node.name}",
-            f"--node-ip={node.address}",
-            f"--node-labels=topology.kubernetes.io/zone={node.zone}",
-        ],
-        cgroup=node.daemons_cgroup,
-    )
+    command = [
+        str(binary("kubelet")),
+        f"--config={config}",
+        f"--kubeconfig={kubeconfig(node.name)}",
+        f"--root-dir={node.directory / 'kubelet'}",
+        f"--cert-dir={node.directory / 'kubelet-pki'}",
+        f"--hostname-override={node.name}",
+        f"--node-ip={node.address}",
+        f"--node-labels=topology.kubernetes.io/zone={node.zone}",
+    ]
+    with _ONE_KUBELET_STARTS:
+        DEVICE_PLUGIN_SOCKET.unlink(missing_ok=True)
+        processes.start(f"{node.name}-kubelet", command, cgroup=node.daemons_cgroup)
+        wait_until(DEVICE_PLUGIN_SOCKET.exists, f"the kubelet of {node.name} to start")
 
 
 def restart_kubelet(node: Node, processes: Processes, *, caps_backoff: bool) -> None:
