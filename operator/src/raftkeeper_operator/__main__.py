@@ -33,7 +33,7 @@ EXIT_CONFIGURATION = 78
 """Exit status for a configuration error that a restart will not fix (EX_CONFIG)."""
 RECURSION_MAX = 25_000
 """The API server stores JSON of up to 10,000 levels. All namespaces share the lists and watches, so they must decode
-it. A much higher limit would let Python 3.11 overflow its C stack."""
+it. The decoder also needs a large stack."""
 THREAD_STACK_BYTES = 16 << 20
 
 
