@@ -14,8 +14,10 @@ import pytest
 from tests.compat.transcript.api import ApiClient
 from tests.compat.transcript.recording import Recording
 from tests.compat.transcript.run import SUPER_DIGEST, SUPER_PASSWORD, Run
+from tests.unit.migration.config.translated import translate
 
 from harness.cluster import RaftKeeper, Server, ZooKeeper
+from harness.cluster.certificates import CertificateAuthority
 from harness.cluster.ports import HOST
 from harness.cluster.zookeeper import class_path, java
 from raftkeeper.migration.config import translate_config
@@ -147,3 +149,20 @@ def test_translated_config_allows_and_denies_the_same_requests_as_zookeeper(case
     # The translation adds the two commands that `raftkeeper status` needs, and says so.
     assert actual == expected | {"envi": "OK", "mntr": "OK"}
     assert (actual["anonymous: read private"] == "OK") == (case == "ACLs off")
+
+
+def test_running_server_with_tls_and_sasl_is_translated_without_a_flag(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    module = "org.apache.zookeeper.server.auth.DigestLoginModule"
+    (jaas := tmp_path / "jaas").write_text(f'Server {{ {module} required user_ann="secret"; }};')
+    server = ZooKeeper(directory=tmp_path / "server", tls=CertificateAuthority(tmp_path / "ca"))
+    server.environment["JAVA_TOOL_OPTIONS"] = (
+        f"-Djava.security.auth.login.config={jaas} -Dzookeeper.sessionRequireClientSASLAuth=true"
+        " -Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
+    )
+    with server:
+        result = translate(server.directory / "zoo.cfg", capsys)
+    assert result["auth.required_schemes"] == ["sasl"]
+    assert result["auth.sasl_users_file"]
+    assert result["client.tls_port"] == server.tls_port

@@ -107,13 +107,33 @@ def test_whole_tree_is_refused_while_an_unlisted_member_has_an_idle_client(
         assert cut_over(listed.address, target) == 0
 
 
-def test_copy_with_tls_and_sasl_needs_no_flag(tmp_path: Path) -> None:
+@pytest.mark.slow
+def test_copy_with_tls_and_sasl_needs_no_flag(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (users := tmp_path / "users").write_text("ann:secret\n")
-    settings = {"tls": True, "auth_sasl_users_file": users, "auth_required_schemes": "sasl"}
-    with Node(**settings) as source, Node(**settings) as target:
-        ends = [f"127.0.0.1:{node.tls_port}" for node in (source, target)]
-        trust = f"--ca={source.authority.file}", f"--target-ca={target.authority.file}"
-        assert main(["migrate", *ends, *trust, "--auth=sasl:ann:secret", "--cutover"]) == 0
+    settings = {
+        "tls": True,
+        "client_listen": "127.0.0.1",
+        "auth_sasl_users_file": users,
+        "auth_required_schemes": "sasl",
+    }
+    source, target = Ensemble(tmp_path, **settings), Node(**settings)
+    for node in (*source.members, target):
+        del node.settings["four_letter_whitelist"]
+    with source, target:
+        old, new = (f"127.0.0.1:{node.tls_port}" for node in (source.nodes[1], target))
+        on_source = f"--ca={source.authority.file}", "--auth=sasl:ann:secret"
+        on_target = f"--ca={target.authority.file}", "--auth=sasl:ann:secret"
+        assert main(["create", "/app", f"--server={old}", *on_source]) == 0
+        assert (
+            main(["quota", "set", "/app", "--hard-znodes=77", f"--server={old}", *on_source]) == 0
+        )
+        trust = f"--target-ca={target.authority.file}"
+        assert main(["migrate", old, new, *on_source, trust, "--cutover"]) == 0
+        capsys.readouterr()
+        assert main(["quota", "show", "/app", f"--server={new}", *on_target]) == 0
+        assert "77" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("root", ["/", "/app/a"])

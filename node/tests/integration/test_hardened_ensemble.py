@@ -98,6 +98,7 @@ ROWS: list[Row | list[Row]] = [
     ("restore", "/ --zxid {zxid} --to-backup {directory}/earlier", 0, "earlier"),
     ("history", "/app", 0, "/app/config"),
     ("restore", "/deleted --zxid {zxid} --yes", 0, "/deleted"),
+    ("restore", "/private --zxid {zxid} --yes", 0, "/private/child"),
     ("migrate", f"{{source}} {TO_TARGET} --path /app --cutover", 0, "target matches"),
     (
         "migrate",
@@ -145,6 +146,8 @@ class Hardened:
         }
         self.ensemble: Ensemble[Node] = Ensemble(directory, **self.settings)
         self.target = Node(directory / "target", **self.settings)
+        for node in (*self.ensemble.members, self.target):
+            del node.settings["four_letter_whitelist"]  # a required login narrows the default
         first, _, third = self.ensemble.members
         self.environment = {
             "RAFTKEEPER_SERVERS": address(first),
@@ -192,8 +195,11 @@ def hardened(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hardened]:
         for path in ("/app/config", "/scratch", "/doomed/child", "/lock", "/deleted"):
             client.ensure_path(path)
         client.set("/app/config", b"settings")
+        client.ensure_path("/private/child")
+        assert made.run("acl", "set", "--recursive", "/private", "sasl:ann:cdrwa")[0] == 0
         holder = client.stat(client.create("/lock/lock-", mode=CreateMode.EPHEMERAL_SEQUENTIAL))
         client.delete("/deleted")
+        client.delete("/private/child")
         made.values |= {"session": hex(holder.owner), "zxid": hex(holder.czxid)}
         yield made
 

@@ -299,7 +299,11 @@ def test_action_that_a_member_missed_is_a_warning_and_its_restart_no_election(
         warning = tab.page.locator("main > .banner.warning")
         expect(warning).to_contain_text(f"did not confirm the change: {member_id}.")
     staged.diagnostics.unthrottle("192.0.2.1")
-    assert len(elections()) == len(set(elections()))
+    found = elections()
+    assert 0 < len(found) == len(set(found))
+    tab.open("events?kind=election")
+    for message in found:
+        expect(tab.page.get_by_text(re.compile(rf"{message}\b", re.IGNORECASE))).to_have_count(1)
 
 
 def test_page_keeps_its_data_and_warns_while_the_console_is_unreachable(tab: Tab) -> None:

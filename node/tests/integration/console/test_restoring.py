@@ -147,3 +147,21 @@ def test_newer_znodes_are_named_and_their_deletion_is_counted(
     tab.page.get_by_label("Restore point").fill(shown)
     tab.click("Preview restore", "button")
     expect(tab.rows("Affected znodes")).to_have_count(2)
+
+
+def test_deletion_restores_the_latest_value_and_acl_but_no_earlier_deletion(
+    tab: Tab, client: KazooClient
+) -> None:
+    client.create("/shop/db", b"oldest", makepath=True)
+    client.create("/shop/retired")
+    client.delete("/shop/retired")
+    client.delete("/shop/db")
+    client.create("/shop/db", b"newest", acl=CREATOR_ALL_ACL)
+    acl = client.get_acls("/shop/db")[0]
+    client.delete("/shop", recursive=True)
+    tab.open("history?path=/shop")
+    tab.click("Restore…", "button")
+    tab.click("Restore", "button")
+    expect(tab.page.get_by_text("Restored 2 znodes")).to_be_visible()
+    assert client.get_children("/shop") == ["db"]
+    assert (client.get("/shop/db")[0], client.get_acls("/shop/db")[0]) == (b"newest", acl)
