@@ -8,9 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from servers import REPOSITORY
-
-from harness.cluster.zookeeper import REFERENCE
+from servers import REPOSITORY, ZooKeeper
 
 
 def require_release_build(python: str | Path = sys.executable) -> None:
@@ -23,7 +21,7 @@ def require_release_build(python: str | Path = sys.executable) -> None:
         )
 
 
-def describe(data_directory: Path, zookeeper: str = REFERENCE) -> dict[str, str]:
+def describe(data_directory: Path) -> dict[str, str]:
     return {
         "processor": f"{os.cpu_count()} x {_processor()}",
         "memory": f"{os.sysconf('SC_PAGE_SIZE') * os.sysconf('SC_PHYS_PAGES') / (1 << 30):.0f} GiB",
@@ -31,7 +29,7 @@ def describe(data_directory: Path, zookeeper: str = REFERENCE) -> dict[str, str]
         "disk": _disk(data_directory),
         "other load": f"load average {os.getloadavg()[0]:.1f} at the start",
         "Java": _first_line(["java", "-version"]),
-        "ZooKeeper": f"{zookeeper}, -Xmx2g each, fsync on",
+        "ZooKeeper": f"{ZooKeeper.release}, -Xmx2g each, fsync on",
         "node": f"commit {commit(REPOSITORY)}",
     }
 

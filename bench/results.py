@@ -11,18 +11,14 @@ from typing import Any
 import machine
 from servers import REPOSITORY
 
-from harness.cluster.zookeeper import REFERENCE
-
 RUNS = REPOSITORY / "bench" / "runs"
 
 _LOAD_AVERAGE = os.getloadavg()[0]
 """Read at import, before the benchmark raises it."""
 
 
-def save(name: str, data: object, directory: Path = RUNS, *, zookeeper: str = REFERENCE) -> Path:
+def save(name: str, data: object, directory: Path = RUNS) -> Path:
     """Write `data` to a new file of the benchmark `name`, with the date, the commit and the machine.
-
-    `zookeeper` is the release that the run compared with.
 
     Returns:
         The path of the file. An earlier run is never replaced.
@@ -31,7 +27,7 @@ def save(name: str, data: object, directory: Path = RUNS, *, zookeeper: str = RE
     commit = machine.commit(REPOSITORY)
     path = directory / name / f"{date}-{commit}.json"
     path.parent.mkdir(parents=True, exist_ok=True)
-    facts = machine.describe(REPOSITORY, zookeeper)
+    facts = machine.describe(REPOSITORY)
     facts["other load"] = f"load average {_LOAD_AVERAGE:.1f} at the start"
     run = {"date": date, "commit": commit, "machine": facts, "data": data}
     with path.open("x") as file:

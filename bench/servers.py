@@ -8,18 +8,28 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-from harness.cluster import SERVERS, Ensemble, RaftKeeper, Server, ServerProfile, applied_zxid
+from harness.cluster import Ensemble, RaftKeeper, Server, ServerProfile, applied_zxid, zookeeper
 
 __all__ = ["Ensemble", "RaftKeeper", "Server", "ServerProfile", "applied_zxid"]
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 
-KINDS = ("raftkeeper", "zookeeper")
-"""The server types, in measurement and column order."""
-
 HEAP = "2g"
 
 JCMD_DEADLINE_S = 600.0
+
+
+class ZooKeeper(zookeeper.ZooKeeper):
+    """The release that every benchmark compares with."""
+
+    release = zookeeper.NEWEST
+
+
+SERVERS: dict[str, type[RaftKeeper | ZooKeeper]] = {
+    "raftkeeper": RaftKeeper,
+    "zookeeper": ZooKeeper,
+}
+"""The server types by kind, in measurement and column order."""
 
 
 def make(kind: str, directory: Path, *, port: int | None = None, java_heap: str = HEAP) -> Server:

@@ -13,8 +13,7 @@ from dataclasses import asdict
 
 import machine
 import results
-
-from harness.cluster import SERVERS, Ensemble
+from servers import SERVERS, Ensemble
 
 from .measure import (
     SYSTEMS,

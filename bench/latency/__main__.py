@@ -16,7 +16,6 @@ import results
 from servers import REPOSITORY
 
 from harness import block_device
-from harness.cluster.zookeeper import REFERENCE
 
 from . import catch_up, idle, measure, summaries, systems
 from .parts import PARTS, PUBLISHED_PARTS
@@ -41,9 +40,9 @@ def main() -> None:
         machine.require_release_build(baseline)
     log = partial(print, flush=True)
 
-    def save(name: str, data: object, zookeeper: str = REFERENCE) -> None:
+    def save(name: str, data: object) -> None:
         if not arguments.quick:
-            path = results.save(name, data, zookeeper=zookeeper)
+            path = results.save(name, data)
             log(f"saved {path.relative_to(REPOSITORY)}")
 
     for setup, group in groupby(parts, key=lambda part: part.setup):
@@ -53,7 +52,7 @@ def main() -> None:
             for part in group:
                 log(f"== {part.name}")
                 data = summaries.to_data(measure.measure(part, running, log))
-                save(part.name, data, setup.zookeeper)
+                save(part.name, data)
     scenarios = (catch_up.measure, partial(idle.measure, baseline=baseline))
     for name, run_scenario in zip(SCENARIOS, scenarios, strict=True):
         if name in arguments.only:

@@ -27,7 +27,7 @@ def measure(directory: Path, *, quick: bool, baseline: Path | None) -> dict[str,
     sessions = 1_000 if quick else 10_000
     seconds = 10.0 if quick else 30.0
     figures = _measure_ensembles(directory, seconds, baseline)
-    for kind in servers.KINDS:
+    for kind in servers.SERVERS:
         title = f"{kind}, {sessions:,} sessions"
         figures[title] = _measure_one(directory, kind, sessions, seconds)
     return figures

@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from harness.block_device import FileSystem, Speed
-from harness.cluster.zookeeper import NEWEST, REFERENCE
 from raftkeeper.bench.options import Workload
 
 CONNECTIONS = 30
@@ -66,8 +65,6 @@ class Setup:
     """If set, each server has its own emulated block device with this file system."""
     disk: Speed = UNLIMITED
     """The speed of those devices."""
-    zookeeper: str = REFERENCE
-    """The ZooKeeper release to compare with."""
     against_keeper: bool = False
     """Whether to compare with ClickHouse Keeper instead. Each system then has one member, as chDB's Keeper does."""
 
@@ -112,7 +109,6 @@ SWEEP = Part(
     replace(
         ZONES.setup,
         warm_up=tuple(Case(workload, connections=100) for workload in SWEEP_WORKLOADS),
-        zookeeper=NEWEST,
     ),
     tuple(Case(one, connections=clients) for one in SWEEP_WORKLOADS for clients in SWEEP_CLIENTS),
     # Each sample opens its sessions and deletes its znodes, so fewer and longer samples save time.

@@ -16,7 +16,7 @@ import processes
 import servers
 
 from harness.block_device import BlockDevice, Speed
-from harness.cluster import SERVERS, Ensemble, Keeper, ServerProfile
+from harness.cluster import Ensemble, Keeper, ServerProfile
 from raftkeeper.bench.options import Load, Tls
 from raftkeeper.client.errors import ClientError
 from raftkeeper.server.settings.config import Config
@@ -141,7 +141,7 @@ def _create(name: str, setup: Setup, directory: Path, baseline: Path | None) -> 
     else:
         ensemble = Ensemble(
             directory / name.lower(),
-            server=SERVERS["zookeeper" if name == ZOOKEEPER else "raftkeeper"],
+            server=servers.SERVERS["zookeeper" if name == ZOOKEEPER else "raftkeeper"],
             size=1 if setup.against_keeper else 3,
             peer_proxy=proxy.forward if proxy else lambda port: port,
             profile=ServerProfile(java_heap=servers.HEAP),
@@ -150,8 +150,6 @@ def _create(name: str, setup: Setup, directory: Path, baseline: Path | None) -> 
     for member in ensemble.members:
         if name == BASELINE:
             member.python = str(baseline)
-        if name == ZOOKEEPER:
-            member.release = setup.zookeeper
         if is_distant and name == ZOOKEEPER:
             option = f"-Dzookeeper.globalOutstandingLimit={DISTANT_OUTSTANDING_LIMIT}"
             member.environment["JAVA_TOOL_OPTIONS"] = option

@@ -11,7 +11,7 @@ from pathlib import Path
 import processes
 import servers
 
-from harness.cluster import Ensemble, Server, ServerProfile, ZooKeeper
+from harness.cluster import Ensemble, Server, ServerProfile
 from raftkeeper.protocol import wire
 
 from . import operations, shape, writers
@@ -23,7 +23,7 @@ WRITES_IN_FLIGHT = 1000
 INIT_LIMIT_TICKS = 300
 
 
-class Voter(ZooKeeper):
+class Voter(servers.ZooKeeper):
     """A member of the takeover's source, configured so that three of them fit on one small machine."""
 
     def command(self) -> list[str]:

@@ -12,10 +12,10 @@ from pathlib import Path
 from kazoo.client import KazooClient
 from kazoo.exceptions import NewConfigNoQuorumError, ReconfigInProcessError
 from operator_defaults import render_config
+from servers import ZooKeeper
 
 from harness.cluster import Server, ServerProfile
 from harness.cluster.server import MemberPorts, Membership
-from harness.cluster.zookeeper import ZooKeeper
 from harness.faults.ensemble.controller import Ensemble
 from harness.faults.ensemble.node import CLIENT_PORT, PEER_PORT
 from harness.faults.ensemble.testbed import Testbed, address_of

@@ -10,6 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypedDict
 
+from servers import ZooKeeper
+
 from harness.cluster.zookeeper import jars
 from harness.faults.ensemble.node import CLIENT_PORT
 from harness.faults.ensemble.testbed import address_of
@@ -46,7 +48,7 @@ def measure_applications(systems: Sequence[str], names: Sequence[str], rounds: i
         MeasurementError: An ensemble or an application did not recover from an event.
     """
     # The testbed has no access to the network.
-    jars()
+    jars(ZooKeeper.release)
     download_applications()
     timeout_s = rounds * len(names) * EVENT_DEADLINE_S
     measured = {

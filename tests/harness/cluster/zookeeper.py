@@ -59,6 +59,8 @@ class ZooKeeper(Server):
     """A ZooKeeper server with all four-letter commands and extended types enabled, and no AdminServer."""
 
     kind = "zookeeper"
+    release = REFERENCE
+    """The release that the next start runs."""
 
     def __init__(
         self,
@@ -71,8 +73,6 @@ class ZooKeeper(Server):
     ) -> None:
         super().__init__(directory, port=port, membership=membership)
         self.profile = profile or ServerProfile()
-        self.release = REFERENCE
-        """The release that the next start runs."""
         self.environment |= self.profile.environment
         self.metrics_port = free_port() if self.profile.metrics else 0
         self._tls_settings = self._configure_tls(tls) if tls else {}
