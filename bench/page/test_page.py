@@ -22,34 +22,29 @@ def test_saved_chart_is_one_line_without_trailing_whitespace(tmp_path: Path) -> 
     assert line.endswith("</svg>")
 
 
-def test_runs_of_different_commits_are_not_published_together(tmp_path: Path) -> None:
-    runs = _copy_with_newer_run(tmp_path, "zones", "0123abcd")
-    with pytest.raises(ValueError, match="zones at 0123abcd"):
+@pytest.mark.parametrize("name", text.NAMES)
+def test_runs_of_different_commits_are_not_published_together(tmp_path: Path, name: str) -> None:
+    runs = _copy_with_newer_run(tmp_path, name, node="commit 0123abcd")
+    with pytest.raises(
+        ValueError, match=f"expected 'commit 0123abcd', as in the later run of {name}"
+    ):
         text.load_runs(runs)
 
 
-def test_availability_run_of_another_commit_is_published_under_that_commit(tmp_path: Path) -> None:
-    runs = _copy_with_newer_run(tmp_path, "availability", "0123abcd")
-    page = text.render(text.load_runs(runs))[text.PAGE]
-    before, _, section = page.partition("## Availability budget")
-    assert results.latest("zones")["commit"] in before
-    assert "0123abcd" not in before
-    assert "0123abcd" in section
-
-
-@pytest.mark.parametrize("name", text.TREES)
-def test_trees_run_of_another_commit_is_published_under_that_commit(
-    tmp_path: Path, name: str
+@pytest.mark.parametrize("fact", ["processor", "memory", "system", "Java", "ZooKeeper"])
+def test_runs_on_different_hardware_or_software_are_not_published_together(
+    tmp_path: Path, fact: str
 ) -> None:
-    runs = _copy_with_newer_run(tmp_path, name, "0123abcd")
-    page = text.render(text.load_runs(runs))[text.PAGE]
-    assert "0123abcd" in page.partition("## Memory and scale")[2]
+    runs = _copy_with_newer_run(tmp_path, "sweep", **{fact: "another"})
+    with pytest.raises(ValueError, match="expected 'another', as in the later run of sweep"):
+        text.load_runs(runs)
 
 
-def test_clickhouse_run_of_another_commit_is_published_under_that_commit(tmp_path: Path) -> None:
-    runs = _copy_with_newer_run(tmp_path, "clickhouse", "0123abcd")
-    page = text.render(text.load_runs(runs))[text.PAGE]
-    assert "0123abcd" in page.partition("## ClickHouse")[2].partition("\n## ")[0]
+def test_repeated_run_on_the_same_commit_and_machine_replaces_the_earlier_one(
+    tmp_path: Path,
+) -> None:
+    runs = _copy_with_newer_run(tmp_path, "sweep", **{"other load": "another"})
+    assert text.load_runs(runs)["sweep"]["machine"]["other load"] == "another"
 
 
 def test_readme_shows_the_peak_of_a_system_that_slows_down_with_more_clients() -> None:
@@ -72,18 +67,19 @@ def test_run_with_uncommitted_changes_is_not_published(tmp_path: Path) -> None:
 
 
 def test_page_reports_a_session_that_one_replica_lost_in_the_stall() -> None:
-    run = results.latest("availability")
-    replica = run["data"]["rounds"]["RaftKeeper"]["disk"][0][0]
+    data = results.latest("availability")["data"]
+    replica = data["rounds"]["RaftKeeper"]["disk"][0][0]
     replica.update(sessions_lost=1, longest_s=99.0, total_s=99.0)
-    values = text.describe_availability(run)
+    values = text.describe_availability(data)
     assert values["kept_or_lost"] == "lost"
     assert "| Stalled volume | 12 | 99.0 s† (" in values["availability"]
     assert "ClickHouse" in values["over_budget"]
 
 
-def _copy_with_newer_run(directory: Path, name: str, commit: str) -> Path:
+def _copy_with_newer_run(directory: Path, name: str, commit: str = "", **facts: str) -> Path:
     runs = directory / "runs"
     shutil.copytree(results.RUNS, runs)
-    newer = {**results.latest(name), "commit": commit}
-    (runs / name / f"9999-{commit}.json").write_text(json.dumps(newer))
+    run = results.latest(name)
+    run.update(date="9999", commit=commit or run["commit"], machine=run["machine"] | facts)
+    (runs / name / "9999.json").write_text(json.dumps(run))
     return runs

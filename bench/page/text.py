@@ -9,6 +9,7 @@ from typing import Any
 
 import results
 from failover.availability import budget, events
+from failover.availability.measure import Data
 from latency.parts import KEEPER_CLIENTS, PUBLISHED_PARTS
 from latency.summaries import RAFTKEEPER, ZOOKEEPER
 from servers import REPOSITORY
@@ -21,15 +22,17 @@ README = REPOSITORY / "README.md"
 README_TABLE = re.compile(r"(?<=^## Compared with ZooKeeper\n\n)(\|.*\n)+", re.MULTILINE)
 
 TREES = ("trees-member", "trees-ensemble", "trees-zookeeper")
-INDEPENDENT = ("sweep", "keeper", "availability", "clickhouse", *TREES)
-"""The benchmarks that may be of any commit, because their sections name it."""
 NAMES = (
-    *(part.name for part in PUBLISHED_PARTS if part.name not in INDEPENDENT),
+    *(part.name for part in PUBLISHED_PARTS),
     "failover",
     "clients",
-    *INDEPENDENT,
+    "availability",
+    "clickhouse",
+    *TREES,
 )
 """The benchmarks that the page shows."""
+SHARED_FACTS = ("node", "processor", "memory", "system", "Java", "ZooKeeper")
+"""The entries of a run's `machine` that the page states once, for all of its figures."""
 
 Runs = dict[str, dict[str, Any]]
 
@@ -39,17 +42,22 @@ def load_runs(directory: Path = results.RUNS) -> Runs:
 
     Raises:
         FileNotFoundError: A benchmark has no run.
-        ValueError: A run had uncommitted changes, or the runs other than `INDEPENDENT` are not of one commit.
+        ValueError: A run had uncommitted changes, or the runs differ in one of the `SHARED_FACTS`.
     """
     runs = {name: results.latest(name, directory) for name in NAMES}
     if dirty := [name for name, run in runs.items() if run["commit"].endswith("-dirty")]:
         raise ValueError(
             f"the newest runs of {', '.join(dirty)} had uncommitted changes. Commit, and repeat them"
         )
-    commits = {name: run["commit"] for name, run in runs.items() if name not in INDEPENDENT}
-    if len(set(commits.values())) > 1:
-        found = ", ".join(f"{name} at {commit}" for name, commit in commits.items())
-        raise ValueError(f"the newest runs are {found}; expected one commit. Repeat the others")
+    newest = max(runs, key=lambda name: runs[name]["date"])
+    for fact in SHARED_FACTS:
+        expected = runs[newest]["machine"][fact]
+        for name, run in runs.items():
+            if (found := run["machine"][fact]) != expected:
+                raise ValueError(
+                    f"the run of {name} has {found!r}; expected {expected!r}, as in the later run of {newest}. "
+                    "Run all benchmarks on one commit and machine"
+                )
     return runs
 
 
@@ -63,12 +71,8 @@ def render(runs: Runs) -> dict[Path, str]:
     local = data["local"]
     clients = data["clients"]["summary"]
     page = Template(TEMPLATE.read_text("utf-8")).substitute(
-        commit=runs["zones"]["commit"],
-        date=runs["zones"]["date"].partition("T")[0],
-        processor=runs["zones"]["machine"]["processor"],
-        python=_python(runs["zones"]),
+        **describe_setup(runs["zones"]),
         sweep=tables.sweep(data["sweep"]),
-        sweep_run=_origin(runs["sweep"]),
         zones=tables.deployment(data["zones"]),
         local=tables.deployment(
             local,
@@ -77,13 +81,11 @@ def render(runs: Runs) -> dict[Path, str]:
         ),
         regions=tables.regions(data["regions"]),
         failover=tables.failover(data["failover"]),
-        **describe_availability(runs["availability"]),
+        **describe_availability(data["availability"]),
         **describe_trees(runs),
         clickhouse=tables.clickhouse(data["clickhouse"]),
-        clickhouse_run=_origin(runs["clickhouse"]),
         keeper=tables.keeper(data["keeper"]),
         keeper_clients=KEEPER_CLIENTS,
-        keeper_run=_origin(runs["keeper"]),
         sessions=f"{clients['sessions']:,}",
         sessions_lost=f"{clients['sessions_lost']:,}",
         disconnects=f"{clients['disconnects']:,}",
@@ -104,24 +106,33 @@ def render(runs: Runs) -> dict[Path, str]:
     return {PAGE: page, README: README_TABLE.sub(f"{table}\n", README.read_text("utf-8"))}
 
 
+def describe_setup(run: dict[str, Any]) -> dict[str, str]:
+    """Return the values of the template's variables that name the hardware and the software."""
+    machine = run["machine"]
+    return {
+        "commit": run["commit"],
+        "processor": machine["processor"],
+        "memory": machine["memory"],
+        "python": machine["system"].rpartition(", ")[2],
+        "java": machine["Java"].split()[2],
+        "zookeeper": machine["ZooKeeper"].partition(",")[0],
+    }
+
+
 def describe_trees(runs: Runs) -> dict[str, str]:
     """Return the values of the template's variables in the sections on large trees."""
     member, ensemble, zookeeper = (runs[name]["data"]["steps"] for name in TREES)
-    values = {
+    return {
         "tree_sizes": tables.tree_sizes(member),
         "largest_tree": tables.largest_tree(member),
         "tree_ensemble": tables.tree_ensemble(ensemble),
         "tree_comparison": tables.tree_comparison(member, zookeeper),
         "tree_migrations": tables.tree_migrations(zookeeper),
     }
-    for name in TREES:
-        values[f"{name.removeprefix('trees-')}_run"] = _origin(runs[name])
-    return values
 
 
-def describe_availability(run: dict[str, Any]) -> dict[str, str]:
+def describe_availability(data: Data) -> dict[str, str]:
     """Return the values of the template's variables in the availability budget."""
-    data = run["data"]
     year = budget.estimate_year(data)
     over = [
         name for name, total_s in year.downtime_s[RAFTKEEPER].items() if total_s > year.budget_s
@@ -130,11 +141,8 @@ def describe_availability(run: dict[str, Any]) -> dict[str, str]:
     has_kept = tables.has_kept_session(data, RAFTKEEPER, "disk", "ClickHouse")
     return {
         "availability": tables.availability(data),
-        "availability_commit": run["commit"],
-        "availability_date": run["date"].partition("T")[0],
-        "availability_processor": run["machine"]["processor"],
-        "availability_python": _python(run),
         "rounds": "once" if rounds == 1 else f"{rounds} times, of which the worst counts",
+        "round_count": str(rounds),
         "over_budget": ", ".join(over) or "none",
         "outage_s": str(events.SHORT_OUTAGE_S),
         "stall_s": str(events.STALLED_VOLUME_S),
@@ -142,12 +150,3 @@ def describe_availability(run: dict[str, Any]) -> dict[str, str]:
         "isolated_ours": tables.longest_stall(data, RAFTKEEPER, "isolate", "Curator"),
         "isolated_theirs": tables.longest_stall(data, ZOOKEEPER, "isolate", "Curator"),
     }
-
-
-def _origin(run: dict[str, Any]) -> str:
-    date = run["date"].partition("T")[0]
-    return f"commit {run['commit']}, on {date} ({run['machine']['processor']}, {_python(run)})"
-
-
-def _python(run: dict[str, Any]) -> str:
-    return str(run["machine"]["system"].rpartition(", ")[2])
