@@ -10,6 +10,8 @@ from pathlib import Path
 
 from servers import REPOSITORY, ZooKeeper
 
+from harness.cluster.zookeeper import java
+
 
 def require_release_build(python: str | Path = sys.executable) -> None:
     """Exit unless the engine of this interpreter is a release build, as in the wheels."""
@@ -28,7 +30,7 @@ def describe(data_directory: Path) -> dict[str, str]:
         "system": f"{platform.system()} {platform.release()}, Python {platform.python_version()}",
         "disk": _disk(data_directory),
         "other load": f"load average {os.getloadavg()[0]:.1f} at the start",
-        "Java": _first_line(["java", "-version"]),
+        "Java": _first_line([java(), "-version"]),
         "ZooKeeper": f"{ZooKeeper.release}, -Xmx2g each, fsync on",
         "node": f"commit {commit(REPOSITORY)}",
     }
@@ -37,7 +39,7 @@ def describe(data_directory: Path) -> dict[str, str]:
 def commit(checkout: Path) -> str:
     """Return the commit of a checkout, with the suffix `-dirty` if it has uncommitted changes outside docs/.
 
-    Changes in docs/ are ignored, because the benchmarks write their results there.
+    Changes in docs/ are ignored, because they cannot affect a measurement.
     """
     git = ["git", "-C", str(checkout)]
     changed = subprocess.run(

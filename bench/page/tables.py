@@ -244,12 +244,12 @@ def readme(
         ["CPU per write, at 1,000 per second", *cpu],
         clickhouse_report.summary_row(inserts),
         ["One zone and a local disk: 1,000 writes per second", *_latencies(local, _at(1_000))],
-        ["Failover of a killed leader, median / worst", *_gaps(gaps, "kills")],
+        ["One zone: failover of a killed leader, median / worst", *_gaps(gaps, "kills")],
         [
-            "Failover of a frozen leader with default timeouts, median / worst",
+            "One zone: failover of a frozen leader with default timeouts, median / worst",
             *_gaps(gaps, "freezes"),
         ],
-        [f"Memory for {_millions(znodes)} znodes", *memory],
+        [f"One server: memory for {_millions(znodes)} znodes", *memory],
     ]
     return _table(["Three members, in three zones unless noted", *SYSTEMS], rows)
 

@@ -31,7 +31,7 @@ def test_runs_of_different_commits_are_not_published_together(tmp_path: Path, na
         text.load_runs(runs)
 
 
-@pytest.mark.parametrize("fact", ["processor", "memory", "system", "Java", "ZooKeeper"])
+@pytest.mark.parametrize("fact", ["processor", "memory", "disk", "system", "Java", "ZooKeeper"])
 def test_runs_on_different_hardware_or_software_are_not_published_together(
     tmp_path: Path, fact: str
 ) -> None:

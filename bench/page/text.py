@@ -31,7 +31,7 @@ NAMES = (
     *TREES,
 )
 """The benchmarks that the page shows."""
-SHARED_FACTS = ("node", "processor", "memory", "system", "Java", "ZooKeeper")
+SHARED_FACTS = ("node", "processor", "memory", "disk", "system", "Java", "ZooKeeper")
 """The entries of a run's `machine` that the page states once, for all of its figures."""
 
 Runs = dict[str, dict[str, Any]]
@@ -113,6 +113,7 @@ def describe_setup(run: dict[str, Any]) -> dict[str, str]:
         "commit": run["commit"],
         "processor": machine["processor"],
         "memory": machine["memory"],
+        "file_system": machine["disk"].split()[1],
         "python": machine["system"].rpartition(", ")[2],
         "java": machine["Java"].split()[2],
         "zookeeper": machine["ZooKeeper"].partition(",")[0],
