@@ -203,7 +203,8 @@ def draw_options(seed: int) -> Options:
         tail_bytes=catching_up.pick([2_000, 20_000, 1 << 20]),
         catch_up_bytes_per_s=catching_up.pick([0, 1 << 20, 16 << 20]),
         cache_bytes_max=rng.pick([300, 3_000, 1 << 20]),
-        append_bytes_max=rng.pick([500, 4_000, 1 << 18]),
+        # Segments of half the size take twice as many fsyncs for an append, which must fit in `SLOW_MAX_US`.
+        append_bytes_max=rng.pick([500, 4_000, 1 << (17 if unequal_segments else 18)]),
         window_count=rng.pick([1, 3, 64]),
         window_bytes=disruptions.pick([WINDOW_BYTES] * 4 + [600]),
         clients=rng.between(2, 6),
