@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import argparse
 import json
 import os
 import time
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +17,27 @@ RUNS = REPOSITORY / "bench" / "runs"
 
 _LOAD_AVERAGE = os.getloadavg()[0]
 """Read at import, before the benchmark raises it."""
+
+
+def parse_options(
+    parser: argparse.ArgumentParser, publishable: Collection[str] = ()
+) -> argparse.Namespace:
+    """Parse the command line, and add the `suffix` with which the run is to be saved, such as `-tls-sasl`.
+
+    The performance page shows the newest run without a suffix, and its prose describes the default options. Each
+    option that differs from its default is therefore part of the suffix.
+
+    Args:
+        parser: The options of a benchmark.
+        publishable: The names of the options that add no suffix, because the page is true of all their values.
+    """
+    options = parser.parse_args()
+    options.suffix = "".join(
+        f"-{name}"
+        for name, default in vars(parser.parse_args([])).items()
+        if name not in publishable and getattr(options, name) != default
+    )
+    return options
 
 
 def save(name: str, data: object, directory: Path = RUNS) -> Path:

@@ -55,14 +55,18 @@ def _add(total: Gaps, more: Gaps) -> None:
     total.kazoo += more.kazoo
 
 
-def main() -> int:
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kills", type=int, default=30)
     parser.add_argument("--freezes", type=int, default=10)
     parser.add_argument("--transfers", type=int, default=30)
     parser.add_argument("--partitions", type=int, default=10)
     parser.add_argument("--only", choices=SERVERS)
-    arguments = parser.parse_args()
+    return results.parse_options(parser)
+
+
+def main() -> int:
+    arguments = parse_options()
     machine.require_release_build()
     systems = [system for system in SYSTEMS if arguments.only in {None, system.kind}]
     measured = asyncio.run(measure(systems, arguments))
@@ -73,7 +77,8 @@ def main() -> int:
         except MeasurementError as error:
             failed = True
             print(f"partition measurement failed: {error}", file=sys.stderr)
-    path = results.save("failover", {system.title: asdict(own) for system, own in measured.items()})
+    data = {system.title: asdict(own) for system, own in measured.items()}
+    path = results.save(f"failover{arguments.suffix}", data)
     print(f"{render(measured)}\n\nSaved in {path}")
     return 1 if failed else 0
 

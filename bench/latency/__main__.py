@@ -25,7 +25,7 @@ SCENARIOS = ("behind", "idle")
 
 
 def main() -> None:
-    arguments = _arguments()
+    arguments = parse_options()
     machine.require_release_build()
     parts = [part for part in PARTS if part.name in arguments.only]
     on_devices = [part.name for part in parts if part.setup.file_system]
@@ -42,7 +42,7 @@ def main() -> None:
 
     def save(name: str, data: object) -> None:
         if not arguments.quick:
-            path = results.save(name, data)
+            path = results.save(name + arguments.suffix, data)
             log(f"saved {path.relative_to(REPOSITORY)}")
 
     for setup, group in groupby(parts, key=lambda part: part.setup):
@@ -76,7 +76,7 @@ def _built_checkout(text: str) -> Path:
     return checkout
 
 
-def _arguments() -> argparse.Namespace:
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m latency",
         description=__doc__,
@@ -102,7 +102,7 @@ def _arguments() -> argparse.Namespace:
         default="build/bench",
         help="data directory for the servers, on the disk to be measured",
     )
-    return parser.parse_args()
+    return results.parse_options(parser, publishable={"only"})
 
 
 if __name__ == "__main__":

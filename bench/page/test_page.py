@@ -76,6 +76,13 @@ def test_page_reports_a_session_that_one_replica_lost_in_the_stall() -> None:
     assert "ClickHouse" in values["over_budget"]
 
 
+def test_run_in_which_a_client_never_reconnected_is_not_published() -> None:
+    runs = text.load_runs()
+    runs["clients"]["data"]["summary"].update(never_reconnected=1200, settled_s=None)
+    with pytest.raises(ValueError, match="1,200 clients never reconnected; expected 0"):
+        text.render(runs)
+
+
 def _copy_with_newer_run(directory: Path, name: str, commit: str = "", **facts: str) -> Path:
     runs = directory / "runs"
     shutil.copytree(results.RUNS, runs)

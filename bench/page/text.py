@@ -65,11 +65,10 @@ def render(runs: Runs) -> dict[Path, str]:
     """Return the new contents of the page and of the README.
 
     Raises:
-        ValueError: The availability run lacks an event.
+        ValueError: The availability run lacks an event, or a client never reconnected in the clients run.
     """
     data = {name: run["data"] for name, run in runs.items()}
     local = data["local"]
-    clients = data["clients"]["summary"]
     page = Template(TEMPLATE.read_text("utf-8")).substitute(
         **describe_setup(runs["zones"]),
         sweep=tables.sweep(data["sweep"]),
@@ -86,12 +85,7 @@ def render(runs: Runs) -> dict[Path, str]:
         clickhouse=tables.clickhouse(data["clickhouse"]),
         keeper=tables.keeper(data["keeper"]),
         keeper_clients=KEEPER_CLIENTS,
-        sessions=f"{clients['sessions']:,}",
-        sessions_lost=f"{clients['sessions_lost']:,}",
-        disconnects=f"{clients['disconnects']:,}",
-        settled_s=f"{clients['settled_s']:.0f}",
-        slowest_write_ms=f"{clients['write_ms']['p100']:,.0f}",
-        member_mib=f"{max(clients['resident_bytes']) / tables.MIB:,.0f}",
+        **describe_clients(data["clients"]["summary"]),
     )
     member, zookeeper = data["trees-member"]["steps"], data["trees-zookeeper"]["steps"]
     table = tables.readme(
@@ -129,6 +123,27 @@ def describe_trees(runs: Runs) -> dict[str, str]:
         "tree_ensemble": tables.tree_ensemble(ensemble),
         "tree_comparison": tables.tree_comparison(member, zookeeper),
         "tree_migrations": tables.tree_migrations(zookeeper),
+    }
+
+
+def describe_clients(summary: dict[str, Any]) -> dict[str, str]:
+    """Return the values of the template's variables in the section on many clients.
+
+    Raises:
+        ValueError: A client never reconnected, which contradicts the section's prose.
+    """
+    if waiting := summary["never_reconnected"]:
+        raise ValueError(
+            f"in the newest run of clients, {waiting:,} clients never reconnected; expected 0, as the page says. "
+            "Find the cause, and repeat the run"
+        )
+    return {
+        "sessions": f"{summary['sessions']:,}",
+        "sessions_lost": f"{summary['sessions_lost']:,}",
+        "disconnects": f"{summary['disconnects']:,}",
+        "settled_s": f"{summary['settled_s']:.0f}",
+        "slowest_write_ms": f"{summary['write_ms']['p100']:,.0f}",
+        "member_mib": f"{max(summary['resident_bytes']) / tables.MIB:,.0f}",
     }
 
 

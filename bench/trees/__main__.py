@@ -30,7 +30,7 @@ MEMORY_BYTES_PER_ZNODE = {"member": 160, "ensemble": 480, "zookeeper": 1900}
 
 
 def main() -> None:
-    arguments = _arguments()
+    arguments = parse_options()
     machine.require_release_build()
     sizes = sorted(set(arguments.millions))
     largest = {
@@ -46,7 +46,11 @@ def main() -> None:
     for name in arguments.only:
         _require_memory(name, largest[name])
     directory = (REPOSITORY / arguments.directory).resolve()
-    failed = [name for name in arguments.only if not _run(f"trees-{name}", parts[name], directory)]
+    failed = [
+        name
+        for name in arguments.only
+        if not _run(f"trees-{name}{arguments.suffix}", parts[name], directory)
+    ]
     if failed:
         sys.exit(f"these parts failed: {', '.join(failed)}. Their logs are in {directory}")
 
@@ -91,7 +95,7 @@ def _millions(text: str) -> int:
     return tables * shape.ZNODES_PER_TABLE
 
 
-def _arguments() -> argparse.Namespace:
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m trees",
         description=__doc__,
@@ -125,7 +129,8 @@ def _arguments() -> argparse.Namespace:
         default="build/bench",
         help="data directory for the servers, on the disk to be measured",
     )
-    return parser.parse_args()
+    sizes = {"millions", "ensemble_millions", "zookeeper_millions"}
+    return results.parse_options(parser, publishable={"only", *sizes})
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ from .measure import measure_applications
 from .report import render
 
 
-def main() -> int:
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=3, help="runs of each event")
     parser.add_argument(
@@ -30,9 +30,14 @@ def main() -> int:
         default=list(EVENTS),
         help="run only these events, which gives no yearly budget",
     )
-    arguments = parser.parse_args()
+    arguments = results.parse_options(parser, publishable={"rounds"})
     if arguments.rounds < 1:
         parser.error(f"--rounds is {arguments.rounds}; expected at least 1")
+    return arguments
+
+
+def main() -> int:
+    arguments = parse_options()
     machine.require_release_build()
     names = [name for name in EVENTS if name in arguments.only]
     try:
@@ -43,7 +48,7 @@ def main() -> int:
     except MeasurementError as error:
         print(f"the measurement failed: {error}", file=sys.stderr)
         return 1
-    path = results.save("availability", data)
+    path = results.save(f"availability{arguments.suffix}", data)
     print(f"{render(data)}\n\nSaved in {path}")
     return 0
 
