@@ -1,0 +1,70 @@
+"""Checks that a failed command does not let the rest of its block in the documentation lose data.
+
+The tests that follow the guides stop at the first failure, but a reader's shell continues with the next line.
+"""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from harness.guides import run_script, shell_blocks
+
+
+@pytest.mark.parametrize("has_old_data", [True, False])
+def test_way_back_starts_zookeeper_only_on_the_export(tmp_path: Path, has_old_data: bool) -> None:
+    files = ["exported/version-2/snapshot.2", "zookeeper.migrated/myid"]
+    if has_old_data:
+        files.append("zookeeper/version-2/snapshot.1")
+    for name in files:
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).touch()
+    block = shell_blocks("migrating/takeover.md", "The way back")[-1]
+
+    calls = paste(block.replace("/var/lib/", "./"), tmp_path, "chown", "nft", "systemctl")
+
+    snapshots = [path.name for path in (tmp_path / "zookeeper/version-2").iterdir()]
+    if has_old_data:
+        assert (snapshots, calls) == (["snapshot.1"], [])
+    else:
+        assert (snapshots, calls[-1]) == (["snapshot.2"], "systemctl start zookeeper")
+
+
+@pytest.mark.parametrize("is_refused", [True, False])
+def test_claim_is_deleted_only_if_its_volume_is_retained(tmp_path: Path, is_refused: bool) -> None:
+    block = find_block("runbook/name-conflict.md", "Volume claims", "kubectl delete pvc")
+    calls = paste(block, tmp_path, "kubectl", failing="Retain" if is_refused else "")
+    assert ("kubectl delete pvc CLAIM" in calls) != is_refused
+
+
+@pytest.mark.parametrize("is_refused", [True, False])
+def test_restored_member_starts_only_with_the_recovery(tmp_path: Path, is_refused: bool) -> None:
+    block = find_block("operating/restoring-volumes.md", "On hosts", "systemctl start")
+    calls = paste(f"VOTERS='a b'\n{block}", tmp_path, "ssh", failing="a sed" if is_refused else "")
+    assert ("ssh a systemctl start raftkeeper" in calls) != is_refused
+    assert "ssh b systemctl start raftkeeper" in calls
+
+
+def find_block(page: str, heading: str, command: str) -> str:
+    (block,) = (block for block in shell_blocks(page, heading) if command in block)
+    return block
+
+
+def paste(block: str, directory: Path, *programs: str, failing: str = "") -> list[str]:
+    """Run a block as an interactive shell does, and return its calls of the replaced `programs`.
+
+    Those that contain `failing` fail.
+    """
+    calls = []
+
+    def replace(program: str) -> Callable[..., None]:
+        def record(*arguments: str) -> None:
+            calls.append(" ".join([program, *arguments]))
+            if failing and failing in calls[-1]:
+                raise PermissionError
+
+        return record
+
+    script = f"set +eo pipefail\n{block}\ntrue"
+    run_script(script, directory, {program: replace(program) for program in programs})
+    return calls
