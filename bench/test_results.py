@@ -4,6 +4,9 @@ import importlib
 import sys
 
 import pytest
+from latency.__main__ import SCENARIOS
+from latency.parts import PARTS, PUBLISHED_PARTS
+from page.text import NAMES
 
 
 @pytest.mark.parametrize(
@@ -19,8 +22,8 @@ import pytest
         ("failover.availability.__main__", "--only disk", "-only"),
         ("latency.__main__", "--only zones sweep", ""),
         ("latency.__main__", "--only local --directory /dev/shm", "-directory"),
-        ("trees.__main__", "--only member --millions 1 2", ""),
-        ("trees.__main__", "--ensemble-millions 1 --zookeeper-millions 1", ""),
+        ("trees.__main__", "--only member", ""),
+        ("trees.__main__", "--only member --millions 1 2", "-millions"),
         ("trees.__main__", "--directory /dev/shm", "-directory"),
     ],
 )
@@ -29,3 +32,8 @@ def test_run_that_the_page_does_not_describe_gets_another_name(
 ) -> None:
     monkeypatch.setattr(sys, "argv", [module, *arguments.split()])
     assert importlib.import_module(module).parse_options().suffix == suffix
+
+
+def test_unpublished_part_does_not_take_the_name_of_a_published_run() -> None:
+    unpublished = [part.name for part in PARTS if part not in PUBLISHED_PARTS]
+    assert {*unpublished, *SCENARIOS} & set(NAMES) == set()

@@ -147,7 +147,7 @@ PARTS = (
     Part("continents", Setup(_WRITES, rtt_ms=200), _AT_EACH_ROLE, timing=_LONG_LINKS),
     Part("tls", replace(_LOCAL, tls=True), (Case(_SET, 1_000), Case(_SET), Case(_MIXED))),
     Part(
-        "clickhouse",
+        "inserts",
         Setup((Case(_CLICKHOUSE), Case(_CLICKHOUSE, 300))),
         tuple(Case(_CLICKHOUSE, rate) for rate in (100, 300, None)),
     ),

@@ -233,7 +233,7 @@ def readme(
     # A JVM's resident memory includes garbage, and depends on its heap limit.
     memory = (
         _figure(member, "fill", "resident_bytes", znodes),
-        f"{_figure(zookeeper, 'fill', 'live_heap_bytes', znodes)} of live heap",
+        f"{_figure(zookeeper, 'fill', 'live_heap_bytes', znodes)} (live heap)",
     )
     cpu = (f"{format_number(zones[_at(1_000)][system]['cpu_us'])} µs" for system in SYSTEMS)
     rows = [

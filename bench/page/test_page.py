@@ -76,10 +76,11 @@ def test_page_reports_a_session_that_one_replica_lost_in_the_stall() -> None:
     assert "ClickHouse" in values["over_budget"]
 
 
-def test_run_in_which_a_client_never_reconnected_is_not_published() -> None:
+@pytest.mark.parametrize("counter", ["never_reconnected", "sessions_lost"])
+def test_run_in_which_a_client_did_not_return_is_not_published(counter: str) -> None:
     runs = text.load_runs()
-    runs["clients"]["data"]["summary"].update(never_reconnected=1200, settled_s=None)
-    with pytest.raises(ValueError, match="1,200 clients never reconnected; expected 0"):
+    runs["clients"]["data"]["summary"][counter] = 1200
+    with pytest.raises(ValueError, match="1,200 clients did not resume their sessions; expected 0"):
         text.render(runs)
 
 

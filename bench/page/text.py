@@ -65,7 +65,7 @@ def render(runs: Runs) -> dict[Path, str]:
     """Return the new contents of the page and of the README.
 
     Raises:
-        ValueError: The availability run lacks an event, or a client never reconnected in the clients run.
+        ValueError: The availability run lacks an event, or the clients run lost a client.
     """
     data = {name: run["data"] for name, run in runs.items()}
     local = data["local"]
@@ -130,12 +130,12 @@ def describe_clients(summary: dict[str, Any]) -> dict[str, str]:
     """Return the values of the template's variables in the section on many clients.
 
     Raises:
-        ValueError: A client never reconnected, which contradicts the section's prose.
+        ValueError: A client did not resume its session, which contradicts the section's prose.
     """
-    if waiting := summary["never_reconnected"]:
+    if missing := max(summary["never_reconnected"], summary["sessions_lost"]):
         raise ValueError(
-            f"in the newest run of clients, {waiting:,} clients never reconnected; expected 0, as the page says. "
-            "Find the cause, and repeat the run"
+            f"in the newest run of clients, {missing:,} clients did not resume their sessions; expected 0, "
+            "as the page says. Find the cause, and repeat the run"
         )
     return {
         "sessions": f"{summary['sessions']:,}",

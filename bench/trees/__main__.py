@@ -129,8 +129,7 @@ def parse_options() -> argparse.Namespace:
         default="build/bench",
         help="data directory for the servers, on the disk to be measured",
     )
-    sizes = {"millions", "ensemble_millions", "zookeeper_millions"}
-    return results.parse_options(parser, publishable={"only", *sizes})
+    return results.parse_options(parser, publishable={"only"})
 
 
 if __name__ == "__main__":
