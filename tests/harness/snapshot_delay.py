@@ -5,28 +5,26 @@ from dataclasses import dataclass
 from pathlib import Path
 
 SITECUSTOMIZE = """
-import os, time, zstandard
+import os, time
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics import threads
+from raftkeeper.storage import snapshot_file, snapshots
 
 limits.SNAPSHOT_PIECE_BYTES = threads.READ_AHEAD_BYTES = 1
 limits.SNAPSHOT_CHUNK_BYTES = 88  # A backup needs the whole header in the first chunk.
 limits.STALL_CHECK_S = 0.02
 CONTROL = os.path.join(os.path.dirname(__file__), "delay")
 
-class Delayed:
-    def __init__(self, codec):
-        self.codec = codec
-
-    def __getattr__(self, name):
+def delayed(function):
+    def call(*arguments):
         began = time.monotonic()
         while time.monotonic() - began < os.path.getsize(CONTROL) / 1000:
             time.sleep(0.005)
-        return getattr(self.codec, name)
+        return function(*arguments)
+    return call
 
-compressor, decompressor = zstandard.ZstdCompressor, zstandard.ZstdDecompressor
-zstandard.ZstdCompressor = lambda **options: Delayed(compressor(**options))
-zstandard.ZstdDecompressor = lambda **options: Delayed(decompressor(**options))
+snapshots.SnapshotJob.compress = delayed(snapshots.SnapshotJob.compress)
+snapshot_file.decompress_frame = delayed(snapshot_file.decompress_frame)
 """
 """A module that makes snapshot chunks as small as possible, and delays their compression and decompression."""
 

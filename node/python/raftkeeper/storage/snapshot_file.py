@@ -2,7 +2,7 @@
 
     file    = header, chunk*, trailer
     header  = magic "RKSN", version u32, length u32, crc32c u32 of the metadata, metadata (JSON)
-    chunk   = length u32, raw length u32, crc32c u32 of both and the data, data (one zstandard frame)
+    chunk   = length u32, raw length u32, crc32c u32 of both and the data, data (one zstd frame)
     trailer = 0 u32, chunks u64, raw bytes u64, file bytes before the trailer u64,
               crc32c u32 of all bytes before the trailer, crc32c u32 of the trailer
 
@@ -14,11 +14,10 @@ import json
 import os
 import struct
 from collections.abc import Callable, Iterator
+from compression import zstd
 from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
-
-import zstandard
 
 from raftkeeper._engine import crc32c
 from raftkeeper.process.progress import Progress, no_progress
@@ -216,7 +215,7 @@ def decompress_chunk(path: Path, chunk: CompressedChunk) -> bytes:
     """Decompress a chunk of the snapshot at `path`. Raise StorageError if it is corrupt."""
     try:
         return decompress_frame(chunk.frame, chunk.raw_bytes)
-    except zstandard.ZstdError as error:
+    except zstd.ZstdError as error:
         raise corruption_error(path, f"cannot decompress a snapshot chunk: {error}") from error
 
 
@@ -244,14 +243,14 @@ def compute_sha256(file: BinaryIO, progress: Progress) -> str:
 
 def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
     """Decompress one zstd frame. Raises ZstdError if it is corrupt or expands to more than `bytes_max`."""
-    # If a frame declares its decompressed size, zstandard allocates that much memory and ignores max_output_size.
-    # Check the declared size against the limit first.
-    declared = zstandard.frame_content_size(frame)
-    if declared > bytes_max:
-        raise zstandard.ZstdError(
-            f"the compressed frame declares {declared} bytes, but the limit is {bytes_max}"
-        )
-    return zstandard.ZstdDecompressor().decompress(frame, max_output_size=bytes_max)
+    decompressor = zstd.ZstdDecompressor()
+    # The extra byte tells a frame that fills the limit from one that exceeds it.
+    content = decompressor.decompress(frame, max_length=bytes_max + 1)
+    if len(content) > bytes_max:
+        raise zstd.ZstdError(f"the compressed frame expands beyond the limit of {bytes_max} bytes")
+    if not decompressor.eof:
+        raise zstd.ZstdError("the compressed frame is truncated")
+    return content
 
 
 def _read_header(path: Path, header: bytes, take: Callable[[int], bytes]) -> SnapshotMeta:

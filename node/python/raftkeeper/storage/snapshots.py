@@ -11,12 +11,11 @@ import errno
 import logging
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from compression import zstd
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self
-
-import zstandard
 
 from raftkeeper.process.progress import Progress, no_progress
 from raftkeeper.storage.files import (
@@ -377,7 +376,7 @@ class SnapshotJob:
         self._files = files
         self._path = path
         self._temporary = temporary_path(path)
-        self._compressor = zstandard.ZstdCompressor(level=_ZSTD_LEVEL)
+        self._compressor = zstd.ZstdCompressor(level=_ZSTD_LEVEL)
         self._summary = Summary()
         self._synced_bytes = 0
         self._canceled = False
@@ -398,7 +397,8 @@ class SnapshotJob:
 
     def compress(self, piece: bytes | bytearray) -> CompressedChunk:
         """Compress one chunk of engine state. Another thread may append the earlier chunks meanwhile."""
-        return CompressedChunk(self._compressor.compress(piece), len(piece))
+        frame = self._compressor.compress(piece, zstd.ZstdCompressor.FLUSH_FRAME)
+        return CompressedChunk(frame, len(piece))
 
     def append(self, chunk: CompressedChunk) -> None:
         """Append a compressed chunk. Raise StorageError if the write fails."""

@@ -3,8 +3,8 @@
 import shutil
 import struct
 from collections.abc import Mapping
+from compression import zstd
 
-import zstandard
 from kazoo.client import KazooClient
 
 from harness.cluster import Keeper
@@ -59,7 +59,7 @@ def set_cversions(keeper: Keeper, cversions: Mapping[str, int]) -> None:
         stats = {path: client.exists(path) for path in cversions}
     keeper.stop()
     file = max(keeper.snapshot_directory.iterdir(), key=lambda file: file.stat().st_mtime_ns)
-    with zstandard.open(file, "rb") as compressed:
+    with zstd.open(file, "rb") as compressed:
         snapshot = bytearray(compressed.read())
     for path, stat in stats.items():
         if stat.cversion != cversions[path]:
@@ -67,6 +67,6 @@ def set_cversions(keeper: Keeper, cversions: Mapping[str, int]) -> None:
             znode_at = snapshot.index(bytes([len(path)]) + path.encode())
             stat_at = snapshot.index(STAT_START.pack(*stat[:6]), znode_at)
             STAT_START.pack_into(snapshot, stat_at, *stat[:5], cversions[path])
-    file.write_bytes(zstandard.compress(snapshot))
+    file.write_bytes(zstd.compress(snapshot))
     with kazoo_client(keeper.start().address) as client:
         assert {path: client.exists(path).cversion for path in cversions} == cversions

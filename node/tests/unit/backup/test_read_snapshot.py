@@ -1,19 +1,31 @@
 """Tests for loading a backup's snapshot file."""
 
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.repository import BackupError
 from raftkeeper.storage import SnapshotMeta
 from raftkeeper.storage.snapshot_file import encode_chunk, encode_header
 
+FRAME = zstd.compress(bytes(1000))
 
-def test_chunk_that_decompresses_to_more_than_its_stated_size_is_rejected(tmp_path: Path) -> None:
+
+@pytest.mark.parametrize(
+    ("frame", "raw_length", "problem"),
+    [
+        pytest.param(FRAME, 10, "expands beyond the limit of 10 bytes", id="far too large"),
+        pytest.param(FRAME, 999, "expands beyond the limit of 999 bytes", id="one byte too large"),
+        pytest.param(FRAME[:-1], 1000, "frame is truncated", id="truncated"),
+    ],
+)
+def test_invalid_chunk_with_a_valid_checksum_is_rejected(
+    tmp_path: Path, frame: bytes, raw_length: int, problem: str
+) -> None:
     file = tmp_path / "backup.snap"
     header = encode_header(SnapshotMeta(1, 1, 0, b"{}", bytes(16)))
-    file.write_bytes(header + encode_chunk(zstandard.compress(bytes(1000)), raw_length=10))
-    with pytest.raises(BackupError, match="declares 1000 bytes, but the limit is 10"):
+    file.write_bytes(header + encode_chunk(frame, raw_length))
+    with pytest.raises(BackupError, match=problem):
         read_snapshot(file)

@@ -15,9 +15,8 @@ that was unreleased as of 2.3.
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
+from compression import zstd
 from pathlib import Path
-
-import zstandard
 
 from raftkeeper.migration.conversion.content import (
     Content,
@@ -148,7 +147,7 @@ def _read_batches(path: Path, progress: Progress) -> Iterator[tuple[int, int, li
         checksum = compute_crc(struct.pack("<II", checksum, crc))
         try:
             kind, elements = _parse_body(body, version)
-        except (ValueError, IndexError, struct.error, zstandard.ZstdError) as error:
+        except (ValueError, IndexError, struct.error, zstd.ZstdError) as error:
             raise CorruptFile(path, offset, f"cannot decode a batch: {error}") from error
         yield kind, version, elements, offset
     if version > 0:

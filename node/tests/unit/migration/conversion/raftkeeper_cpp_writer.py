@@ -2,8 +2,7 @@
 
 import struct
 from collections.abc import Sequence
-
-import zstandard
+from compression import zstd
 
 from raftkeeper.migration.conversion.records import (
     AclList,
@@ -91,7 +90,7 @@ def body(version: int, kind: int, elements: Sequence[bytes]) -> bytes:
         return protobuf(kind, elements)
     plain = struct.pack("<ii", kind, len(elements))
     plain += b"".join(struct.pack("<i", len(element)) + element for element in elements)
-    return zstandard.ZstdCompressor().compress(plain) if version == 3 else plain
+    return zstd.compress(plain) if version == 3 else plain
 
 
 def snapshot_object(
