@@ -3,9 +3,10 @@
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from tests.fuzz import frames, snapshots
+from tests.fuzz import frames, snapshots, subtrees
 
 from raftkeeper._engine import EngineError
+from raftkeeper.as_text.reading import InvalidFile
 from raftkeeper.migration.conversion.content import ConversionError
 from raftkeeper.protocol.sasl import AuthenticationFailed
 from raftkeeper.server.peers.codec import CodecError
@@ -32,4 +33,5 @@ TARGETS = {
     "snapshot_state": Target(snapshots.run_state, snapshots.state_seeds, (EngineError,)),
     "zookeeper": Target(snapshots.run_zookeeper, snapshots.zookeeper_seeds, (EngineError,)),
     "raftkeeper_cpp": Target(snapshots.run_cpp, snapshots.cpp_seeds, (ConversionError,)),
+    "subtree_file": Target(subtrees.run_file, subtrees.file_seeds, (InvalidFile,)),
 }

@@ -22,7 +22,7 @@ _RESOLVER: Final = Resolver()
 
 
 def write_znodes(znodes: Iterable[tuple[str, Znode]], stream: IO[bytes]) -> None:
-    """Write a subtree, given as paths and znodes with parents before their children."""
+    """Write a subtree, given as paths and znodes in depth-first order."""
     # A negative width turns off line folding, with which one changed word would change many lines.
     yaml.emit(_describe_all(znodes), stream, yaml.CSafeDumper, width=-1, allow_unicode=True)
 
