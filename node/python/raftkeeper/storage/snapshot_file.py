@@ -243,6 +243,12 @@ def compute_sha256(file: BinaryIO, progress: Progress) -> str:
 
 def decompress_frame(frame: bytes, bytes_max: int) -> bytes:
     """Decompress one zstd frame. Raises ZstdError if it is corrupt or expands to more than `bytes_max`."""
+    # Most frames declare their size, and are refused before they take any memory.
+    declared = zstd.get_frame_info(frame).decompressed_size or 0
+    if declared > bytes_max:
+        raise zstd.ZstdError(
+            f"the compressed frame declares {declared} bytes, but the limit is {bytes_max}"
+        )
     decompressor = zstd.ZstdDecompressor()
     # The extra byte tells a frame that fills the limit from one that exceeds it.
     content = decompressor.decompress(frame, max_length=bytes_max + 1)

@@ -11,13 +11,17 @@ from raftkeeper.storage import SnapshotMeta
 from raftkeeper.storage.snapshot_file import encode_chunk, encode_header
 
 FRAME = zstd.compress(bytes(1000))
+_stream = zstd.ZstdCompressor()
+FRAME_WITHOUT_SIZE = _stream.compress(bytes(1000)) + _stream.flush()
 
 
 @pytest.mark.parametrize(
     ("frame", "raw_length", "problem"),
     [
-        pytest.param(FRAME, 10, "expands beyond the limit of 10 bytes", id="far too large"),
-        pytest.param(FRAME, 999, "expands beyond the limit of 999 bytes", id="one byte too large"),
+        pytest.param(FRAME, 10, "declares 1000 bytes, but the limit is 10", id="declares too much"),
+        pytest.param(
+            FRAME_WITHOUT_SIZE, 999, "beyond the limit of 999 bytes", id="expands too far"
+        ),
         pytest.param(FRAME[:-1], 1000, "frame is truncated", id="truncated"),
     ],
 )
