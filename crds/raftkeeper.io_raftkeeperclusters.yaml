@@ -2490,8 +2490,16 @@ spec:
                     type: string
                   at:
                     type: string
+                  clusterId:
+                    type: string
+                    description: The ensemble that was backed up. Log positions of different ensembles
+                      cannot be compared.
                   index:
                     type: integer
+                    description: Index of the last log entry in the backup.
+                  term:
+                    type: integer
+                    description: Term of that entry.
               import:
                 type: object
                 description: Progress of spec.bootstrap.import.
@@ -2589,8 +2597,8 @@ spec:
                           type: string
                         warning:
                           type: string
-                          description: Why another copy is, or may be, more recent. A request for this
-                            copy then needs `acceptOlderCopy=true`.
+                          description: Why another copy or the last backup may be more recent. Choosing
+                            this copy then needs `acceptOlderCopy=true`.
                   proposedSurvivor:
                     type: string
                     description: The most recent copy, unless it has a warning.

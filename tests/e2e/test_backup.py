@@ -38,6 +38,10 @@ def test_backup_is_restored_into_a_new_cluster(ensemble: Ensemble, load: Load, a
         "the BackupHealthy condition",
         lambda: ensemble.condition("BackupHealthy")["reason"] == "LastBackupSucceeded",
     )
+    # A forced recovery compares these with each copy.
+    source = ensemble.status()
+    position = {"clusterId": source["clusterId"], "index": status["index"], "term": status["term"]}
+    assert source["lastBackup"].items() >= position.items(), source["lastBackup"]
     other = Ensemble(api, ensemble.namespace, "other", NODE_IMAGE)
     other.apply(bootstrap={"restore": {"backupName": "once"}})
     other.wait_settled(3, timeout_s=300)

@@ -1,10 +1,12 @@
 """Tests of forced recovery after a permanent loss of quorum, with the commands of its runbook page."""
 
 import json
+from collections.abc import Callable
 
 import pytest
 
 from e2e.framework.api import Api, Object
+from e2e.framework.backups import VOLUME, make_backup, make_claim, wait_for_backup
 from e2e.framework.cache import REPOSITORY
 from e2e.framework.ensemble import DEFAULTS, KIND, Ensemble
 from e2e.framework.hardened import HardenedEnsemble
@@ -13,6 +15,9 @@ from e2e.framework.provider import Provider
 from e2e.framework.shell import CommandFailed, run
 from e2e.framework.terminal import follow, recover, recover_without_plugin
 from e2e.load import Load
+from e2e.test_scarce_nodes import cordon, hosts, nodes
+
+__all__ = ["cordon", "nodes"]
 
 RECOVERY_TIMEOUT_S = 300
 REQUEST = "raftkeeper.io/recover"
@@ -20,6 +25,12 @@ REQUEST = "raftkeeper.io/recover"
 
 def lose_majority(ensemble: Ensemble) -> None:
     """Delete the volumes of all members but zoo-2, and wait until empty ones have replaced them."""
+    delete_majority(ensemble)
+    wait_for_copies(ensemble)
+
+
+def delete_majority(ensemble: Ensemble) -> None:
+    """Delete the pods and volumes of all members but zoo-2, and wait until their claims are gone."""
     api, uids = ensemble.api, ensemble.claims()
     lost = [f"{ensemble.name}-{number}" for number in (0, 1)]
     for pod in lost:
@@ -27,9 +38,18 @@ def lose_majority(ensemble: Ensemble) -> None:
     for pod in lost:
         api.delete("pods", ensemble.namespace, pod, grace_s=0)
 
-    def is_explained() -> bool:
+    def are_gone() -> bool:
         claims = ensemble.claims()
         assert all(claims.get(f"data-{pod}") != uids[f"data-{pod}"] for pod in lost), claims
+        return True
+
+    ensemble.wait("the claims to be deleted", are_gone, RECOVERY_TIMEOUT_S)
+
+
+def wait_for_copies(ensemble: Ensemble) -> None:
+    """Wait until the status reports one intact copy and two empty ones."""
+
+    def is_explained() -> bool:
         condition = ensemble.condition("RecoveryRequired")
         assert (condition["status"], condition["reason"]) == ("True", "PermanentQuorumLoss"), (
             condition
@@ -93,6 +113,39 @@ def test_forced_recovery_requires_consent(
     )
     print(load.finish(ensemble.addresses()))
     later.wait_for_progress()
+
+
+def test_recovery_leads_to_a_backup_that_is_newer_than_the_survivor(
+    provider: Provider,
+    ensemble: Ensemble,
+    load: Load,
+    api: Api,
+    cordon: Callable[[str, bool], None],
+) -> None:
+    ensemble.apply()
+    ensemble.wait_settled(3)
+    majority, node = ensemble.addresses()[:2], hosts(ensemble)["zoo-2"]
+    cordon(node, True)
+    follow(provider, ensemble, "kubectl delete pod zoo-2")
+    load.start(ensemble.host, NODE_IMAGE)
+    load.wait_for_progress(writes=100)
+    print(load.finish(majority))
+    make_claim(api, ensemble.namespace)
+    make_backup(ensemble, "newer", VOLUME)
+    assert wait_for_backup(ensemble, "newer")["phase"] == "Succeeded"
+    delete_majority(ensemble)
+    cordon(node, False)
+    wait_for_copies(ensemble)
+
+    shown = " ".join(follow(provider, ensemble, "kubectl raftkeeper status NAME").split())
+    assert "the backup newer is more recent" in shown
+    with pytest.raises(CommandFailed, match="no copy is known to be the most recent"):
+        follow(provider, ensemble, "kubectl raftkeeper recover NAME --yes")
+
+    restored = Ensemble(api, ensemble.namespace, "restored", NODE_IMAGE)
+    restored.apply(bootstrap={"restore": {"backupName": "newer"}})
+    restored.wait_settled(3, RECOVERY_TIMEOUT_S)
+    print(load.finish(restored.addresses()))
 
 
 def test_forced_recovery_works_with_tls_and_sasl_required(

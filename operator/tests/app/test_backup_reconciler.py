@@ -385,11 +385,12 @@ async def test_cluster_status_reports_the_latest_backup(api: FakeApi, kube: Kube
     assert backup_condition(observed.backups, {})[2] == "NoBackup"
     put_backup(api)
     await reconcile_backups(kube, observation())
-    await end_job(api, kube, "b-backup", json.dumps(RESULT))
+    await end_job(api, kube, "b-backup", json.dumps(RESULT | {"cluster_id": "c1"}))
     await reconcile_backups(kube, observation())
     observed, _ = await reconcile_backups(kube, observation())
     assert backup_condition(observed.backups, {})[1:3] == ("True", "LastBackupSucceeded")
-    assert last_backup(observed.backups, {})["lastBackup"]["name"] == "b"
+    expected = {"name": "b", "clusterId": "c1", "index": 9, "term": 2}
+    assert last_backup(observed.backups, {})["lastBackup"].items() >= expected.items()
     before = {"status": "True", "reason": "LastBackupSucceeded", "message": "b succeeded"}
     assert backup_condition(None, before) == (
         "BackupHealthy",

@@ -433,6 +433,7 @@ class World:
             rejections=facts.rejections,
             feature_level=level_in_use(facts),
             soaking_since_ms=soaking_since_ms(facts),
+            last_backup=old.last_backup,
         )
 
     # Events that are outside the operator's control

@@ -5,19 +5,28 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
+from tests.manifests.clusters import make_cluster
 from tests.model.run import Run
 from tests.model.test_lost_files import with_losses
 from tests.model.world import World, first_desired, want
 from tests.plugin.test_commands import NOW, Resources, context_of
 
+from raftkeeper_operator.api.backup import BackupSpec
 from raftkeeper_operator.api.labels import RECOVER
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.forced_recovery.recovery_requests import answer_to_request
 from raftkeeper_operator.decide.rules import decide
+from raftkeeper_operator.observe.observed_backups import ObservedBackup, ObservedBackups
+from raftkeeper_operator.observe.spec import read_previous_status
 from raftkeeper_operator.plugin.commands import TimedOut
 from raftkeeper_operator.plugin.main import build_parser, run
 from raftkeeper_operator.plugin.resources_api import Object, RequestFailed, Unavailable
+from raftkeeper_operator.report.backup_status import last_backup
 from raftkeeper_operator.report.verdict import merge_conditions
+
+BACKUP_SPEC = BackupSpec.model_validate(
+    {"cluster": "x", "destination": {"volume": {"claimName": "backups"}}}
+)
 
 
 class Cluster(Resources):
@@ -225,12 +234,60 @@ def test_prompts_name_the_cluster_and_warn_that_it_is_serving() -> None:
     assert "x is serving: x-0 is its leader, and it has 42 clients" in cluster.output
 
 
-def test_preview_shows_the_index_of_the_last_backup() -> None:
+def back_up(cluster: Cluster, *, indexes: int = 0, terms: int = 0, **fields: str) -> int:
+    """Record a backup that is this far ahead of x-2, and return its index."""
+    world = cluster.world
+    node = Facts(world.observe()).node_in("x-2")
+    assert node is not None
+    backup = ObservedBackup(
+        *("nightly", "uid", 1, BACKUP_SPEC, "Succeeded", 2),
+        cluster_id=fields.get("cluster_id", node.cluster_id),
+        index=node.last_index + indexes,
+        term=node.last_term + terms,
+    )
+    cluster.more_status = last_backup(ObservedBackups(0, backups=(backup,)), {})
+    written = read_previous_status({"status": cluster.more_status}, make_cluster().names)
+    world.previous = replace(world.previous, last_backup=written.last_backup)
+    return backup.index
+
+
+@pytest.mark.parametrize(("indexes", "terms"), [(1, 0), (-1, 1), (5, 1)])
+def test_copy_that_is_behind_the_backup_is_kept_only_on_request(indexes: int, terms: int) -> None:
     cluster = without_majority()
-    cluster.more_status = {"lastBackup": {"name": "nightly", "index": 77}}
+    back_up(cluster, indexes=indexes, terms=terms)
+    with pytest.raises(RequestFailed, match="no copy is known to be the most recent"):
+        cluster.recover("--yes")
+    assert "the backup nightly is more recent" in " ".join(cluster.output.split())
     with pytest.raises(RequestFailed, match="canceled"):
-        cluster.recover(typed=("",))
-    assert "The last backup, nightly, has the entries up to index 77" in cluster.output
+        cluster.recover("--yes", "--survivor", "x-2", typed=("",))
+    assert not cluster.world.recovery_requests
+    cluster.recover("--yes", "--survivor", "x-2", "--accept-older-copy")
+    assert cluster.world.offer.phase == "Completed"
+
+
+@pytest.mark.parametrize("indexes", [0, -1])
+def test_backup_that_the_survivor_includes_is_only_shown(indexes: int) -> None:
+    cluster = without_majority()
+    index = back_up(cluster, indexes=indexes)
+    cluster.recover("--yes")
+    assert f"The last backup, nightly, has the entries up to index {index}" in cluster.output
+    assert cluster.world.offer.phase == "Completed"
+
+
+def test_backup_of_another_ensemble_is_not_compared() -> None:
+    cluster = without_majority()
+    back_up(cluster, indexes=100, cluster_id="earlier")
+    cluster.recover("--yes")
+    assert "nightly" not in cluster.output
+    assert cluster.world.offer.phase == "Completed"
+
+
+def test_newer_backup_does_not_hold_a_return_to_restored_volumes() -> None:
+    cluster = isolated_with_older_copy()
+    index = back_up(cluster, indexes=100)
+    cluster.recover("--yes")
+    assert f"has the entries up to index {index}" in cluster.output
+    assert cluster.world.offer.phase == "Completed"
 
 
 def test_outdated_status_is_not_believed() -> None:

@@ -133,7 +133,12 @@ class BackupReference(ApiModel):
 
     name: str
     at: str | None = None
+    cluster_id: str | None = None
+    """The ensemble that was backed up. Log positions of different ensembles cannot be compared."""
     index: int | None = None
+    """Index of the last log entry in the backup."""
+    term: int | None = None
+    """Term of that entry."""
 
 
 class CopyStatus(ApiModel):
@@ -149,7 +154,7 @@ class CopyStatus(ApiModel):
     """Whether a request may name this pod."""
     problem: str | None = None
     warning: str | None = None
-    """Why another copy is, or may be, more recent. A request for this copy then needs `acceptOlderCopy=true`."""
+    """Why another copy or the last backup may be more recent. Choosing this copy then needs `acceptOlderCopy=true`."""
 
 
 class RecoveryStatus(ApiModel):

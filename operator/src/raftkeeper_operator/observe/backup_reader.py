@@ -157,6 +157,8 @@ def _read_backup(body: Object, spec: BackupSpec) -> ObservedBackup:
         message=str(status.get("message") or ""),
         cluster_id=str(status.get("clusterId") or ""),
         sha256=str(status.get("sha256") or ""),
+        index=int(status.get("index") or 0),
+        term=int(status.get("term") or 0),
     )
 
 

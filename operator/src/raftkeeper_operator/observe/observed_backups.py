@@ -58,6 +58,9 @@ class ObservedBackup:
     cluster_id: str = ""
     """The ensemble that a successful backup is from."""
     sha256: str = ""
+    index: int = 0
+    """The index of the last log entry in a successful backup."""
+    term: int = 0
 
     @property
     def ended(self) -> bool:

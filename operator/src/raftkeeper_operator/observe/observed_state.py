@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
 
+from raftkeeper_operator.api.status import BackupReference
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus, SiteReport
 from raftkeeper_operator.observe.observed_import import ImportRecord, ObservedImport
@@ -478,6 +479,8 @@ class PreviousStatus:
     """
     import_failure: str = ""
     """The error of the last failed import Job, which may have been deleted since."""
+    last_backup: BackupReference | None = None
+    """The most recent successful backup. The backups themselves are read only after each decision."""
 
 
 def is_same_source(one: str, other: str) -> bool:

@@ -9,6 +9,7 @@ from raftkeeper_operator.api.imports import RELEASED_PHASES
 from raftkeeper_operator.api.names import LOG_CLAIM, PEER_PORT, Names
 from raftkeeper_operator.api.recovery_request import REQUEST_CHARACTERS_MAX, REQUEST_NAME
 from raftkeeper_operator.api.scalars import parse_quantity, parse_seconds_ms
+from raftkeeper_operator.api.status import BackupReference
 from raftkeeper_operator.api.storage import LogVolume
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.exposure import has_login, wants_login
@@ -127,6 +128,7 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
     # Ready cannot tell, because it is Unknown while the spec is invalid.
     is_outage = not status.get("leader") and ready.get("reason") != "Hibernated"
     answer = _last_answer(body, REQUEST_NAME)
+    backup = status.get("lastBackup")
     return PreviousStatus(
         cluster_id=str(status.get("clusterId") or ""),
         leaderless_since_ms=milliseconds(ready.get("lastTransitionTime")) if leaderless else 0,
@@ -149,6 +151,7 @@ def read_previous_status(body: Mapping[str, Any], names: Names) -> PreviousStatu
         soaking_since_ms=milliseconds(status.get("soakingSince")),
         completed_import=_read_completed_import(status.get("import") or {}),
         import_failure=str(get_field(status, "import", "lastFailure") or ""),
+        last_backup=BackupReference.model_validate(backup) if backup else None,
     )
 
 

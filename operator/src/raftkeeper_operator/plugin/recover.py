@@ -281,7 +281,8 @@ class _Recovery:
         self._lost = [copy.pod for copy in recovery.copies if copy.state == "Lost"]
         self._show_cluster()
         self._context.console.print(views.show_copies(recovery.copies, pod))
-        if (backup := status.last_backup) is not None and backup.index is not None:
+        backup = status.last_backup
+        if backup and backup.index and backup.cluster_id == status.cluster_id:
             self.say(f"The last backup, {backup.name}, has the entries up to index {backup.index}.")
         possible = {copy.pod: copy for copy in recovery.copies if copy.can_survive}
         if not possible:
@@ -292,7 +293,9 @@ class _Recovery:
             problem = (
                 f"{pod} cannot be the survivor" if pod else "no copy is known to be the most recent"
             )
-            raise RequestFailed(f"{problem}; pass --survivor with one of {', '.join(possible)}")
+            raise RequestFailed(
+                f"{problem}; read the notes above before you pass --survivor with one of {', '.join(possible)}"
+            )
         survivor = possible[pod]
         self.say(f"\nSurvivor: {survivor.pod}", "bold")
         if survivor.warning:

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from raftkeeper_operator.api.scalars import format_duration
+from raftkeeper_operator.api.status import BackupReference
 from raftkeeper_operator.decide.backups.backup_plan import (
     FULL_PACE_BACKUPS_MAX,
     is_slowed,
@@ -140,7 +141,14 @@ def last_backup(observed: ObservedBackups | None, before: Mapping[str, Any]) -> 
     succeeded = [backup for backup in _finished(observed) if backup.phase == "Succeeded"]
     if succeeded:
         newest = succeeded[-1]
-        return {"lastBackup": {"name": newest.name, "at": timestamp(newest.completed_ms)}}
+        reference = BackupReference(
+            name=newest.name,
+            at=timestamp(newest.completed_ms),
+            cluster_id=newest.cluster_id or None,
+            index=newest.index or None,
+            term=newest.term or None,
+        )
+        return {"lastBackup": reference.model_dump(by_alias=True, exclude_none=True)}
     kept = before.get("lastBackup") if observed is None else None
     return {"lastBackup": kept} if kept else {}
 

@@ -10,7 +10,7 @@ A recovery is possible in three situations:
 -   The members are isolated, because their volumes were restored (`restored_volumes.py`).
 
 Invariant: a copy has no warning only if no other copy is known to be ahead of it, and every voter's volume is
-accounted for.
+accounted for. The last backup counts as a copy, unless the administrator has chosen to return to restored volumes.
 """
 
 from dataclasses import dataclass, replace
@@ -306,7 +306,23 @@ def _doubts(facts: Facts, copy: _Copy, copies: list[_Copy], unknown: list[_Copy]
         doubts.append(f"{listed} may have a more recent log, or still serve clients")
     elif facts.is_isolated and (why := _why_minority(facts, copies)):
         doubts.append(why)
+    if not facts.is_isolated and (why := _why_backup_is_ahead(facts, copy)):
+        doubts.append(why)
     return doubts
+
+
+def _why_backup_is_ahead(facts: Facts, copy: _Copy) -> str:
+    """Return a warning if the last backup has committed entries that the copy lacks, or ''."""
+    backup, node = facts.state.previous.last_backup, copy.node
+    if backup is None or node is None or backup.cluster_id != node.cluster_id:
+        return ""
+    # A longer log from an earlier term ends with entries that were never committed.
+    if (backup.index or 0) <= node.last_index and (backup.term or 0) <= node.last_term:
+        return ""
+    return (
+        f"the backup {backup.name} is more recent (term {backup.term}, index {backup.index}), so "
+        "restore it instead; see docs/runbook/permanent-quorum-loss.md#if-the-backup-is-newer"
+    )
 
 
 def _ensembles_to_compare(facts: Facts, copies: list[_Copy]) -> set[str]:
