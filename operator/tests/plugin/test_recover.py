@@ -245,7 +245,9 @@ def back_up(cluster: Cluster, *, indexes: int = 0, terms: int = 0, **fields: str
         index=node.last_index + indexes,
         term=node.last_term + terms,
     )
-    cluster.more_status = last_backup(ObservedBackups(0, backups=(backup,)), {})
+    slower = replace(backup, name="slower", index=1, term=1, completed_ms=3)
+    former = replace(backup, name="former", index=10**6, cluster_id="former", completed_ms=1)
+    cluster.more_status = last_backup(ObservedBackups(0, backups=(backup, slower, former)), {})
     written = read_previous_status({"status": cluster.more_status}, make_cluster().names)
     world.previous = replace(world.previous, last_backup=written.last_backup)
     return backup.index

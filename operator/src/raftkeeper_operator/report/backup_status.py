@@ -140,7 +140,9 @@ def last_backup(observed: ObservedBackups | None, before: Mapping[str, Any]) -> 
     """Return the `lastBackup` field of the cluster status."""
     succeeded = [backup for backup in _finished(observed) if backup.phase == "Succeeded"]
     if succeeded:
-        newest = succeeded[-1]
+        # Backups can run at the same time, so the last to finish may not have the most entries.
+        same = (backup for backup in succeeded if backup.cluster_id == succeeded[-1].cluster_id)
+        newest = max(same, key=lambda backup: (backup.index, backup.completed_ms, backup.name))
         reference = BackupReference(
             name=newest.name,
             at=timestamp(newest.completed_ms),

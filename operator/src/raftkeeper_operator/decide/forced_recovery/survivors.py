@@ -320,8 +320,8 @@ def _why_backup_is_ahead(facts: Facts, copy: _Copy) -> str:
     if (backup.index or 0) <= node.last_index and (backup.term or 0) <= node.last_term:
         return ""
     return (
-        f"the backup {backup.name} is more recent (term {backup.term}, index {backup.index}), so "
-        "restore it instead; see docs/runbook/permanent-quorum-loss.md#if-the-backup-is-newer"
+        f"the backup {backup.name} is more recent (term {backup.term}, index {backup.index}); "
+        "see docs/runbook/permanent-quorum-loss.md"
     )
 
 
