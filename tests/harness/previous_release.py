@@ -12,7 +12,7 @@ from pathlib import Path
 
 from harness.cluster.process import cache_directory
 
-PREVIOUS = "e1b51d22fd33bc1aefd8ac3c8642d1e4d9d1e47b"
+PREVIOUS = "299478896179a28bca5d8b320a21e4871e76531d"
 """The newest commit that counts as released. RAFTKEEPER_PREVIOUS names another."""
 
 REPOSITORY = Path(__file__).resolve().parents[2]
