@@ -9,6 +9,7 @@ import pytest
 from harness.cluster import Node
 from harness.command import run_command
 from raftkeeper.client.errors import ConnectionLost
+from raftkeeper.client.outcome import Outcome
 from raftkeeper.client.session import Server
 from raftkeeper.client.znodes.client import Client, CreateMode
 from raftkeeper.client.znodes.deletion import (
@@ -69,7 +70,7 @@ def test_permission_of_any_identity_is_accepted_and_its_check_deletes_nothing(
     client.set_acl("/app/part", [parse_acl_entry(entry)])
     planned = plan(client)
     assert client.count_descendants("/app") == 11
-    execute_deletion(client, planned, ATOMIC)
+    execute_deletion(client, planned, ATOMIC, Outcome())
     assert not client.exists("/app")
 
 
@@ -88,15 +89,13 @@ def test_znode_that_differs_from_the_plan_survives(
     else:
         client.create(survivor, b"new")
     before = client.count_descendants("/")
+    outcome = Outcome()
     with pytest.raises(Stopped) as caught:
-        execute_deletion(client, planned, limits)
+        execute_deletion(client, planned, limits, outcome)
     assert caught.value.path == "/app/part/3"
     assert client.get(survivor)[0] == b"new"
-    assert (
-        before - client.count_descendants("/")
-        == caught.value.deleted
-        == (0 if limits is ATOMIC else 4)
-    )
+    assert outcome.changed == before - client.count_descendants("/")
+    assert outcome.changed == (0 if limits is ATOMIC else 4)
 
 
 @pytest.mark.parametrize("limits", [ATOMIC, *IN_PARTS])
@@ -106,8 +105,9 @@ def test_znodes_that_are_already_gone_do_not_stop_the_deletion(
     planned = plan(client, limits)
     for number in (0, 1, 2, 3, 4, 5, 8):
         client.delete(f"/app/part/{number}")
-    execute_deletion(client, planned, limits)
+    execute_deletion(client, planned, limits, outcome := Outcome())
     assert not client.exists("/app")
+    assert outcome.changed == 5
 
 
 def test_lost_response_is_never_reported_as_nothing_deleted(client: Client) -> None:
@@ -120,8 +120,9 @@ def test_lost_response_is_never_reported_as_nothing_deleted(client: Client) -> N
         raise ConnectionLost
 
     client.session.send = lose_response
-    with pytest.raises(Stopped, match="may be partly deleted"):
-        execute_deletion(client, planned, ATOMIC)
+    with pytest.raises(Stopped):
+        execute_deletion(client, planned, ATOMIC, outcome := Outcome())
+    assert outcome.changed is None
     assert client.count_descendants("/app") == 0
 
 

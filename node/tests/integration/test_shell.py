@@ -454,7 +454,7 @@ def test_interactive_shell_completion_confirmation_and_secret_redaction(
         terminal.expect("[y/N]")
         client.create("/hostile/late", b"")
         terminal.type("y\n")
-        terminal.expect("nothing was deleted, because /hostile/late was created")
+        terminal.expect("nothing was deleted: /hostile/late was created")
         assert len(client.children("/hostile")[0]) == 2
         terminal.enter("deleteall hostile\r")
         terminal.expect("Delete 3 znodes at /hostile? [y/N]")

@@ -9,6 +9,7 @@ from raftkeeper.bench.connections import open_client
 from raftkeeper.bench.errors import BenchError, explain
 from raftkeeper.bench.options import Servers
 from raftkeeper.client.errors import ClientError, ZnodeError
+from raftkeeper.client.outcome import Outcome
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.client.znodes.subtree import BATCH, list_subtree
 from raftkeeper.client.znodes.subtree_writes import delete_all
@@ -76,11 +77,11 @@ def delete_subtree(servers: Servers, path: str, parents: Sequence[str] = ()) -> 
         with open_client(servers) as client:
             for _ in range(DELETE_ATTEMPTS - 1):
                 with suppress(ZnodeError):
-                    delete_all(client, list_subtree(client, path))
+                    delete_all(client, list_subtree(client, path), Outcome())
                     break
             else:
                 if client.exists(path):
-                    delete_all(client, list_subtree(client, path))
+                    delete_all(client, list_subtree(client, path), Outcome())
             for parent in parents:
                 with suppress(ZnodeError):
                     client.delete(parent)

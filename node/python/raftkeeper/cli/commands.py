@@ -11,8 +11,11 @@ import typer
 
 from raftkeeper.cli.failures import (
     find_code,
+    forget_outcome,
+    reason_of,
 )
 from raftkeeper.cli.output import fail
+from raftkeeper.client.errors import NotConfirmed
 from raftkeeper.protocol.failures import Failure
 from raftkeeper.server.basics.node_error import (
     EXIT_FAILED,
@@ -51,8 +54,8 @@ class Commands:
     """A registry of the commands that one module defines, keyed by full name (such as "member list").
 
     Args:
-        errors: Exceptions that are reported in one line, with exit code 1. InsufficientResources and WrongUser
-            always are.
+        errors: Exceptions that are reported in one line, with exit code 1. InsufficientResources, NotConfirmed and
+            WrongUser always are.
         usage_errors: Exceptions that are reported in one line, with exit code 2.
     """
 
@@ -67,6 +70,7 @@ class Commands:
             *errors,
             *usage_errors,
             InsufficientResources,
+            NotConfirmed,
             WrongUser,
         )
         self._usage_errors = usage_errors
@@ -86,6 +90,7 @@ class Commands:
 
         @functools.wraps(function)
         def callback(**values: Any) -> None:
+            forget_outcome()
             try:
                 _call(function, values)
             except self._errors as error:
@@ -130,4 +135,4 @@ def _describe(error: Exception) -> str:
     if isinstance(error, OSError):
         return f"{error.filename or 'output'}: {error.strerror}"
     code = getattr(error, "code", "")
-    return f"{error} ({code})" if code else str(error)
+    return f"{error} ({code})" if code else reason_of(error)

@@ -1,4 +1,4 @@
-"""Reports the failure of a command that was given --json, as one object on the last line of standard error."""
+"""Reports what a failed command has changed, and with --json its failure as an object on standard error."""
 
 import json
 import sys
@@ -11,6 +11,8 @@ from typing import Any, Final
 
 import typer
 
+from raftkeeper.client.errors import ClientError
+from raftkeeper.client.outcome import CHANGES, Outcome, Wording
 from raftkeeper.process.signals import EXIT_INTERRUPTED
 from raftkeeper.protocol.failures import Failure
 from raftkeeper.server.basics.node_error import (
@@ -19,11 +21,15 @@ from raftkeeper.server.basics.node_error import (
     InsufficientResources,
 )
 
+INTERRUPTED: Final = "the command was interrupted"
+
 
 @dataclass(slots=True)
 class _Invocation:
     wants_json: bool
     has_reported: bool = False
+    outcome: Outcome | None = None
+    """That of the operation in progress, or of the one that has failed."""
 
 
 _RUNNING: Final = [_Invocation(wants_json=False)]
@@ -40,6 +46,45 @@ def reporting_failures(arguments: Sequence[str]) -> Iterator[None]:
         _RUNNING.pop()
 
 
+@contextmanager
+def reporting_outcome(wording: Wording = CHANGES) -> Iterator[Outcome]:
+    """Yield the outcome of the operation in the block. If the block fails in any way, the report begins with it.
+
+    A block within another one is a part of the same operation.
+    """
+    invocation = _RUNNING[-1]
+    enclosing = invocation.outcome
+    outcome = invocation.outcome = enclosing or Outcome(wording)
+    try:
+        yield outcome
+    except KeyboardInterrupt:
+        if enclosing is None and not wants_json():
+            print(outcome.explain(INTERRUPTED), file=sys.stderr, flush=True)
+        raise
+    # After a failure, it stays for the report.
+    invocation.outcome = enclosing
+
+
+def forget_outcome() -> None:
+    """Begin a command, in a process that may have run one that failed."""
+    _RUNNING[-1].outcome = None
+
+
+def current_outcome() -> Outcome | None:
+    return _RUNNING[-1].outcome
+
+
+def with_outcome(reason: str) -> str:
+    """Return the message of the running command's failure."""
+    outcome = current_outcome()
+    return outcome.explain(reason) if outcome else reason
+
+
+def reason_of(error: Exception) -> str:
+    """Return an error's message. If the command has an outcome, only that says what may have been applied."""
+    return error.reason if isinstance(error, ClientError) and current_outcome() else str(error)
+
+
 def wants_json() -> bool:
     return _RUNNING[-1].wants_json
 
@@ -49,6 +94,10 @@ def report_failure(code: Failure | str, message: str, hint: str = "", **details:
     invocation = _RUNNING[-1]
     if invocation.wants_json and not invocation.has_reported:
         invocation.has_reported = True
+        if outcome := invocation.outcome:
+            details["changed"] = outcome.changed
+            if not outcome.is_untouched and code not in {Failure.INTERRUPTED, Failure.INTERNAL}:
+                code = Failure.INCOMPLETE
         fields = {"code": name_code(code), "message": message, "hint": hint, **details}
         print(json.dumps(fields), file=sys.stderr, flush=True)
 
@@ -88,10 +137,10 @@ def run_parser(command: Any, arguments: Sequence[str], name: str, **settings: ob
         if not wants_json():
             raise
         traceback.print_exc()
-        report_failure(Failure.INTERNAL, repr(error))
+        report_failure(Failure.INTERNAL, with_outcome(repr(error)))
         return EXIT_FAILED
     if code == EXIT_INTERRUPTED:
-        report_failure(Failure.INTERRUPTED, "the command was interrupted")
+        report_failure(Failure.INTERRUPTED, with_outcome(INTERRUPTED))
     elif code == EXIT_FAILED:
         report_failure(Failure.FAILED, "the command failed; see its output")
     return code if isinstance(code, int) else EXIT_OK if code is None else EXIT_FAILED

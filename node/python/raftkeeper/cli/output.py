@@ -19,6 +19,7 @@ import typer
 from raftkeeper.cli.failures import (
     report_failure,
     wants_json,
+    with_outcome,
 )
 from raftkeeper.process.progress import Progress, ProgressReport
 from raftkeeper.protocol.failures import Failure
@@ -116,6 +117,7 @@ def fail(
     result_file: Path | None = None,
 ) -> NoReturn:
     """Report an error and exit. Without a more specific `code`, a usage error has that of one."""
+    message = with_outcome(message)
     if wants_json():
         is_usage = code is Failure.FAILED and exit_code == EXIT_USAGE
         report_failure(Failure.USAGE if is_usage else code, message, hint)

@@ -7,9 +7,11 @@ from typing import Annotated, Final
 import typer
 
 from raftkeeper.cli.failures import (
+    reporting_outcome,
     wants_json,
 )
 from raftkeeper.cli.output import fail, paragraph, print_text, terminal_safe
+from raftkeeper.client.errors import NotConfirmed
 from raftkeeper.protocol.failures import Failure
 from raftkeeper.protocol.plans import Plan
 from raftkeeper.server.basics.node_error import EXIT_USAGE
@@ -33,37 +35,44 @@ PlanOption = Annotated[
 
 
 def approve(plan: Plan, *, yes: bool, digest: str = "", details: str = "") -> None:
-    """Show a plan and any `details` on standard error, and exit unless the user confirms it.
+    """Show a plan and any `details` on standard error, and fail unless the user confirms it.
 
     An empty plan needs no confirmation.
     """
-    if digest and digest != plan.digest:
-        if not wants_json():
-            print_text(format_plan(plan), file=sys.stderr)
-        fail(
-            f"nothing was changed, because the plan is now {plan.digest}, not {digest}",
-            hint="review the new plan with --dry-run",
-            code=Failure.PLAN_CHANGED,
-        )
+    check_digest(plan, digest)
     effect = "\n".join(filter(None, [format_plan(plan), details]))
     confirm(effect, "Proceed?", yes=yes or bool(digest) or not plan.steps)
 
 
+def check_digest(plan: Plan, digest: str) -> None:
+    """Show a plan and raise NotConfirmed if --plan confirms another one."""
+    with reporting_outcome():
+        if digest and digest != plan.digest:
+            if not wants_json():
+                print_text(format_plan(plan), file=sys.stderr)
+            raise NotConfirmed(
+                f"the plan is now {plan.digest}, not {digest}",
+                hint="review the new plan with --dry-run",
+                failure=Failure.PLAN_CHANGED,
+            )
+
+
 def confirm(effect: str, question: str, *, yes: bool) -> None:
-    """Show the effect of an action on standard error, and exit unless the user agrees to it."""
+    """Show the effect of an action on standard error, and fail unless the user agrees to it."""
     if yes or sys.stdin.isatty() or not wants_json():
         print(f"{effect}\n", file=sys.stderr, flush=True)
     if yes:
         return
-    if not sys.stdin.isatty():
-        fail(
-            "nothing was changed, because standard input is not a terminal",
-            hint="pass --yes to confirm",
-            code=Failure.NOT_CONFIRMED,
-            exit_code=EXIT_USAGE,
-        )
-    if not ask(question):
-        fail("canceled; nothing was changed", code=Failure.NOT_CONFIRMED)
+    with reporting_outcome():
+        if not sys.stdin.isatty():
+            fail(
+                "standard input is not a terminal",
+                hint="pass --yes to confirm",
+                code=Failure.NOT_CONFIRMED,
+                exit_code=EXIT_USAGE,
+            )
+        if not ask(question):
+            raise NotConfirmed("canceled")
 
 
 def ask(question: str) -> bool:

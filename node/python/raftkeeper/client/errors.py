@@ -1,7 +1,11 @@
 """The errors of the ZooKeeper clients."""
 
+from typing import Final, Self
+
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.failures import Failure, failure_of
+
+UNCERTAIN: Final = "the request may or may not have been applied"
 
 
 class ClientError(Exception):
@@ -14,6 +18,19 @@ class ClientError(Exception):
         super().__init__(message)
         self.hint = hint
         self.failure = failure or self.failure
+        self.reason = message
+        """The message without any statement about what was applied, to follow that of an `Outcome`."""
+
+    def unanswered(self) -> Self:
+        """Add to the message that a request got no response, and return the error."""
+        self.args = (f"{self.reason}; {UNCERTAIN}",)
+        return self
+
+
+class NotConfirmed(ClientError):
+    """The user has declined a plan, or confirmed another one."""
+
+    failure = Failure.NOT_CONFIRMED
 
 
 class InvalidArgument(ClientError):

@@ -5,7 +5,9 @@ from dataclasses import replace
 import pytest
 import typer
 
+from raftkeeper.cli.failures import reporting_failures
 from raftkeeper.cli.plans import approve, format_plan
+from raftkeeper.client.errors import NotConfirmed
 from raftkeeper.protocol.plans import EnsembleRef, Plan, Step
 
 STEPS = tuple(Step("delete", f"/app/{number:02}", 1) for number in range(12))
@@ -25,7 +27,7 @@ PLAN = Plan(
     ],
 )
 def test_digest_does_not_confirm_another_plan(other: Plan) -> None:
-    with pytest.raises(typer.Exit):
+    with reporting_failures([]), pytest.raises(NotConfirmed):
         approve(other, yes=True, digest=PLAN.digest)
 
 
@@ -35,13 +37,14 @@ def test_digest_confirms_the_same_steps_through_another_member() -> None:
 
 
 def test_plan_is_not_approved_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(typer.Exit):
+    with reporting_failures([]), pytest.raises(typer.Exit):
         approve(PLAN, yes=False)
     shown = capsys.readouterr().err
     assert "Source: /backups (cluster ID bb)" in shown
     assert "Target: zk-1:2181 (cluster ID aa)" in shown
     assert "12 znodes to delete" in shown
     assert "and 2 more" in shown
+    assert "nothing was changed: standard input is not a terminal" in shown
 
 
 def test_dry_run_lists_every_step_escaped() -> None:

@@ -5,9 +5,11 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import JsonOption
+from raftkeeper.cli.failures import reporting_outcome
 from raftkeeper.cli.output import print_json, terminal_safe
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.table import PathArgument, StatOption, VersionOption, ZnodeCommands
+from raftkeeper.client.outcome import ACL_CHANGES
 from raftkeeper.client.znodes.client import ANY_VERSION
 from raftkeeper.client.znodes.subtree import list_subtree
 from raftkeeper.client.znodes.subtree_writes import set_all_acls
@@ -66,14 +68,16 @@ def set_acl(
     The permissions are c (create), d (delete), r (read), w (write) and a (admin). --version refers to
     the ACL's version.
     """
-    path, entries = context.resolve(path), context.parse_acl(acl)
     changed = 1
     if recursive:
-        # List the whole subtree before changing any ACL, because the new ACL may deny read access.
-        paths = list_subtree(context.client, path)
-        set_all_acls(context.client, paths, entries, version)
-        changed = len(paths)
+        with reporting_outcome(ACL_CHANGES) as outcome:
+            path, entries = context.resolve(path), context.parse_acl(acl)
+            # List the whole subtree before changing any ACL, because the new ACL may deny read access.
+            paths = list_subtree(context.client, path)
+            set_all_acls(context.client, paths, entries, version, outcome)
+        changed = outcome.made
     else:
+        path, entries = context.resolve(path), context.parse_acl(acl)
         stat = context.client.set_acl(path, entries, version)
         if with_stat and not as_json:
             context.print_stat(stat)

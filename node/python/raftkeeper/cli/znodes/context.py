@@ -14,10 +14,13 @@ from itertools import batched
 from typing import Any
 
 from raftkeeper.cli.failures import (
+    current_outcome,
     find_code,
     name_code,
+    reason_of,
     report_failure,
     wants_json,
+    with_outcome,
 )
 from raftkeeper.cli.output import (
     print_json,
@@ -233,7 +236,13 @@ class Context:
             self._failures.append(error)
             return
         message = self._describe(error)
-        self.notify(message if self.in_shell else f"raftkeeper: {message}")
+        if self.is_zkcli and isinstance(error, ZnodeError):
+            # Scripts parse ZooKeeper's line, and expect no other unless the command has changed something.
+            if (outcome := current_outcome()) and not outcome.is_untouched:
+                self.notify(str(outcome))
+            self.notify(message)
+        else:
+            self.notify(("" if self.in_shell else "raftkeeper: ") + with_outcome(message))
         if error.hint:
             self.notify(f"hint: {error.hint}")
 
@@ -242,14 +251,14 @@ class Context:
         if not isinstance(error, ZnodeError) or (
             isinstance(error, ListError) and error.is_too_large
         ):
-            return str(error)
+            return reason_of(error)
         describe = zkcli_formats.describe_error if self.in_shell else formats.describe_error
         return describe(error)
 
     def _as_json(self, error: ClientError) -> dict[str, Any]:
         fields = {
             "code": name_code(find_code(error)),
-            "message": self._describe(error),
+            "message": with_outcome(self._describe(error)),
             "hint": error.hint,
         }
         return fields | ({"path": error.path} if isinstance(error, ZnodeError) else {})

@@ -7,12 +7,14 @@ from typing import Annotated
 import typer
 
 from raftkeeper.cli.commands import JsonOption
+from raftkeeper.cli.failures import reporting_outcome
 from raftkeeper.cli.output import progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.deleting import Deletion
 from raftkeeper.cli.znodes.table import PathArgument, VersionOption, ZnodeCommands
 from raftkeeper.client.errors import ClientError, InvalidArgument, ListError, ZnodeError
+from raftkeeper.client.outcome import DELETES, Outcome
 from raftkeeper.client.znodes.client import ANY_VERSION, Client
 from raftkeeper.client.znodes.deletion import (
     DELETING,
@@ -55,7 +57,8 @@ def delete(
     """Delete a znode."""
     deletion = Deletion(context, context.resolve(path), yes, dry_run, digest, as_json)
     if recursive:
-        _delete_subtree(deletion, path, version, 0)
+        with reporting_outcome(DELETES) as outcome:
+            _delete_subtree(deletion, path, version, 0, outcome)
     elif dry_run or digest:
         raise InvalidArgument(f"{'--dry-run' if dry_run else '--plan'} requires --recursive")
     else:
@@ -85,10 +88,13 @@ def delete_recursively(
 ) -> None:
     """Delete a znode and all its descendants."""
     deletion = Deletion(context, context.resolve(path), yes, dry_run, digest, as_json)
-    _delete_subtree(deletion, path, ANY_VERSION, batch)
+    with reporting_outcome(DELETES) as outcome:
+        _delete_subtree(deletion, path, ANY_VERSION, batch, outcome)
 
 
-def _delete_subtree(deletion: Deletion, argument: str, version: int, batch: int) -> None:
+def _delete_subtree(
+    deletion: Deletion, argument: str, version: int, batch: int, outcome: Outcome
+) -> None:
     """Delete a subtree, asking for confirmation unless --yes or --plan was given.
 
     Only the znodes of the plan are deleted, so znodes that are created or changed later survive. A subtree that
@@ -105,7 +111,7 @@ def _delete_subtree(deletion: Deletion, argument: str, version: int, batch: int)
     def recheck() -> None:
         if changed := set(make_plan().steps).difference(plan.steps):
             raise ClientError(
-                f"nothing was deleted, because {min(changed).subject} was created or changed after the plan was made",
+                f"{min(changed).subject} was created or changed after the plan was made",
                 failure=Failure.PLAN_CHANGED,
             )
 
@@ -121,11 +127,11 @@ def _delete_subtree(deletion: Deletion, argument: str, version: int, batch: int)
     except (PlanTooLarge, InsufficientResources) as error:
         if not limits.has_check_stat:
             hint = f"delete the subtrees under {path} one at a time, or use a container with more memory"
-            raise ClientError(f"nothing was deleted: {error}", hint) from error
+            raise ClientError(str(error), hint) from error
         obstacle = str(error)
     # The handlers have ended, so the unfinished plan that their tracebacks held is freed.
     if obstacle:
-        _delete_without_plan(deletion, obstacle, version, batch or BATCH)
+        _delete_without_plan(deletion, obstacle, version, batch or BATCH, outcome)
         return
     if version not in {ANY_VERSION, Seen.from_number(int(plan.steps[-1].precondition)).version}:
         raise ZnodeError(wire.BAD_VERSION, path)
@@ -133,18 +139,19 @@ def _delete_subtree(deletion: Deletion, argument: str, version: int, batch: int)
         return
     if deletion.context.front_end is FrontEnd.ZKCLI_SCRIPT and not deletion.as_json:
         # ZooKeeper's deleteall ignores versions, and scripts rely on it to delete subtrees that are in use.
-        with deletion.noting_interruption():
-            delete_all(client, (step.subject for step in plan.steps), batch or BATCH)
+        delete_all(client, (step.subject for step in plan.steps), outcome, batch or BATCH)
     else:
         deletion.execute(plan, limits)
 
 
-def _delete_without_plan(deletion: Deletion, obstacle: str, version: int, batch: int) -> None:
+def _delete_without_plan(
+    deletion: Deletion, obstacle: str, version: int, batch: int, outcome: Outcome
+) -> None:
     """Delete a subtree of any size, including the znodes that are created or changed meanwhile."""
     context, path = deletion.context, deletion.path
     if not deletion.yes or deletion.dry_run or deletion.digest:
         raise ClientError(
-            f"nothing was deleted: {obstacle}",
+            obstacle,
             f"to delete {path} without a plan, pass --yes, and neither --dry-run nor --plan",
             Failure.TOO_LARGE,
         )
@@ -165,9 +172,6 @@ def _delete_without_plan(deletion: Deletion, obstacle: str, version: int, batch:
         for warning in warnings:
             context.notify(f"warning: {warning}")
         context.notify(f"Deleting {path} without a plan: {obstacle}")
-        deleted = 0
-        with deletion.noting_interruption(), progress_bar(DELETING) as progress:
-            for deleted, _ in enumerate(delete_unlisted(client, path, batch), 1):
-                if deleted % BATCH == 0:
-                    progress(DELETING, deleted, 0)
-    deletion.print_result(deleted, None)
+        with progress_bar(DELETING) as progress:
+            delete_unlisted(client, path, outcome, batch, progress)
+    deletion.print_result(outcome.made, None)

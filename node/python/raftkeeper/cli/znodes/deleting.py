@@ -1,17 +1,17 @@
 """Shows, confirms and executes the plan of a deletion, for `delete --recursive` and `find --delete`."""
 
 import asyncio
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import Final
 
+from raftkeeper.cli.failures import reporting_outcome
 from raftkeeper.cli.output import print_json, progress_bar
-from raftkeeper.cli.plans import ask, format_plan
+from raftkeeper.cli.plans import check_digest, confirm, format_plan
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.paths import has_empty_name
 from raftkeeper.client.errors import ClientError, InvalidArgument
+from raftkeeper.client.outcome import DELETES
 from raftkeeper.client.znodes.deletion import (
     DELETING,
     Forbidden,
@@ -20,11 +20,8 @@ from raftkeeper.client.znodes.deletion import (
     execute_deletion,
 )
 from raftkeeper.client.znodes.subtree import LISTING, ReadOptions
-from raftkeeper.protocol.failures import Failure
 from raftkeeper.protocol.plans import EnsembleRef, Plan
 from raftkeeper.text.wording import count
-
-PARTLY_DELETED: Final = "The deletion did not finish: {path} may be partly deleted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,9 +51,7 @@ class Deletion:
                     if chroot == "/"
                     else f"if you mean the chroot {chroot}, connect without it and pass that path"
                 )
-            raise InvalidArgument(
-                f"{argument} contains an empty znode name, so nothing was deleted; {remedy}"
-            )
+            raise InvalidArgument(f"{argument} contains an empty znode name; {remedy}")
 
     def identify(self, batch: int = 0) -> tuple[EnsembleRef, Limits]:
         """Return the ensemble, and what one of its transactions may contain."""
@@ -93,16 +88,9 @@ class Deletion:
             else:
                 print(format_plan(plan, in_full=True))
             return False
-        if self.digest and self.digest != plan.digest:
-            raise ClientError(
-                f"nothing was deleted, because the plan is now {plan.digest}, not {self.digest}; "
-                "review it with --dry-run",
-                failure=Failure.PLAN_CHANGED,
-            )
+        check_digest(plan, self.digest)
         if self.asks and plan.steps:
-            print(format_plan(plan), file=sys.stderr)
-            if not ask(f"Delete {self._describe(len(plan.steps))}?"):
-                raise ClientError("canceled; nothing was deleted", failure=Failure.NOT_CONFIRMED)
+            confirm(format_plan(plan), f"Delete {self._describe(len(plan.steps))}?", yes=False)
             with _explaining_stops():
                 recheck()
         return True
@@ -113,9 +101,13 @@ class Deletion:
             self.context.notify(f"warning: {warning}")
         if plan.steps and not self.as_json:
             self.context.notify(f"Deleting {self._describe(len(plan.steps))}")
-        with _explaining_stops(), self.noting_interruption(), progress_bar(DELETING) as progress:
-            execute_deletion(self.context.client, plan, limits, progress)
-        self.print_result(len(plan.steps), plan)
+        with (
+            reporting_outcome(DELETES) as outcome,
+            _explaining_stops(),
+            progress_bar(DELETING) as progress,
+        ):
+            execute_deletion(self.context.client, plan, limits, outcome, progress)
+        self.print_result(outcome.made, plan)
 
     def print_result(self, znodes: int, plan: Plan | None) -> None:
         if self.as_json:
@@ -133,19 +125,6 @@ class Deletion:
             if self.context.is_zkcli:
                 raise
             raise ClientError(str(error), hint="pass credentials with --auth") from error
-
-    @contextmanager
-    def noting_interruption(self) -> Iterator[None]:
-        """Say that the subtree may be partly deleted if the block fails, unless its error says how much was."""
-        try:
-            yield
-        except Stopped:
-            raise
-        except (ClientError, KeyboardInterrupt) as error:
-            self.context.notify(PARTLY_DELETED.format(path=self.path))
-            if isinstance(error, ClientError):
-                error.failure = Failure.INCOMPLETE
-            raise
 
     def _describe(self, znodes: int) -> str:
         return f"{count(znodes, 'znode')} at {self.path}"

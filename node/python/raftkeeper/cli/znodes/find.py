@@ -12,12 +12,14 @@ import typer
 
 from raftkeeper.cli.commands import JsonOption
 from raftkeeper.cli.durations import duration_option, size_option
+from raftkeeper.cli.failures import reporting_outcome
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.deleting import Deletion
 from raftkeeper.cli.znodes.subtrees import DepthOption
 from raftkeeper.cli.znodes.table import OptionalPath, ZnodeCommands
 from raftkeeper.client.errors import InvalidArgument, ZnodeError
+from raftkeeper.client.outcome import DELETES
 from raftkeeper.client.znodes.deletion import check_unchanged, forbid_unreadable, plan_matches
 from raftkeeper.client.znodes.subtree import ReadOptions, Sender, read_values, walk
 from raftkeeper.protocol.plans import Plan
@@ -102,15 +104,14 @@ def find(
         else SystemClock.wall_ms() - older_than_s * 1000,
     )
     if delete:
-        if path is None:
-            raise InvalidArgument("--delete requires a path")
-        if data == "":
-            raise InvalidArgument(
-                "--data is empty, and would match every znode, so nothing was deleted"
-            )
-        deletion = Deletion(context, search.root, yes, dry_run, digest, as_json)
-        deletion.check_argument(path)
-        _delete_matches(deletion, search)
+        with reporting_outcome(DELETES):
+            if path is None:
+                raise InvalidArgument("--delete requires a path")
+            if data == "":
+                raise InvalidArgument("--data is empty, and would match every znode")
+            deletion = Deletion(context, search.root, yes, dry_run, digest, as_json)
+            deletion.check_argument(path)
+            _delete_matches(deletion, search)
     elif yes or dry_run or digest:
         raise InvalidArgument("--yes, --dry-run and --plan require --delete")
     else:

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Final, NoReturn
 
 from raftkeeper.client.errors import ClientError, InvalidArgument, ListError, ZnodeError
+from raftkeeper.client.outcome import Outcome
 from raftkeeper.client.znodes.subtree import BATCH, PLAIN_READS, ReadOptions, Sender, Visited, walk
 from raftkeeper.process.progress import Progress, no_progress
 from raftkeeper.protocol import wire
@@ -52,30 +53,12 @@ class Limits:
 
 
 class Stopped(ZnodeError):
-    """A deletion has stopped at a znode, after the transactions that deleted `deleted` others.
+    """A znode differs from the plan, or the server has rejected its deletion."""
 
-    With `was_resent`, the response to the last transaction was lost, so its first attempt may have succeeded.
-    """
-
-    def __init__(self, error: int, path: str, deleted: int, *, was_resent: bool = False) -> None:
+    def __init__(self, error: int, path: str) -> None:
         changes = {wire.NOT_EMPTY: "gained a child", wire.BAD_VERSION: "was changed or recreated"}
-        reason = (
-            f"{path} {changes[error]}"
-            if error in changes
-            else f"{path}: {wire.describe_error(error)}"
-        )
-        done = (
-            f"stopped after deleting {count(deleted, 'znode')}"
-            if deleted
-            else "nothing was deleted"
-        )
-        if was_resent:
-            done = "the subtree may be partly deleted: a response was lost, and the deletion then stopped"
-        super().__init__(error, path, f"{done}, because {reason}")
-        self.deleted = deleted
-        if deleted or was_resent:
-            self.failure = Failure.INCOMPLETE
-        elif error in changes:
+        super().__init__(error, path, f"{path} {changes[error]}" if error in changes else "")
+        if error in changes:
             self.failure = Failure.PLAN_CHANGED
 
 
@@ -89,7 +72,7 @@ class Forbidden(ZnodeError):
     """An ACL forbids a part of a deletion, which has not begun. `path` is the znode that has the ACL."""
 
     def __init__(self, path: str, action: str) -> None:
-        message = f"nothing was deleted, because the ACL of {path} denies the permission to {action} its children"
+        message = f"the ACL of {path} denies the permission to {action} its children"
         super().__init__(wire.NO_AUTH, path, message)
 
 
@@ -247,7 +230,7 @@ def check_permissions(sender: Sender, doomed: Iterable[str]) -> None:
 
 
 def execute_deletion(
-    sender: Sender, plan: Plan, limits: Limits, progress: Progress = no_progress
+    sender: Sender, plan: Plan, limits: Limits, outcome: Outcome, progress: Progress = no_progress
 ) -> None:
     """Delete the znodes of a plan. Those that are already gone are skipped, so a transaction can be resent.
 
@@ -255,12 +238,7 @@ def execute_deletion(
         Stopped: A znode differs from the plan, or the server rejected a transaction.
     """
     for part in _split(sender, plan.steps, limits):
-        resends = sender.resends
-        try:
-            _delete_part(sender, plan.steps[part], limits)
-        except Stopped as error:
-            was_resent = sender.resends != resends
-            raise Stopped(error.error, error.path, part.start, was_resent=was_resent) from None
+        _delete_part(sender, plan.steps[part], limits, outcome)
         progress(DELETING, part.stop, len(plan.steps))
 
 
@@ -270,16 +248,23 @@ def check_unchanged(sender: Sender, plan: Plan) -> None:
         _compare(sender, plan.steps[start : start + BATCH])
 
 
-def _delete_part(sender: Sender, pending: tuple[Step, ...], limits: Limits) -> None:
-    needs_comparison = not limits.has_check_stat
-    while pending := _compare(sender, pending) if needs_comparison else pending:
+def _delete_part(sender: Sender, steps: tuple[Step, ...], limits: Limits, outcome: Outcome) -> None:
+    pending = steps if limits.has_check_stat else _compare(sender, steps)
+    while pending:
+        sent, resends = len(pending), sender.resends
+        outcome.send(sent)
         position, error = _delete(sender, pending, limits)
+        was_resent = sender.resends != resends
+        outcome.settle(sent, error, was_resent=was_resent)
         if error == wire.OK:
             return
         if error != wire.NO_NODE:
-            raise Stopped(error, pending[position].subject, 0)
+            raise Stopped(error, pending[position].subject)
         # An ephemeral znode or an emptied container has gone by itself, and others may have too.
-        pending, needs_comparison = pending[:position] + pending[position + 1 :], True
+        pending = _compare(sender, pending[:position] + pending[position + 1 :])
+        if was_resent:
+            # A transaction is atomic, so any znode that remains proves that the first attempt failed too.
+            outcome.settle(sent, error if pending else wire.OK)
 
 
 def _step(path: str, stat: wire.Stat) -> Step:
@@ -328,7 +313,7 @@ def _compare(sender: Sender, steps: tuple[Step, ...]) -> tuple[Step, ...]:
         if error == wire.NO_NODE:
             continue
         if error != wire.OK or Seen.of(wire.parse_stat(body)).as_number() != step.precondition:
-            raise Stopped(error or wire.BAD_VERSION, step.subject, 0)
+            raise Stopped(error or wire.BAD_VERSION, step.subject)
         remaining.append(step)
     return tuple(remaining)
 

@@ -34,7 +34,6 @@ RETRY_S: Final = 0.2
 """The pause between connection attempts."""
 CLOSE_S: Final = 2.0
 """How long to wait for the server to confirm that the session is closed. An unclosed session expires later."""
-UNCERTAIN: Final = "the request may or may not have been applied"
 ACCEPTED_REQUEST_BYTES: Final = 4000
 """A request size that every server accepts, because `client.frame_bytes_max` is at least 4 KiB."""
 
@@ -131,17 +130,17 @@ class BlockingSession:
                 with suppress(TimeoutError):
                     return replies.result(timeout_s)
         except ConnectionLost:
-            message = f"lost the connection to {self.server.addresses}; {UNCERTAIN}"
+            message = f"lost the connection to {self.server.addresses}"
             if (request_bytes := max(map(len, requests))) > ACCEPTED_REQUEST_BYTES:
                 message += (
                     f". The request had {request_bytes:,} bytes; a server closes the connection "
                     "if that exceeds its client.frame_bytes_max"
                 )
-            raise ConnectionLost(message) from None
+            raise ConnectionLost(message).unanswered() from None
         raise ClientError(
-            f"no response from {self.server.addresses} within {timeout_s:g} s; {UNCERTAIN}",
+            f"no response from {self.server.addresses} within {timeout_s:g} s",
             failure=Failure.CONNECTION_LOST,
-        )
+        ).unanswered()
 
     async def _send(self, session: Session, requests: Sequence[bytes], xid: int) -> list[Reply]:
         if not session.is_lost:

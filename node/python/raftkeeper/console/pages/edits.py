@@ -8,6 +8,7 @@ from typing import Final
 from aiohttp import web
 
 from raftkeeper.client.errors import ClientError, ZnodeError
+from raftkeeper.client.outcome import DELETES, Outcome
 from raftkeeper.client.znodes.deletion import (
     Limits,
     Stopped,
@@ -198,10 +199,13 @@ async def _delete(
     elif form is not None and total > 1 and form["confirm"].strip().replace(",", "") != str(total):
         problem = f"Type {total:,} to confirm."
     elif form is not None:
+        outcome = Outcome(DELETES)
         try:
-            await znodes.run_blocking(lambda sender: execute_deletion(sender, plan, limits))
+            await znodes.run_blocking(
+                lambda sender: execute_deletion(sender, plan, limits, outcome)
+            )
         except Stopped as error:
-            return await _delete(request, None, str(error))
+            return await _delete(request, None, outcome.explain(str(error)))
         notice = f"Deleted {shorten(path)}"
         notice += f" and {count(total - 1, 'descendant')}." if total > 1 else "."
         return redirect(request, link("tree", path=parent_of(path)), notice)
