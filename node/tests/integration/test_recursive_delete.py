@@ -8,6 +8,7 @@ import pytest
 
 from harness.cluster import Node
 from harness.command import run_command
+from raftkeeper.client.description import OTHER_SERVER, ServerDescription
 from raftkeeper.client.errors import ConnectionLost
 from raftkeeper.client.outcome import Outcome
 from raftkeeper.client.session import Server
@@ -22,8 +23,9 @@ from raftkeeper.client.znodes.deletion import (
 from raftkeeper.protocol.acls import parse_acl_entry
 from raftkeeper.protocol.plans import EnsembleRef, Plan
 
-ATOMIC = Limits(has_check_stat=True)
-IN_PARTS = [Limits(has_check_stat=True, znodes_max=4), Limits(has_check_stat=False, znodes_max=4)]
+MEMBER = ServerDescription(is_raftkeeper=True)
+ATOMIC = Limits(MEMBER)
+IN_PARTS = [Limits(MEMBER, znodes_max=4), Limits(OTHER_SERVER, znodes_max=4)]
 
 
 @pytest.fixture(scope="module")

@@ -15,6 +15,7 @@ from harness.cluster.certificates import CertificateAuthority
 from harness.cluster.ports import free_port
 from harness.polling import async_wait_until
 from harness.tcp_proxy import Direction, TcpProxy
+from raftkeeper.client.description import read_status
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CONNECT_S, Server
 from raftkeeper.migration.config.members import Member
@@ -27,7 +28,7 @@ from raftkeeper.migration.takeover.mirror import mirroring
 from raftkeeper.migration.takeover.phases import ClientsMissing, Takeover
 from raftkeeper.migration.takeover.routes import ClientRoute, ClientRoutes, probe_routes
 from raftkeeper.migration.takeover.source_ensemble import ZooKeeperEnsemble
-from raftkeeper.transfer.importer import connected_as_superuser, read_status
+from raftkeeper.transfer.importer import connected_as_superuser
 
 A, B, BALANCER = ClientRoute("a:2181"), ClientRoute("b:2181"), ClientRoute("balancer:2181")
 

@@ -9,14 +9,19 @@ import pytest
 
 from harness.cluster import Node
 from raftkeeper.cli.znodes.context import Context, FrontEnd
+from raftkeeper.client.description import ServerDescription
 from raftkeeper.client.session import Reply, Server
 from raftkeeper.client.znodes import subtree
 from raftkeeper.client.znodes.client import Client
 from raftkeeper.client.znodes.subtree import ReadOptions, read_values, walk
 from raftkeeper.protocol import wire
 
-FAST = ReadOptions(lambda: 1 << 20)
-EVERY_KIND = [ReadOptions(), FAST, ReadOptions(lambda: 200)]
+FAST = ReadOptions(lambda: ServerDescription(is_raftkeeper=True))
+EVERY_KIND = [
+    ReadOptions(),
+    FAST,
+    ReadOptions(lambda: ServerDescription(is_raftkeeper=True, request_bytes_max=200)),
+]
 UNREADABLE = ["/t/narrow/3", "/t/wide/30"]
 
 
@@ -87,9 +92,7 @@ def test_fast_walk_sends_no_request_for_most_leaves(client: Client) -> None:
 @pytest.mark.parametrize("options", EVERY_KIND)
 def test_walk_lists_only_a_few_parents_ahead(client: Client, options: ReadOptions) -> None:
     listed = []
-    options = ReadOptions(
-        options.find_request_limit, progress=lambda _, done, __: listed.append(done)
-    )
+    options = ReadOptions(options.describe_server, progress=lambda _, done, __: listed.append(done))
     list(walk(client, "/t", lambda _: None, options))
     rounds = sorted(after - before for before, after in pairwise(listed))
     assert rounds[-1] > 100  # the wide znode
@@ -98,7 +101,7 @@ def test_walk_lists_only_a_few_parents_ahead(client: Client, options: ReadOption
 
 def test_wide_znode_that_does_not_fit_is_reported_and_not_listed(client: Client) -> None:
     errors = []
-    options = ReadOptions(FAST.find_request_limit, fits=lambda _: False)
+    options = ReadOptions(FAST.describe_server, fits=lambda _: False)
     paths = [znode.path for znode in walk(client, "/t", errors.append, options)]
     assert [error.path for error in errors if error.is_too_large] == ["/t/wide"]
     assert paths == [path for path in READABLE if not f"{path}/".startswith("/t/wide/")]

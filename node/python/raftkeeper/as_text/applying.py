@@ -16,12 +16,12 @@ import hashlib
 import struct
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from raftkeeper.as_text.comparison import Differences
 from raftkeeper.as_text.model import CONTAINER, TTL, Acl, Live, Znode
 from raftkeeper.as_text.reading import Document
+from raftkeeper.client.description import ServerDescription
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.znodes.client import ANY_VERSION, Client, CreateMode, create_operation
 from raftkeeper.client.znodes.deletion import Forbidden, check_permissions, lets_anyone_delete
@@ -52,18 +52,6 @@ _FRAMING_BYTES: Final = 32
 _MODES: Final = {CONTAINER: CreateMode.CONTAINER, TTL: CreateMode.TTL}
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
-    """The server that a plan changes."""
-
-    ensemble: EnsembleRef
-    is_raftkeeper: bool
-    """Whether it can compare a czxid in a transaction, and reveals the kinds of znodes. ZooKeeper does neither."""
-    request_bytes_max: int
-    digest_algorithm: str | None
-    """None for ZooKeeper, which does not tell it."""
-
-
 class Change(NamedTuple):
     """One step of a plan, with what is needed to make it."""
 
@@ -90,7 +78,7 @@ def prepare(
     client: Client,
     document: Document,
     found: Differences,
-    target: Target,
+    target: ServerDescription,
     *,
     prune: bool,
     acls: bool,
@@ -136,10 +124,13 @@ def prepare(
         )
     steps = tuple(change.as_step() for request in requests for change in request)
     title = f"Make {document.root} match the file"
-    return Prepared(Plan(title, "znode", target.ensemble, steps, None, tuple(warnings)), requests)
+    ensemble = EnsembleRef(target.cluster_id, client.session.server.addresses)
+    return Prepared(Plan(title, "znode", ensemble, steps, None, tuple(warnings)), requests)
 
 
-def execute(client: Client, prepared: Prepared, target: Target, progress: Progress) -> None:
+def execute(
+    client: Client, prepared: Prepared, target: ServerDescription, progress: Progress
+) -> None:
     """Make the changes of a plan. Raise a ClientError that says how many were made if one fails."""
     done = 0
     for changes in prepared.requests:
@@ -184,7 +175,7 @@ def _parent_guard(path: str, parents: dict[str, wire.Stat]) -> tuple[str, Seen] 
     return None if stat is None or parent == "/" else (parent, Seen(stat.czxid, ANY_VERSION))
 
 
-def _check_acls(changes: Sequence[Change], target: Target) -> None:
+def _check_acls(changes: Sequence[Change], target: ServerDescription) -> None:
     """Raise ClientError if an ACL that would be written has a masked hash, or an entry that can match nobody."""
     paths: dict[Acl, str] = {one.wanted.acl: one.path for one in reversed(changes) if one.wanted}
     for acl, path in paths.items():
@@ -215,7 +206,7 @@ def _check_deletes(
         ) from error
 
 
-def _split(client: Client, changes: list[Change], target: Target) -> list[list[Change]]:
+def _split(client: Client, changes: list[Change], target: ServerDescription) -> list[list[Change]]:
     """Divide changes into as few transactions as fit. Raise ClientError if one change alone does not."""
     bytes_max = target.request_bytes_max - _FRAMING_BYTES
     sizes = [
@@ -236,7 +227,7 @@ def _split(client: Client, changes: list[Change], target: Target) -> list[list[C
     ]
 
 
-def _encode(client: Client, change: Change, target: Target) -> list[Operation]:
+def _encode(client: Client, change: Change, target: ServerDescription) -> list[Operation]:
     """Return the operations of a create, an overwrite or a delete."""
     operations = []
     if change.guard and target.is_raftkeeper:
@@ -253,7 +244,9 @@ def _encode(client: Client, change: Change, target: Target) -> list[Operation]:
     return [*operations, (operation, wire.string(path) + rest)]
 
 
-def _send(client: Client, changes: Sequence[Change], target: Target) -> tuple[Change, int]:
+def _send(
+    client: Client, changes: Sequence[Change], target: ServerDescription
+) -> tuple[Change, int]:
     """Send one request. Return the change that failed and its error, which is OK if none did."""
     first = changes[0]
     if (first.action == SET_ACL or not target.is_raftkeeper) and (

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from raftkeeper.as_text.model import Acl, Live
 from raftkeeper.as_text.reading import Document
+from raftkeeper.client.description import ServerDescription
 from raftkeeper.protocol.acls import is_masked, mask
 from raftkeeper.protocol.paths import ancestors_of, parent_of
 from raftkeeper.protocol.wire import Stat
@@ -32,7 +33,7 @@ class Differences:
         return any((self.missing, self.extra, self.values, self.acls, self.kinds, self.ephemeral))
 
 
-def compare(document: Document, live: Iterable[Live], *, reveals_kinds: bool) -> Differences:
+def compare(document: Document, live: Iterable[Live], server: ServerDescription) -> Differences:
     """Compare a file with the live znodes, of which only those that differ are kept in memory."""
     found, unseen = Differences(), dict(document.znodes)
     parents = set(map(parent_of, unseen))
@@ -53,7 +54,7 @@ def compare(document: Document, live: Iterable[Live], *, reveals_kinds: bool) ->
             found.values.append(one)
         if not _is_same_acl(one.znode.acl, wanted.acl):
             found.acls.append(one)
-        if reveals_kinds and one.znode.kind != wanted.kind:
+        if server.is_raftkeeper and one.znode.kind != wanted.kind:
             found.kinds.append(one)
     found.missing = list(unseen)
     return found

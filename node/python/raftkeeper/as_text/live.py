@@ -5,6 +5,7 @@ from functools import lru_cache
 from typing import Final
 
 from raftkeeper.as_text.model import CONTAINER, TTL, Acl, Kind, Live, Znode
+from raftkeeper.client.description import ServerDescription
 from raftkeeper.client.errors import ZnodeError
 from raftkeeper.client.znodes.subtree import Sender, Value
 from raftkeeper.process.progress import Progress
@@ -30,8 +31,7 @@ def read_live(
     sender: Sender,
     batches: Iterable[list[Value]],
     progress: Progress,
-    *,
-    reveals_kinds: bool,
+    server: ServerDescription,
 ) -> Iterator[Live]:
     """Add the ACL and the kind to the values that a walk has read. The server's own are left out.
 
@@ -41,8 +41,8 @@ def read_live(
     Raises:
         ZnodeError: An ACL cannot be read.
     """
-    operation = wire.GET_ACL_AND_TYPE if reveals_kinds else wire.GET_ACL
-    acl_start = COUNTER_BYTES if reveals_kinds else 0
+    operation = wire.GET_ACL_AND_TYPE if server.is_raftkeeper else wire.GET_ACL
+    acl_start = COUNTER_BYTES if server.is_raftkeeper else 0
     done, gone = 0, ""
     for values in batches:
         batch = [one for one in values if not belongs_to_server(sender, one[0])]

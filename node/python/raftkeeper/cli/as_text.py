@@ -1,6 +1,5 @@
 """The commands `export`, `diff` and `apply`."""
 
-import asyncio
 import shutil
 import sys
 from collections.abc import Iterable, Iterator
@@ -11,7 +10,7 @@ from typing import Annotated, Final
 
 import typer
 
-from raftkeeper.as_text.applying import APPLYING, Target, execute, prepare
+from raftkeeper.as_text.applying import APPLYING, execute, prepare
 from raftkeeper.as_text.comparison import Differences, compare
 from raftkeeper.as_text.live import READING, belongs_to_server, read_live
 from raftkeeper.as_text.model import Live, Znode
@@ -23,6 +22,7 @@ from raftkeeper.cli.connection import Connection
 from raftkeeper.cli.output import print_json, print_message, print_text, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
 from raftkeeper.cli.znodes.paths import has_empty_name, resolve_path
+from raftkeeper.client.description import ServerDescription
 from raftkeeper.client.errors import ClientError, InvalidArgument, ZnodeError
 from raftkeeper.client.session import Server
 from raftkeeper.client.znodes.client import Client
@@ -32,10 +32,7 @@ from raftkeeper.headroom.memory_guard import MemoryGuard, guard_memory, guard_re
 from raftkeeper.process.progress import Progress, no_progress
 from raftkeeper.protocol.acls import is_masked, lets_anyone_read
 from raftkeeper.protocol.failures import Failure
-from raftkeeper.protocol.plans import EnsembleRef
-from raftkeeper.protocol.problems import JAVA_LIST_BYTES_MAX
 from raftkeeper.text.wording import count
-from raftkeeper.transfer.importer import identify
 from raftkeeper.transfer.subtree_merge import ZNODE_BYTES
 
 EXIT_DIFFERS: Final = 3
@@ -174,7 +171,7 @@ class _Contents:
                 self.masked += any(map(is_masked, znode.acl))
                 yield path, znode
 
-    def warnings(self, target: Target) -> Iterator[str]:
+    def warnings(self, target: ServerDescription) -> Iterator[str]:
         if self.protected:
             yield (
                 f"the export has the values of {count(self.protected, 'protected znode')}, which not everyone may "
@@ -190,18 +187,13 @@ class _Contents:
 
 
 @contextmanager
-def _connect(server: Server) -> Iterator[tuple[Client, Target]]:
+def _connect(server: Server) -> Iterator[tuple[Client, ServerDescription]]:
     with closing(Client(server)) as client:
-        member = asyncio.run(identify(server))
-        ensemble = EnsembleRef(member.cluster_id if member else "", server.addresses)
-        # ZooKeeper does not tell its `jute.maxbuffer`, which limits requests too.
-        limit = member.frame_bytes_max if member else JAVA_LIST_BYTES_MAX
-        algorithm = member.digest_algorithm if member else None
-        yield client, Target(ensemble, member is not None, limit, algorithm)
+        yield client, client.describe_server()
 
 
 def _compare(
-    client: Client, file: Path, root: str | None, target: Target
+    client: Client, file: Path, root: str | None, target: ServerDescription
 ) -> tuple[Document, Differences]:
     is_input = str(file) == "-"
     name = "standard input" if is_input else str(file)
@@ -226,7 +218,7 @@ def _compare(
         live = (
             _read(client, document.root, target, progress) if client.exists(document.root) else ()
         )
-        found = compare(document, live, reveals_kinds=target.is_raftkeeper)
+        found = compare(document, live, target)
     differences = len(found.missing) + sum(
         map(len, (found.extra, found.values, found.acls, found.kinds))
     )
@@ -263,15 +255,16 @@ def _check_user_path(client: Client, path: str) -> None:
         raise InvalidArgument(f"{path} belongs to the server, so a file cannot have it")
 
 
-def _read(client: Client, root: str, target: Target, progress: Progress) -> Iterator[Live]:
+def _read(
+    client: Client, root: str, target: ServerDescription, progress: Progress
+) -> Iterator[Live]:
     def stop(error: ZnodeError) -> None:
         if not belongs_to_server(client, error.path):
             raise error
 
     # The member may be lagging, and a plan or an export must not miss what its user has just written.
     client.sync(root)
-    request_limit = target.request_bytes_max if target.is_raftkeeper else 0
     # `read_live` reports the progress, so the walk has only its checkpoints.
-    reads = guard_reads(lambda: request_limit, no_progress)
+    reads = guard_reads(lambda: target, no_progress)
     values = read_values(client, walk(client, root, stop, reads), stop, reads)
-    return read_live(client, values, guard_memory(progress), reveals_kinds=target.is_raftkeeper)
+    return read_live(client, values, guard_memory(progress), target)

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from raftkeeper.client.admin import AdminError
+from raftkeeper.client.description import ServerDescription, read_status
 from raftkeeper.client.errors import ClientError, ConnectionLost, ZnodeError
 from raftkeeper.client.session import Reply, Server, Session, UnusableServer, connected
 from raftkeeper.client.znodes.subtree import Sender
@@ -18,7 +19,6 @@ from raftkeeper.protocol.paths import describe_missing_parent
 from raftkeeper.protocol.transactions import Seen, check_operation, find_failure, multi_request
 from raftkeeper.protocol.wire import AclEntry, decode_acl, encode_acl
 from raftkeeper.server.settings.public import APPLICATION_SCHEMES
-from raftkeeper.transfer.importer import read_status
 
 Identities = tuple[tuple[str, str], ...]
 
@@ -206,12 +206,13 @@ class Znodes:
         body = wire.string(path) + encode_acl(acl) + _INT.pack(version)
         await self._call(wire.request(wire.SET_ACL, body))
 
-    async def read_request_limit(self) -> int:
-        """Return the size in bytes above which the member closes the connection instead of answering a request."""
-        return (await read_status(self)).frame_bytes_max
+    async def describe_server(self) -> ServerDescription:
+        return (await read_status(self)).description
 
     async def read_digest_algorithm(self) -> str:
-        return (await read_status(self)).digest_algorithm
+        algorithm = (await self.describe_server()).digest_algorithm
+        assert algorithm is not None
+        return algorithm
 
     async def read_identities(self, algorithm: str) -> list[tuple[str, str]]:
         """Return the schemes and IDs by which an ACL can name this user."""
@@ -236,7 +237,9 @@ class Znodes:
 
     async def _write(self, request: bytes, data: bytes | None) -> bytes:
         """Send a request that carries `data`, unless it is too large for the member."""
-        if (excess := len(request) + _INT.size - await self.read_request_limit()) > 0:
+        if (
+            excess := len(request) + _INT.size - (await self.describe_server()).request_bytes_max
+        ) > 0:
             size = len(data or b"")
             message = (
                 f"the value has {size:,} bytes, but the member's client.frame_bytes_max leaves room for "

@@ -17,6 +17,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from raftkeeper.client.description import ServerDescription
 from raftkeeper.client.znodes.subtree import ReadOptions
 from raftkeeper.process.progress import Progress, no_progress
 from raftkeeper.server.basics.node_error import InsufficientResources
@@ -102,8 +103,8 @@ def guard_memory(progress: Progress = no_progress, *, is_remedy: bool = False) -
 
 
 def guard_reads(
-    find_request_limit: Callable[[], int], progress: Progress, *, is_remedy: bool = False
+    describe_server: Callable[[], ServerDescription], progress: Progress, *, is_remedy: bool = False
 ) -> ReadOptions:
     """Return the options of a walk that has checkpoints, and lists no znode whose children do not fit."""
     fits = MemoryGuard(is_remedy=is_remedy).fits
-    return ReadOptions(find_request_limit, fits, guard_memory(progress, is_remedy=is_remedy))
+    return ReadOptions(describe_server, fits, guard_memory(progress, is_remedy=is_remedy))

@@ -11,6 +11,7 @@ from raftkeeper.backup.creating import prepare_backup
 from raftkeeper.backup.loading import read_snapshot
 from raftkeeper.backup.repository import BackupError, check_name, open_repository
 from raftkeeper.backup.restoring import RestoreTarget, check_unused, create_member
+from raftkeeper.client.description import read_status
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import Server, Session
 from raftkeeper.headroom.memory_guard import MemoryGuard, guard_memory
@@ -24,7 +25,7 @@ from raftkeeper.protocol.plans import EnsembleRef, Plan, Step
 from raftkeeper.protocol.system_paths import is_reserved
 from raftkeeper.protocol.wire import format_hex
 from raftkeeper.transfer.findings import SubtreeRestore
-from raftkeeper.transfer.importer import Importer, connected_as_superuser, read_status
+from raftkeeper.transfer.importer import Importer, connected_as_superuser
 from raftkeeper.transfer.reading import Dialect, TreeReader
 from raftkeeper.transfer.subtree_merge import Mode, SubtreeMerge
 

@@ -7,15 +7,15 @@ See docs/design/migration.md#the-import-operation.
 
 import asyncio
 import json
-import struct
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Final, NamedTuple, Self
+from typing import Final, Self
 
 from raftkeeper._engine import IMPORT_EPOCH_BITS, next_import_epoch, zxid_after_source
+from raftkeeper.client.description import read_status
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import (
     CannotWrite,
@@ -46,9 +46,6 @@ ATTEMPTS_MAX: Final = 10
 
 A request is retried if the target rejects it because its zxid has reached a later epoch.
 """
-IDENTIFY_TIMEOUT_S: Final = 10.0
-
-_STATUS = struct.Struct(">?i")
 
 Write = tuple[bytes, Record]
 """The encoded options of an import record, and the record."""
@@ -57,28 +54,6 @@ Guard = Callable[[RequestSender], Awaitable[object]]
 
 It raises ClientError otherwise.
 """
-
-
-class Status(NamedTuple):
-    """The target's response to an IMPORT_STATUS request."""
-
-    is_superuser: bool
-    request_bytes_max: int
-    token_file: str
-    cluster_id: str
-    settings: bytes
-    """The member's `id` and `public_settings`, as JSON."""
-    awaited: dict[int, int]
-    """The number of imported sessions whose clients have not reconnected, by their timeout in milliseconds."""
-
-    @property
-    def frame_bytes_max(self) -> int:
-        """The size limit of an ordinary client's request. `request_bytes_max` is that of an import."""
-        return int(json.loads(self.settings)["client.frame_bytes_max"])
-
-    @property
-    def digest_algorithm(self) -> str:
-        return str(json.loads(self.settings)["auth.digest_algorithm"])
 
 
 def connected_as_superuser(
@@ -91,7 +66,7 @@ def connected_as_superuser(
 
 
 async def _authorize(server: Server, session: Session) -> None:
-    # These take 12 MiB, which a walk that only calls `identify` should not need beside a member.
+    # These take 12 MiB, which a command that imports nothing should not need beside a member.
     from raftkeeper.client.admin import AdminError
     from raftkeeper.server.clients.superuser_token import read_token
 
@@ -120,41 +95,6 @@ async def _authorize(server: Server, session: Session) -> None:
             "Alternatively, run the command on a member's host as a user who can read "
             f"{status.token_file or 'its data directory'}"
         )
-
-
-async def read_status(session: RequestSender, *, counts_awaited: bool = False) -> Status:
-    """Send IMPORT_STATUS. The awaited sessions are counted only on request, and only for a superuser."""
-    request = wire.request(wire.IMPORT_STATUS, bytes([counts_awaited]))
-    ((error, body),) = await session.send_batch([request])
-    if error == wire.AUTHENTICATION_REQUIRED:
-        raise UnusableServer(wire.describe_error(error))
-    if error != wire.OK:
-        raise UnusableServer(
-            f"the target is not a RaftKeeper server that supports imports: {wire.describe_error(error)}"
-        )
-    is_superuser, request_bytes_max = _STATUS.unpack_from(body)
-    token_file, end = wire.take_buffer(body, _STATUS.size)
-    cluster_id, end = wire.take_buffer(body, end)
-    settings, end = wire.take_buffer(body, end)
-    awaited = dict(struct.iter_unpack(">ii", body[end:]))
-    return Status(
-        is_superuser, request_bytes_max, token_file.decode(), cluster_id.hex(), settings, awaited
-    )
-
-
-async def identify(server: Server) -> Status | None:
-    """Return a member's status, or None if it is not a RaftKeeper member or does not answer.
-
-    This opens its own session, because other servers close the connection in response.
-    """
-    without_chroot = replace(server, addresses=server.addresses.partition("/")[0])
-    with suppress(ClientError, OSError):
-        async with (
-            asyncio.timeout(IDENTIFY_TIMEOUT_S),
-            connected(without_chroot, IDENTIFY_TIMEOUT_S) as session,
-        ):
-            return await read_status(session)
-    return None
 
 
 def check_fits(path: str, head: wire.ZnodeMetadata, request_bytes_max: int) -> None:

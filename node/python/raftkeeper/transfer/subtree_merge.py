@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final, Literal, NamedTuple, Protocol
 
+from raftkeeper.client.description import read_status
 from raftkeeper.client.errors import ClientError
 from raftkeeper.process.progress import Progress, no_progress
 from raftkeeper.protocol import wire
@@ -28,7 +29,7 @@ from raftkeeper.protocol.system_paths import is_reserved
 from raftkeeper.protocol.wire import STAT_BYTES, ZnodeMetadata
 from raftkeeper.transfer import import_format as records
 from raftkeeper.transfer.findings import PathList, PathReport, SubtreeRestore
-from raftkeeper.transfer.importer import Importer, Write, check_fits, read_status
+from raftkeeper.transfer.importer import Importer, Write, check_fits
 from raftkeeper.transfer.reading import PIECE_BYTES, Dialect, TreeReader
 from raftkeeper.transfer.walk import CHUNK_ZNODES, Visit, Walk, visit_all
 

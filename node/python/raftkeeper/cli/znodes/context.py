@@ -1,6 +1,5 @@
 """The execution context of a znode command: the session, the current znode and the output format."""
 
-import asyncio
 import json
 import signal
 import sys
@@ -9,7 +8,6 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from enum import Enum, auto
-from functools import cache
 from itertools import batched
 from typing import Any
 
@@ -31,6 +29,7 @@ from raftkeeper.cli.output import (
 )
 from raftkeeper.cli.znodes import formats, zkcli_formats
 from raftkeeper.cli.znodes.paths import resolve_path
+from raftkeeper.client.description import OTHER_SERVER
 from raftkeeper.client.errors import ClientError, InvalidArgument, ListError, ZnodeError
 from raftkeeper.client.session import Server
 from raftkeeper.client.znodes import subtree
@@ -146,22 +145,14 @@ class Context:
         """Return the options of a walk in this session, under the memory guard."""
         from raftkeeper.headroom.memory_guard import guard_reads
 
-        @cache
-        def find_request_limit() -> int:
-            from raftkeeper.transfer.importer import identify
-
-            # A shell's session lives on, and must not take on ClickHouse's dialect.
-            member = None if self.in_shell else asyncio.run(identify(self.options))
-            return member.frame_bytes_max if member else 0
-
-        return guard_reads(find_request_limit, progress, is_remedy=is_remedy)
+        # A shell's session lives on, and must not take on ClickHouse's dialect.
+        describe_server = (lambda: OTHER_SERVER) if self.in_shell else self.client.describe_server
+        return guard_reads(describe_server, progress, is_remedy=is_remedy)
 
     def parse_acl(self, text: str) -> list[wire.AclEntry]:
         """Parse an ACL argument. Raise ClientError if an entry is malformed, or can match nobody on this server."""
-        from raftkeeper.transfer.importer import identify
-
-        member = asyncio.run(identify(self.options)) if "digest:" in text else None
-        return formats.parse_acl(text, member.digest_algorithm if member else None)
+        server = self.client.describe_server() if "digest:" in text else OTHER_SERVER
+        return formats.parse_acl(text, server.digest_algorithm)
 
     def resolve(self, path: str, *, is_prefix: bool = False) -> str:
         """Return the absolute form of a path argument."""

@@ -125,7 +125,7 @@ def _delete_subtree(
             f"{error.path} has too many children to list ({client.stat(error.path).children:,})"
         )
     except (PlanTooLarge, InsufficientResources) as error:
-        if not limits.has_check_stat:
+        if not limits.server.is_raftkeeper:
             hint = f"delete the subtrees under {path} one at a time, or use a container with more memory"
             raise ClientError(str(error), hint) from error
         obstacle = str(error)

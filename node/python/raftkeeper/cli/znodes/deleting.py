@@ -1,15 +1,15 @@
 """Shows, confirms and executes the plan of a deletion, for `delete --recursive` and `find --delete`."""
 
-import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from raftkeeper.cli.failures import reporting_outcome
 from raftkeeper.cli.output import print_json, progress_bar
 from raftkeeper.cli.plans import check_digest, confirm, format_plan
 from raftkeeper.cli.znodes.context import Context, FrontEnd
 from raftkeeper.cli.znodes.paths import has_empty_name
+from raftkeeper.client.description import OTHER_SERVER
 from raftkeeper.client.errors import ClientError, InvalidArgument
 from raftkeeper.client.outcome import DELETES
 from raftkeeper.client.znodes.deletion import (
@@ -55,17 +55,10 @@ class Deletion:
 
     def identify(self, batch: int = 0) -> tuple[EnsembleRef, Limits]:
         """Return the ensemble, and what one of its transactions may contain."""
-        from raftkeeper.transfer.importer import identify
-
-        server = self.context.options
-        is_needed = (
-            self.dry_run or self.digest or self.context.front_end is not FrontEnd.ZKCLI_SCRIPT
-        )
-        member = asyncio.run(identify(server)) if is_needed else None
-        limits = Limits(has_check_stat=member is not None, znodes_max=batch)
-        if member:
-            limits = replace(limits, request_bytes_max=member.frame_bytes_max)
-        return EnsembleRef(member.cluster_id if member else "", server.addresses), limits
+        context = self.context
+        is_needed = self.dry_run or self.digest or context.front_end is not FrontEnd.ZKCLI_SCRIPT
+        server = context.client.describe_server() if is_needed else OTHER_SERVER
+        return EnsembleRef(server.cluster_id, context.options.addresses), Limits(server, batch)
 
     def make_plan(self, planner: Callable[[ReadOptions], Plan]) -> Plan:
         """Call `planner` under the memory guard. Raise InsufficientResources if the plan could not be shown."""

@@ -1,13 +1,15 @@
 """A blocking client with one method per ZooKeeper operation."""
 
+import asyncio
 import struct
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from raftkeeper.client.description import ServerDescription, probe
 from raftkeeper.client.errors import ConnectionLost, ListError, ZnodeError
-from raftkeeper.client.session import Reply, Server
+from raftkeeper.client.session import Reply, Server, Session
 from raftkeeper.client.znodes.session import BlockingSession, State
 from raftkeeper.client.znodes.watch_registry import EventType, WatchType
 from raftkeeper.protocol import wire
@@ -62,6 +64,7 @@ class Client:
     ) -> None:
         self._chroot = chroot_of(server.addresses)
         self.resends = 0
+        self._described: tuple[Session, ServerDescription] | None = None
         self.session = BlockingSession(
             server,
             lambda event, path, zxid: on_event(Event(event, self._client_path(path), zxid)),
@@ -70,6 +73,27 @@ class Client:
 
     def close(self) -> None:
         self.session.close()
+
+    def describe_server(self) -> ServerDescription:
+        """Return what kind of server this client is connected to. It is asked once for each connection."""
+        if self._described and self._described[0] is self.session.connection:
+            return self._described[1]
+        for _ in range(RESENDS_MAX):
+            if not self.session.is_connected:
+                self._await_response()
+            connection = self.session.connection
+            description = asyncio.run(probe(self.session.server, connection.endpoint))
+            # A member that stops, or loses its quorum, closes the probe's connection too, and this one with it.
+            if not description.is_raftkeeper:
+                self._await_response()
+            if description.is_raftkeeper or self.session.connection is connection:
+                self._described = connection, description
+                return description
+        raise ConnectionLost(f"{self.session.server.addresses} keeps closing the connection")
+
+    def _await_response(self) -> None:
+        """Return once the current connection has answered a request."""
+        self.send_idempotent([wire.read_request(wire.EXISTS, "/")])
 
     def server_path(self, path: str) -> str:
         """Return the path with the chroot prefix."""

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NoReturn
 
+from raftkeeper.client.description import ServerDescription
 from raftkeeper.client.errors import ClientError, InvalidArgument, ListError, ZnodeError
 from raftkeeper.client.outcome import Outcome
 from raftkeeper.client.znodes.subtree import BATCH, PLAIN_READS, ReadOptions, Sender, Visited, walk
@@ -45,9 +46,7 @@ _NO_VERSION: Final = -2
 class Limits:
     """What a transaction may contain on the server."""
 
-    has_check_stat: bool
-    """Whether the server can compare a czxid in a transaction. ZooKeeper cannot."""
-    request_bytes_max: int = TRANSACTION_BYTES_MAX
+    server: ServerDescription
     znodes_max: int = 0
     """The user's limit for one transaction, or 0."""
 
@@ -96,7 +95,7 @@ def plan_deletion(
         ListError: A znode has too many children to list, or `root` does not exist.
         PlanTooLarge: The plan would not fit in memory.
     """
-    if limits.has_check_stat:
+    if limits.server.is_raftkeeper:
         _check_plan_size(root, _count_descendants(sender, root) + 1, options)
     steps: list[Step] = []
     warnings = check_subtree(
@@ -249,7 +248,7 @@ def check_unchanged(sender: Sender, plan: Plan) -> None:
 
 
 def _delete_part(sender: Sender, steps: tuple[Step, ...], limits: Limits, outcome: Outcome) -> None:
-    pending = steps if limits.has_check_stat else _compare(sender, steps)
+    pending = steps if limits.server.is_raftkeeper else _compare(sender, steps)
     while pending:
         sent, resends = len(pending), sender.resends
         outcome.send(sent)
@@ -299,7 +298,7 @@ def _with_warnings(sender: Sender, plan: Plan, limits: Limits, warnings: list[st
 def _split(sender: Sender, steps: Sequence[Step], limits: Limits) -> Iterator[slice]:
     """Yield the steps of each transaction."""
     # Half of the server's limit leaves room for the framing.
-    bytes_max = min(TRANSACTION_BYTES_MAX, limits.request_bytes_max // 2)
+    bytes_max = min(TRANSACTION_BYTES_MAX, limits.server.request_bytes_max // 2)
     least_bytes = -(-bytes_max // limits.znodes_max) if limits.znodes_max else 0
     sizes = (_STEP_BYTES + 2 * len(sender.server_path(step.subject).encode()) for step in steps)
     return wire.split_by_size([max(size, least_bytes) for size in sizes], bytes_max)
@@ -323,7 +322,7 @@ def _delete(sender: Sender, steps: Sequence[Step], limits: Limits) -> tuple[int,
     operations = []
     for step in steps:
         path, seen = sender.server_path(step.subject), Seen.from_number(int(step.precondition))
-        if limits.has_check_stat:
+        if limits.server.is_raftkeeper:
             operations.append(check_operation(path, seen))
         operations.append((wire.DELETE, wire.delete_body(path, seen.version)))
     (reply,) = sender.send_idempotent([multi_request(operations)])

@@ -89,6 +89,11 @@ class BlockingSession:
     def is_connected(self) -> bool:
         return self._connected.is_set()
 
+    @property
+    def connection(self) -> Session:
+        """The latest connection, which may have been lost. Only the session's thread may send on it."""
+        return self._session
+
     def send(self, requests: Sequence[bytes]) -> list[Reply]:
         """Send requests without waiting between them, and return the responses in order.
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
+from raftkeeper.client.description import OTHER_SERVER, ServerDescription
 from raftkeeper.client.errors import ListError, ZnodeError
 from raftkeeper.client.session import Reply
 from raftkeeper.process.progress import Progress, no_progress
@@ -46,11 +47,11 @@ class Sender(Protocol):
 class ReadOptions:
     """What a walk may use. The defaults work on every server, and in every session."""
 
-    find_request_limit: Callable[[], int] = lambda: 0
-    """Returns the request limit of a RaftKeeper member, or 0 to use only ZooKeeper's operations.
+    describe_server: Callable[[], ServerDescription] = lambda: OTHER_SERVER
+    """Returns what the walk may assume about the server. It is called only for a large subtree.
 
-    It is called only for a large subtree. With a limit, the walk uses ClickHouse Keeper's lists and multiRead, and the
-    member then treats the connection as ClickHouse's. A session that outlives the command must not allow that.
+    On a RaftKeeper member, the walk uses ClickHouse Keeper's lists and multiRead, and the member then treats the
+    connection as ClickHouse's. A session that outlives the command must not allow that.
     """
     fits: Callable[[int], bool] = lambda _: True
     """Returns whether this many more bytes of memory may be used. A wide znode that does not fit is not listed."""
@@ -190,13 +191,13 @@ class _Frontier:
         self._known += children
         return window
 
-    def _find_request_limit(self) -> int:
+    def _describe_server(self) -> ServerDescription:
         is_worthwhile = self._known >= BATCH and not self._watch
-        return self._options.find_request_limit() if is_worthwhile else 0
+        return self._options.describe_server() if is_worthwhile else OTHER_SERVER
 
     def _list(self, parents: list[Visited]) -> list[list[_Pending]]:
         """Return what replaces each of `parents`: itself and its children, or nothing."""
-        found = self._list_with_stats(parents) if self._find_request_limit() else {}
+        found = self._list_with_stats(parents) if self._describe_server().is_raftkeeper else {}
         remaining = {one.path: one for one in parents if one.path not in found and self._fits(one)}
         replies = send_each(self._client, wire.GET_CHILDREN2, remaining, bytes([self._watch]))
         for path, (error, body) in replies:
@@ -231,7 +232,7 @@ class _Frontier:
         if children <= CHILDREN_MAX:
             return True
         name_bytes = _ASSUMED_NAME_BYTES
-        if self._find_request_limit():
+        if self._describe_server().is_raftkeeper:
             path = self._client.server_path(parent.path)
             request = wire.first_children_request(path, _SAMPLED_NAMES)
             ((_, sample),) = self._client.send_idempotent([request])
@@ -249,7 +250,7 @@ class _Frontier:
         paths = [
             prefix + name for prefix, some in zip(prefixes, names, strict=True) for name in some
         ]
-        replies = iter(_read_all(self._client, wire.EXISTS, paths, self._find_request_limit()))
+        replies = iter(_read_all(self._client, wire.EXISTS, paths, self._describe_server()))
         found = []
         for (parent, _), some in zip(groups, names, strict=True):
             children = []
@@ -296,9 +297,9 @@ def read_values(
     done = 0
     for paths in _batch_by_size(znodes):
         done += len(paths)
-        limit = options.find_request_limit() if done >= BATCH else 0
+        server = options.describe_server() if done >= BATCH else OTHER_SERVER
         values: list[Value] = []
-        replies = _read_all(client, wire.GET_DATA, paths, limit)
+        replies = _read_all(client, wire.GET_DATA, paths, server)
         for path, (error, body) in zip(paths, replies, strict=True):
             if error == wire.OK:
                 values.append((path, wire.parse_nullable_data(body), wire.parse_stat(body)))
@@ -321,12 +322,12 @@ def _batch_by_size(znodes: Iterable[Visited]) -> Iterator[list[str]]:
 
 
 def _read_all(
-    client: Sender, operation: int, paths: Sequence[str], request_limit: int
+    client: Sender, operation: int, paths: Sequence[str], server: ServerDescription
 ) -> Sequence[tuple[int, bytes]]:
-    """Return the error and the body of an exists or a getData for each path. With a limit, try a multiRead first."""
-    if request_limit and len(paths) > 1:
+    """Return the error and the body of an exists or a getData for each path. Try a multiRead first, if possible."""
+    if server.is_raftkeeper and len(paths) > 1:
         request = wire.multi_read_request(operation, list(map(client.server_path, paths)))
-        if len(request) <= request_limit // 2:
+        if len(request) <= server.request_bytes_max // 2:
             ((error, body),) = client.send_idempotent([request])
             if error == wire.OK and (bodies := wire.split_multi_read(operation, body)):
                 return [(wire.OK, one) for one in bodies]

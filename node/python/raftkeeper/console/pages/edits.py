@@ -178,7 +178,7 @@ async def _delete(
     request: web.Request, form: dict[str, str] | None, problem: str = ""
 ) -> web.Response:
     path, znodes, console = read_path(request), znodes_of(request), request.app[CONSOLE]
-    limits = Limits(has_check_stat=True, request_bytes_max=await znodes.read_request_limit())
+    limits = Limits(await znodes.describe_server())
 
     def make_plan(sender: Sender) -> Plan:
         options = ReadOptions(progress=guard_memory(is_remedy=True))

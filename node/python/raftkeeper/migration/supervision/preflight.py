@@ -23,6 +23,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
+from raftkeeper.client.description import Status, read_status
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.probes import probe_ensemble
 from raftkeeper.client.session import CONNECT_S, Server, UnusableServer, connected
@@ -47,7 +48,7 @@ from raftkeeper.protocol.import_record import Phase
 from raftkeeper.protocol.problems import Runbook
 from raftkeeper.protocol.system_paths import CONFIG
 from raftkeeper.server.settings.sources import ConfigError
-from raftkeeper.transfer.importer import Status, connected_as_superuser, read_status
+from raftkeeper.transfer.importer import connected_as_superuser
 
 CONFIRMATION: Final = "cutover"
 """The line that requests the cutover on a terminal."""

@@ -12,6 +12,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import replace
 from typing import Final
 
+from raftkeeper.client.description import read_status
 from raftkeeper.client.errors import ClientError, ConnectionLost
 from raftkeeper.client.session import CONNECT_S, CannotReach, RequestSender, Server, Session
 from raftkeeper.migration.supervision.ownership import (
@@ -32,13 +33,7 @@ from raftkeeper.text.wording import duration
 from raftkeeper.transfer import import_format
 from raftkeeper.transfer.findings import PathReport
 from raftkeeper.transfer.import_format import CONTROL, Record
-from raftkeeper.transfer.importer import (
-    BATCH_BYTES,
-    Importer,
-    Write,
-    connected_as_superuser,
-    read_status,
-)
+from raftkeeper.transfer.importer import BATCH_BYTES, Importer, Write, connected_as_superuser
 from raftkeeper.transfer.preparation import check_is_empty
 from raftkeeper.transfer.reading import TreeReader
 from raftkeeper.transfer.walk import CHUNK_ZNODES, Walk

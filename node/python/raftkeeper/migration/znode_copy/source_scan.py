@@ -6,6 +6,7 @@ The verification does not read the target, because clients may already be writin
 from array import array
 from collections.abc import Callable, Sequence
 
+from raftkeeper.client.description import read_status
 from raftkeeper.client.session import RequestSender
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.system_paths import QUOTA, is_reserved, is_server_metadata
@@ -13,7 +14,7 @@ from raftkeeper.protocol.wire import NO_NODE, OPEN_ACL, ZnodeMetadata
 from raftkeeper.transfer.counters import find_safe_counters
 from raftkeeper.transfer.findings import Findings, PathReport
 from raftkeeper.transfer.import_format import stamp_of
-from raftkeeper.transfer.importer import check_fits, read_status
+from raftkeeper.transfer.importer import check_fits
 from raftkeeper.transfer.ledger import BUCKETS, Ledger, add_to_bucket
 from raftkeeper.transfer.reading import PIECE_BYTES, TreeReader, select_for_copy
 from raftkeeper.transfer.reconciliation import SERVER_METADATA, Reconciliation

@@ -20,6 +20,7 @@ from tests.unit.migration.fake_server import FakeServer, create, read
 
 from raftkeeper._engine import IMPORT_EPOCH_BITS, ZookeeperSnapshot
 from raftkeeper.backup.local_engine import EngineClient
+from raftkeeper.client.description import read_status
 from raftkeeper.client.errors import ClientError
 from raftkeeper.client.session import CannotReach, Reply
 from raftkeeper.migration.supervision.ownership import Superseded
@@ -35,7 +36,6 @@ from raftkeeper.migration.takeover.shadow import Shadow, ShadowError
 from raftkeeper.protocol import wire
 from raftkeeper.protocol.import_record import ImportRecord
 from raftkeeper.protocol.system_paths import IMPORT_RECORD
-from raftkeeper.transfer.importer import read_status
 
 HEADER_BYTES, CHECKSUM_BYTES = 16, 8 + len(END)
 SESSION = 7 << 56
