@@ -5,7 +5,12 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from tests.integration.test_as_text import Subtree, check_changes_after_the_plan, check_random_tree
+from tests.integration.test_as_text import (
+    Subtree,
+    check_changes_after_the_plan,
+    check_random_tree,
+    check_refusals_that_only_the_server_knows,
+)
 
 from harness.cluster import make
 
@@ -34,6 +39,10 @@ def test_znode_that_changes_after_the_plan_stops_everything(
     tree: Subtree, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     check_changes_after_the_plan(tree, monkeypatch)
+
+
+def test_acl_that_the_server_cannot_use_is_refused_before_any_change(tree: Subtree) -> None:
+    check_refusals_that_only_the_server_knows(tree)
 
 
 def test_large_file_and_container_are_applied_and_the_export_says_what_is_hidden(

@@ -11,11 +11,13 @@ from raftkeeper.client.znodes.client import OPEN_ACL
 
 def run_file(data: bytes) -> None:
     """Parse the fuzzer's input as a subtree. An export of whatever is accepted must describe the same znodes."""
-    znodes = read_document(data, "input").znodes
-    depth_first = sorted(znodes, key=lambda path: path.split("/"))
-    exported = write({path: znodes[path] for path in depth_first})
+    document = read_document(data, "input")
+    depth_first = sorted([*document.znodes, *document.unmanaged], key=lambda path: path.split("/"))
+    exported = write({path: document.znodes.get(path) for path in depth_first})
     try:
-        assert read_document(exported, "export").znodes == znodes
+        again = read_document(exported, "export")
+        assert again.znodes == document.znodes
+        assert again.unmanaged == document.unmanaged
     except InvalidFile as error:
         raise AssertionError(f"the export is refused: {exported!r}") from error
 
@@ -27,6 +29,7 @@ def file_seeds() -> Iterator[bytes]:
             "/a/binary": Znode(b"\0\xff", PRIVATE),
             "/a/block": Znode(b"one\ntwo\n", OPEN_ACL, Kind("ttl", 5)),
             "/a/lines": Znode(b"one \r\ntwo", PRIVATE),
+            "/a/secrets": None,
         }
     )
     yield b'{"/": {"value": "text", "acl": ["ip:10.0.0.0/8:r"]}, "/b": null}'

@@ -12,10 +12,12 @@ from kazoo.security import make_digest_acl_credential
 from typer.testing import CliRunner, Result
 
 from harness.cluster import Node
+from harness.command import run_command
 from raftkeeper.cli import as_text
 from raftkeeper.cli.app import app
 from raftkeeper.client.session import Server
 from raftkeeper.client.znodes.client import OPEN_ACL, Client, CreateMode
+from raftkeeper.protocol.acls import digest_id, format_acl_entry
 from raftkeeper.protocol.wire import AclEntry
 
 OWNER = AclEntry(31, "digest", make_digest_acl_credential("ann", "secret"))
@@ -222,3 +224,150 @@ def test_missing_chroot_is_named(tree: Subtree) -> None:
     tree.describe()
     tree.address += "/missing"
     assert "the chroot /missing does not exist" in tree.apply().stderr
+
+
+def login(user: str, permissions: int, password: str = "secret") -> AclEntry:
+    return AclEntry(permissions, "digest", make_digest_acl_credential(user, password))
+
+
+def fields(value: str, *acl: AclEntry) -> str:
+    return f"{{value: {value}, acl: {json.dumps(list(map(format_acl_entry, acl)))}}}"
+
+
+def test_value_is_written_to_an_open_znode_only_after_its_acl(tree: Subtree) -> None:
+    path = tree.client.create(f"{tree.root}/password", b"placeholder")
+    tree.describe(f"password: {fields('real', OWNER)}")
+    refused = run_command("apply", tree.file, "--yes", "--json", "--server", tree.address, code=1)
+    failure = json.loads(refused.stderr)
+    assert failure["code"] == "WOULD_EXPOSE"
+    assert "--acls" in failure["hint"]
+    assert tree.client.get(path)[0] == b"placeholder"
+    assert tree.apply("--acls").stdout == "Made 2 changes\n"
+
+
+def test_reader_is_replaced_in_two_steps_around_the_write(tree: Subtree) -> None:
+    path = tree.client.create(f"{tree.root}/password", b"old", (OWNER, login("bob", 1)))
+    tree.describe(f"password: {fields('new', OWNER, login('cat', 1))}")
+    assert "to temporarily narrow the ACL of" in tree.apply("--acls").stderr
+    assert tree.read(path) == (b"new", [OWNER, login("cat", 1)], {})
+
+
+def test_admin_permission_is_handed_over_with_a_new_value(tree: Subtree) -> None:
+    path = tree.client.create(f"{tree.root}/a", b"old", PRIVATE)
+    tree.describe(f"a: {fields('new', login('ann', 3), login('ops', 31))}")
+    assert tree.apply("--acls").stdout == "Made 2 changes\n"
+    assert tree.client.get(path)[0] == b"new"
+
+
+def test_child_waits_until_its_parent_is_opened(tree: Subtree) -> None:
+    parent = tree.client.create(f"{tree.root}/a", b"old", PRIVATE)
+    tree.describe("a: new", "a/b: x", "a/b/c: x")
+    assert "more open than its parent" in tree.apply().stderr
+    assert "3 transactions" in tree.apply("--acls").stderr
+    assert tree.client.stat(f"{parent}/b").czxid > tree.client.stat(parent).mzxid + 1
+    assert tree.client.exists(f"{parent}/b/c")
+
+
+def test_root_under_a_protected_parent_or_chroot_needs_an_acl_of_its_own(tree: Subtree) -> None:
+    tree.client.set_acl(tree.root, PRIVATE)
+    tree.file.write_text("/new: x\n")
+    assert "more open than its parent" in tree.apply("--acls", "--root", f"{tree.root}/new").stderr
+    tree.address += tree.root
+    assert "more open than its parent" in tree.apply().stderr
+    tree.file.write_text(f"/new: {fields('x', *OPEN_ACL)}\n")
+    assert tree.apply().exit_code == 0
+
+
+def test_root_is_created_under_a_parent_that_permits_nothing_else(tree: Subtree) -> None:
+    tree.client.set_acl(tree.root, (login("ann", 4),))
+    tree.file.write_text(f"{tree.root}/new: x\n")
+    assert "might be more open" in tree.apply().stderr
+    tree.file.write_text(f"{tree.root}/new: {fields('x', OWNER)}\n")
+    assert tree.apply().exit_code == 0
+
+
+def test_pipeline_without_the_admin_permission_trusts_only_its_own_hash(tree: Subtree) -> None:
+    writer = login("ann", 15)
+    for name, acl in (("own", [writer]), ("shared", [writer, login("app", 1, "former")])):
+        tree.client.create(f"{tree.root}/{name}", b"old", acl)
+    tree.describe(f"own: {fields('new', writer)}", "own/child: new")
+    assert tree.apply().stdout == "Made 2 changes\n"
+    tree.describe(f"shared: {fields('new', writer, login('app', 1))}")
+    assert "masks the password hashes" in tree.apply().stderr
+    tree.describe(f"shared: {fields('new', writer, AclEntry(1, 'digest', 'app:x'))}")
+    assert tree.apply().stdout == "Made 1 change\n"
+
+
+def test_dry_run_of_a_reader_fails(tree: Subtree) -> None:
+    tree.client.create(f"{tree.root}/a", b"old", PUBLISHED)
+    tree.describe(f"a: {fields('new', *OPEN_ACL)}")
+    result = tree.run("apply", tree.file, "--dry-run", as_owner=False)
+    assert f"cannot overwrite {tree.root}/a" in result.stderr
+
+
+def check_refusals_that_only_the_server_knows(tree: Subtree) -> None:
+    path = tree.client.create(f"{tree.root}/a", b"old")
+    other_hash = AclEntry(31, "digest", digest_id("ann:secret", "SHA-256"))
+    for lines in (
+        [f"a: {fields('new', OWNER)}", f"b: {fields('x', AclEntry(1, 'ip', 'localhost'))}"],
+        [f"a: {fields('new', other_hash)}"],
+    ):
+        tree.describe(*lines)
+        assert "nothing was changed" in tree.apply("--acls").stderr
+        assert tree.read(path) == (b"old", list(OPEN_ACL), {})
+
+
+def test_acl_that_the_server_cannot_use_is_refused_before_any_change(tree: Subtree) -> None:
+    check_refusals_that_only_the_server_knows(tree)
+
+
+def test_settings_of_the_server_decide_about_acls_and_ttl_znodes(tmp_path: Path) -> None:
+    with (
+        Node(tmp_path / "node", auth_skip_acl="true", features_ttl_nodes="false") as node,
+        closing((tree := Subtree(node.address, tmp_path)).client),
+    ):
+        tree.describe(f"a: {fields('x', login('bob', 31))}", "a/b: x")
+        assert tree.apply().exit_code == 0
+        tree.describe("a: ''", "ttl: {value: x, ttl_ms: 5}")
+        assert "TTL znodes disabled" in tree.apply("--acls", "--dry-run").stderr
+
+
+def test_values_reach_a_pipe_only_on_request(tree: Subtree) -> None:
+    tree.client.create(f"{tree.root}/open", b"visible")
+    tree.client.create(f"{tree.root}/private", b"hidden", PRIVATE)
+    tree.describe("open: other", f"private: {fields('other', OWNER)}")
+    for words in (["diff"], ["apply"], ["apply", "--dry-run"]):
+        assert "visible" not in tree.run(*words, tree.file).output
+        shown = tree.run(*words, tree.file, "--show-values").output
+        assert "-visible" in shown
+        assert "hidden" not in shown
+
+
+def test_difference_in_a_hash_is_named_and_not_shown(tree: Subtree) -> None:
+    tree.client.create(f"{tree.root}/a", b"x", (OWNER, login("bob", 1)))
+    tree.describe(f"a: {fields('x', OWNER, login('bob', 1, 'rotated'))}")
+    assert tree.run("diff", tree.file).stdout.splitlines()[1:] == [
+        "    the password hash of bob differs"
+    ]
+
+
+def test_excluded_subtree_is_left_alone_also_under_another_root(tree: Subtree) -> None:
+    for root in (tree.root, tree.client.create(f"{tree.root}-copy", b"")):
+        tree.client.create(f"{root}/secrets", b"password", (login("bob", 31),))
+    assert (
+        "does not exist" in tree.run("export", tree.root, "--exclude", f"{tree.root}/secret").stderr
+    )
+    assert "is not below" in tree.run("export", tree.root, "--exclude", tree.root).stderr
+    exported = tree.run("export", tree.root, "--exclude", f"{tree.root}/secrets").stdout
+    assert exported == f"{tree.root}: ''\n{tree.root}/secrets:\n  unmanaged: true\n"
+    tree.file.write_text(exported)
+    assert tree.run("diff", tree.file).exit_code == 0
+    assert tree.apply("--prune", "--root", f"{tree.root}-copy").stdout == "Made 0 changes\n"
+
+
+def test_only_prune_and_diff_need_to_read_an_unlisted_znode(tree: Subtree) -> None:
+    tree.client.create(f"{tree.root}/secrets", b"password", (login("bob", 31),))
+    tree.describe("flag: on")
+    assert "unmanaged: true" in tree.apply("--prune").stderr
+    assert tree.run("diff", tree.file).exit_code == 1
+    assert tree.apply().stdout == "Made 1 change\n"

@@ -2,13 +2,21 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from raftkeeper.as_text.model import Acl, Live
+from raftkeeper.as_text.model import Acl, Live, Unlisted
 from raftkeeper.as_text.reading import Document
 from raftkeeper.client.description import ServerDescription
 from raftkeeper.protocol.acls import is_masked, mask
 from raftkeeper.protocol.paths import ancestors_of, parent_of
 from raftkeeper.protocol.wire import Stat
+
+
+class Parent(NamedTuple):
+    """A live znode under which others may be created. A field is None if the session may not read it."""
+
+    stat: Stat | None
+    acl: Acl | None
 
 
 @dataclass(slots=True)
@@ -17,7 +25,7 @@ class Differences:
 
     missing: list[str] = field(default_factory=list)
     """The paths that only the file has."""
-    extra: list[Live] = field(default_factory=list)
+    extra: list[Unlisted] = field(default_factory=list)
     """The znodes that only the server has, except the ephemeral ones."""
     values: list[Live] = field(default_factory=list)
     acls: list[Live] = field(default_factory=list)
@@ -26,30 +34,33 @@ class Differences:
     """The paths of the file at which the server has an ephemeral znode."""
     in_use: set[str] = field(default_factory=set)
     """The ancestors of all ephemeral znodes."""
-    parents: dict[str, Stat] = field(default_factory=dict)
+    parents: dict[str, Parent] = field(default_factory=dict)
     """The live znodes of the file that have children in it."""
 
     def __bool__(self) -> bool:
         return any((self.missing, self.extra, self.values, self.acls, self.kinds, self.ephemeral))
 
 
-def compare(document: Document, live: Iterable[Live], server: ServerDescription) -> Differences:
+def compare(
+    document: Document, live: Iterable[Live | Unlisted], server: ServerDescription
+) -> Differences:
     """Compare a file with the live znodes, of which only those that differ are kept in memory."""
     found, unseen = Differences(), dict(document.znodes)
     parents = set(map(parent_of, unseen))
     for one in live:
         wanted = unseen.pop(one.path, None)
-        if one.stat.is_ephemeral:
+        if one.stat is not None and one.stat.is_ephemeral:
             if parent_of(one.path) not in found.in_use:
                 found.in_use.update(ancestors_of(one.path))
             if wanted is not None:
                 found.ephemeral.append(one.path)
             continue
-        if wanted is None:
+        if isinstance(one, Unlisted):
             found.extra.append(one)
             continue
+        assert wanted is not None
         if one.path in parents:
-            found.parents[one.path] = one.stat
+            found.parents[one.path] = Parent(one.stat, one.znode.acl)
         if one.znode.data != wanted.data:
             found.values.append(one)
         if not _is_same_acl(one.znode.acl, wanted.acl):

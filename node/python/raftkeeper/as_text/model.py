@@ -37,3 +37,11 @@ class Live(NamedTuple):
     stat: wire.Stat
     """The Stat that came with the data."""
     acl_version: int
+
+
+class Unlisted(NamedTuple):
+    """A znode on the server that a file does not have. Its value and its ACL are never read."""
+
+    path: str
+    stat: wire.Stat | None
+    """None if the session may not read it."""

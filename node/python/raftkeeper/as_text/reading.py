@@ -19,16 +19,18 @@ from raftkeeper.client.znodes.client import OPEN_ACL
 from raftkeeper.process.progress import Progress, no_progress
 from raftkeeper.protocol.acls import split_acl_entry
 from raftkeeper.protocol.failures import Failure
-from raftkeeper.protocol.paths import parent_of, why_invalid
+from raftkeeper.protocol.paths import ancestors_of, parent_of, why_invalid
 from raftkeeper.protocol.wire import TTL_MS_MAX
 
 FILE_BYTES_MAX: Final = 256 << 20
 BINARY_TAG: Final = "tag:yaml.org,2002:binary"
+UNMANAGED: Final = "unmanaged"
 READING: Final = "Reading the file"
 
 _STRING_TAG: Final = "tag:yaml.org,2002:str"
 _NULLS: Final = frozenset({"", "~", "null", "Null", "NULL"})
-_FIELDS: Final = ("value", "lines", "acl", "kind", "ttl_ms")
+_FIELDS: Final = ("value", "lines", "acl", "kind", "ttl_ms", UNMANAGED)
+_MERGE_KEY: Final = "<<"
 _REPORT_EVERY: Final = 1000
 _JSON_KEY: Final = re.compile(r'\s*"')
 _DOUBTFUL_COMMENT: Final = re.compile(r"[ \t]+#[^\s#]")
@@ -48,15 +50,22 @@ class Document:
     root: str
     znodes: dict[str, Znode]
     """The znodes by path, with parents before their children."""
+    with_acl: frozenset[str]
+    """The paths that have an `acl` of their own."""
+    unmanaged: frozenset[str]
+    """The roots of the subtrees that the file leaves alone. They are not in `znodes`, but their parents are."""
 
     def moved_to(self, root: str) -> Document:
         """Return the same subtree at another path."""
         cut, prefix = len(self.root.rstrip("/")), root.rstrip("/")
-        znodes = {
-            root if path == self.root else prefix + path[cut:]: znode
-            for path, znode in self.znodes.items()
-        }
-        return Document(root, znodes)
+
+        def move(path: str) -> str:
+            return root if path == self.root else prefix + path[cut:]
+
+        znodes = {move(path): znode for path, znode in self.znodes.items()}
+        return Document(
+            root, znodes, frozenset(map(move, self.with_acl)), frozenset(map(move, self.unmanaged))
+        )
 
 
 class _Problem(Exception):
@@ -102,7 +111,7 @@ class _Reader:
         if not has_document or not isinstance(start := self._next(), yaml.MappingStartEvent):
             raise _Problem("expected paths with their values, such as `/config: text`")
         self._is_json = bool(start.flow_style)
-        znodes: dict[str, Znode] = {}
+        znodes: dict[str, Znode | None] = {}
         lines: dict[str, int] = {}
         while (path := self._key()) is not None:
             if reason := why_invalid(path):
@@ -119,27 +128,36 @@ class _Reader:
         return self._connect(znodes, lines, progress)
 
     def _connect(
-        self, znodes: dict[str, Znode], lines: dict[str, int], progress: Progress
+        self, znodes: dict[str, Znode | None], lines: dict[str, int], progress: Progress
     ) -> Document:
         """Order the znodes, and give each that has no ACL that of its parent."""
         if not znodes:
             raise _Problem("expected at least one path")
         root, *others = sorted(znodes)
-        ordered = {root: znodes[root]._replace(acl=znodes[root].acl or OPEN_ACL)}
+        with_acl = frozenset(path for path, znode in znodes.items() if znode and znode.acl)
+        unmanaged = frozenset(path for path, znode in znodes.items() if znode is None)
+        if (first := znodes[root]) is None:
+            self.line = lines[root]
+            raise _Problem(f"{root} is the root of the file, which cannot be unmanaged")
+        ordered = {root: first._replace(acl=first.acl or OPEN_ACL)}
         for path in others:
             znode, parent = znodes.pop(path), ordered.get(parent_of(path))
             if parent is None:
                 self.line = lines[path]
+                if above := unmanaged.intersection(ancestors_of(path)):
+                    raise _Problem(f"{path} is below {min(above)}, which is unmanaged")
                 raise _Problem(
                     f"the parent of {path} is missing; a file lists every znode of one subtree, here {root}"
                 )
+            if znode is None:
+                continue
             ordered[path] = Znode(znode.data, znode.acl or parent.acl, znode.kind)
             if len(ordered) % _REPORT_EVERY == 0:
                 progress(READING, len(lines), 0)
-        return Document(root, ordered)
+        return Document(root, ordered, with_acl, unmanaged)
 
-    def _znode(self) -> Znode:
-        """Read a value or a mapping of fields. The ACL is empty if there is none."""
+    def _znode(self) -> Znode | None:
+        """Read a value or a mapping of fields. The ACL is empty if there is none. None is an unmanaged subtree."""
         event = self._next()
         if not isinstance(event, yaml.MappingStartEvent):
             return Znode(self._value(event), ())
@@ -148,7 +166,13 @@ class _Reader:
             raise _Problem("put a value that is JSON in quotes")
         znode, given = Znode(None, ()), set[str]()
         while (field := self._key()) is not None:
+            if field == UNMANAGED:
+                if given or _parse_text(self._next()) != "true" or self._key() is not None:
+                    raise _Problem(f"expected `{UNMANAGED}: true`, and no other field")
+                return None
             if field not in _FIELDS:
+                if field == _MERGE_KEY:
+                    self._next()  # the alias, which is refused
                 raise _Problem(
                     f"unknown field {field!r}; expected {', '.join(_FIELDS)}. Put a value that is JSON in quotes"
                 )
@@ -201,17 +225,28 @@ class _Reader:
     def _next(self) -> yaml.Event:
         event = next(self._events)
         self.line = event.start_mark.line + 1 if event.start_mark else self.line
+        if type(event) is yaml.AliasEvent:
+            raise _Problem(
+                f"*{event.anchor} is a YAML alias, which is not supported; write out what it stands for, or put "
+                "text that starts with * in quotes"
+            )
         return event
 
 
 def _parse_text(event: yaml.Event) -> str:
     # An anchor or a tag is what remains of an unquoted text that starts with `&` or `!`.
-    if (
-        not isinstance(event, yaml.ScalarEvent)
-        or event.anchor
-        or event.tag not in {None, _STRING_TAG}
-    ):
+    if not isinstance(event, yaml.ScalarEvent) or event.tag not in {None, _STRING_TAG}:
         raise _Problem("expected text; put it in quotes if it starts with one of [ { & * !")
+    if event.anchor:
+        raise _Problem(
+            "expected text, not the anchor of a YAML alias; put text that starts with & in quotes"
+        )
+    start, end = event.start_mark, event.end_mark
+    if not event.style and start and end and start.line != end.line:
+        raise _Problem(
+            "the text continues on the next line, and YAML would join the lines with a space; put a | after the "
+            "colon to keep the line breaks"
+        )
     return event.value
 
 

@@ -9,7 +9,7 @@ import yaml
 from yaml.resolver import Resolver
 
 from raftkeeper.as_text.model import CONTAINER, TTL, Acl, Znode
-from raftkeeper.as_text.reading import BINARY_TAG
+from raftkeeper.as_text.reading import BINARY_TAG, UNMANAGED
 from raftkeeper.client.znodes.client import OPEN_ACL
 from raftkeeper.protocol.acls import format_acl_entry
 from raftkeeper.protocol.paths import parent_of
@@ -21,18 +21,27 @@ _FRAGILE: Final = re.compile(r" \n|^\s|\n\n\Z| \Z|[^\x00-\uffff]")
 _RESOLVER: Final = Resolver()
 
 
-def write_znodes(znodes: Iterable[tuple[str, Znode]], stream: IO[bytes]) -> None:
-    """Write a subtree, given as paths and znodes in depth-first order."""
+def write_znodes(znodes: Iterable[tuple[str, Znode | None]], stream: IO[bytes]) -> None:
+    """Write a subtree, given as paths and znodes in depth-first order. None marks an unmanaged subtree."""
     # A negative width turns off line folding, with which one changed word would change many lines.
     yaml.emit(_describe_all(znodes), stream, yaml.CSafeDumper, width=-1, allow_unicode=True)
 
 
-def _describe_all(znodes: Iterable[tuple[str, Znode]]) -> Iterator[yaml.Event]:
+def _describe_all(znodes: Iterable[tuple[str, Znode | None]]) -> Iterator[yaml.Event]:
     yield yaml.StreamStartEvent(encoding="utf-8")
     yield yaml.DocumentStartEvent()
     yield _mapping()
     ancestors: list[tuple[str, Acl]] = []
     for path, znode in znodes:
+        if znode is None:
+            yield from (
+                _text(path),
+                _mapping(),
+                _text(UNMANAGED),
+                _plain("true"),
+                yaml.MappingEndEvent(),
+            )
+            continue
         parent = parent_of(path)
         while ancestors and ancestors[-1][0] != parent:
             ancestors.pop()

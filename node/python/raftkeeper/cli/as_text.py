@@ -2,36 +2,36 @@
 
 import shutil
 import sys
-from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
 from pathlib import Path
 from tempfile import SpooledTemporaryFile
 from typing import Annotated, Final
 
 import typer
 
-from raftkeeper.as_text.applying import APPLYING, execute, prepare
+from raftkeeper.as_text.applying import APPLYING, execute
 from raftkeeper.as_text.comparison import Differences, compare
-from raftkeeper.as_text.live import READING, belongs_to_server, read_live
+from raftkeeper.as_text.live import READING, belongs_to_server, read_counterparts, read_subtree
 from raftkeeper.as_text.model import Live, Znode
+from raftkeeper.as_text.planning import prepare
 from raftkeeper.as_text.reading import FILE_BYTES_MAX, Document, read_document
 from raftkeeper.as_text.writing import write_znodes
 from raftkeeper.cli.as_text_report import describe_differences, differences_as_json
 from raftkeeper.cli.commands import Commands, JsonOption
 from raftkeeper.cli.connection import Connection
+from raftkeeper.cli.failures import reporting_outcome
 from raftkeeper.cli.output import print_json, print_message, print_text, progress_bar
 from raftkeeper.cli.plans import DryRunOption, PlanOption, YesOption, approve, format_plan
 from raftkeeper.cli.znodes.paths import has_empty_name, resolve_path
 from raftkeeper.client.description import ServerDescription
-from raftkeeper.client.errors import ClientError, InvalidArgument, ZnodeError
-from raftkeeper.client.session import Server
+from raftkeeper.client.errors import ClientError, InvalidArgument
 from raftkeeper.client.znodes.client import Client
-from raftkeeper.client.znodes.subtree import read_values, walk
 from raftkeeper.files.local_input import read_file, read_stream
-from raftkeeper.headroom.memory_guard import MemoryGuard, guard_memory, guard_reads
-from raftkeeper.process.progress import Progress, no_progress
+from raftkeeper.headroom.memory_guard import MemoryGuard, guard_memory
 from raftkeeper.protocol.acls import is_masked, lets_anyone_read
 from raftkeeper.protocol.failures import Failure
+from raftkeeper.protocol.paths import ancestors_of, is_within, parent_of
 from raftkeeper.text.wording import count
 from raftkeeper.transfer.subtree_merge import ZNODE_BYTES
 
@@ -50,14 +50,28 @@ RootOption = Annotated[
     str | None,
     typer.Option(metavar="PATH", help="Use this znode in place of the file's own root."),
 ]
+ShowValuesOption = Annotated[
+    bool,
+    typer.Option(
+        "--show-values",
+        help="Print the values that differ even outside a terminal, unless an ACL protects them.",
+    ),
+]
 
 commands = Commands(errors=(ClientError, OSError))
 
 
-@commands.add("export", "/config > config.yaml")
+@commands.add("export", "/config > config.yaml", "/config --exclude /config/secrets")
 def export(
     path: Annotated[str, typer.Argument(help="Path of the subtree's root.")],
     *,
+    exclude: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="PATH",
+            help="Do not read this subtree, and mark it as unmanaged in the file. Can be repeated.",
+        ),
+    ] = None,
     connection: Connection,
 ) -> None:
     """Print a subtree as YAML, for `diff` and `apply`.
@@ -65,11 +79,13 @@ def export(
     Ephemeral znodes and /zookeeper are left out. If a znode cannot be read, nothing is printed.
     """
     root, contents = resolve_path(path, "/"), _Contents()
-    with _connect(connection) as (client, target), SpooledTemporaryFile(SPOOLED_BYTES_MAX) as spool:
+    with closing(Client(connection)) as client, SpooledTemporaryFile(SPOOLED_BYTES_MAX) as spool:
         _check_user_path(client, root)
+        server, excluded = client.describe_server(), _resolve_excluded(client, root, exclude or ())
         # A truncated export would be a valid file, with which --prune deletes the rest.
         with progress_bar(READING) as progress:
-            write_znodes(contents.count(_read(client, root, target, progress)), spool)
+            znodes = contents.count(read_subtree(client, root, excluded, guard_memory(progress)))
+            write_znodes(_with_marks(znodes, excluded), spool)
         if not contents.znodes:
             raise ClientError(
                 f"{root} is ephemeral or was just deleted, so there is nothing to export",
@@ -81,7 +97,7 @@ def export(
                 print_text(line.decode().removesuffix("\n"))
         else:
             shutil.copyfileobj(spool, sys.stdout.buffer)
-    for warning in contents.warnings(target):
+    for warning in contents.warnings(server):
         print_message(f"warning: {warning}")
 
 
@@ -90,6 +106,7 @@ def diff(
     file: FileArgument,
     *,
     root: RootOption = None,
+    show_values: ShowValuesOption = False,
     as_json: JsonOption = False,
     connection: Connection,
 ) -> None:
@@ -97,12 +114,14 @@ def diff(
 
     The exit code is 0 if they are the same, and 3 if they differ.
     """
-    with _connect(connection) as (client, target):
-        document, found = _compare(client, file, root, target)
+    with closing(Client(connection)) as client:
+        document, found = _compare(client, file, root, lists_all=True)
     if as_json:
         print_json(differences_as_json(document, found))
     elif found:
-        print(describe_differences(document, found))
+        print(
+            describe_differences(document, found, shows_values=show_values or sys.stdout.isatty())
+        )
     if found:
         raise typer.Exit(EXIT_DIFFERS)
 
@@ -122,6 +141,7 @@ def apply(
     acls: Annotated[
         bool, typer.Option("--acls", help="Also give existing znodes the ACLs in the file.")
     ] = False,
+    show_values: ShowValuesOption = False,
     yes: YesOption = False,
     dry_run: DryRunOption = False,
     digest: PlanOption = "",
@@ -132,22 +152,26 @@ def apply(
 
     It shows the plan, and asks for confirmation. The changes are one transaction, unless the plan says otherwise.
     """
-    if root and has_empty_name(root):
-        _check_empty_name(root, prune=prune)
-    with _connect(connection) as (client, target):
-        document, found = _compare(client, file, root, target)
-        if not dry_run:
-            MemoryGuard().check(_estimate_growth(document, found))
-        prepared = prepare(client, document, found, target, prune=prune, acls=acls)
-        plan = prepared.plan
-        details = describe_differences(document, found, plan=plan, in_full=dry_run)
-        if dry_run:
-            text = "\n".join(filter(None, [format_plan(plan, in_full=True), details]))
-        else:
-            approve(plan, yes=yes, digest=digest, details=details)
-            with progress_bar(APPLYING) as progress:
-                execute(client, prepared, target, progress)
-            text = f"Made {count(len(plan.steps), 'change')}"
+    with reporting_outcome() as outcome:
+        if root and has_empty_name(root):
+            _check_empty_name(root, prune=prune)
+        with closing(Client(connection)) as client:
+            document, found = _compare(client, file, root, lists_all=prune)
+            if not dry_run:
+                MemoryGuard().check(_estimate_growth(document, found))
+            prepared = prepare(client, document, found, prune=prune, acls=acls)
+            plan = prepared.plan
+            shows_values = show_values or (sys.stdout if dry_run else sys.stderr).isatty()
+            details = describe_differences(
+                document, found, shows_values=shows_values, plan=plan, in_full=dry_run
+            )
+            if dry_run:
+                text = "\n".join(filter(None, [format_plan(plan, in_full=True), details]))
+            else:
+                approve(plan, yes=yes, digest=digest, details=details)
+                with progress_bar(APPLYING) as progress:
+                    execute(client, prepared, outcome, progress)
+                text = f"Made {count(outcome.made, 'change')}"
     if as_json:
         print_json({"plan": plan.as_json(), "applied": not dry_run})
     else:
@@ -171,7 +195,7 @@ class _Contents:
                 self.masked += any(map(is_masked, znode.acl))
                 yield path, znode
 
-    def warnings(self, target: ServerDescription) -> Iterator[str]:
+    def warnings(self, server: ServerDescription) -> Iterator[str]:
         if self.protected:
             yield (
                 f"the export has the values of {count(self.protected, 'protected znode')}, which not everyone may "
@@ -182,18 +206,44 @@ class _Contents:
                 f"the server masked the password hashes of {count(self.masked, 'znode')}, so `apply` cannot create "
                 "them; export with an identity that has the admin permission"
             )
-        if not target.is_raftkeeper:
+        if not server.is_raftkeeper:
             yield "the server does not reveal containers and TTL znodes, so any are exported as persistent znodes"
 
 
-@contextmanager
-def _connect(server: Server) -> Iterator[tuple[Client, ServerDescription]]:
-    with closing(Client(server)) as client:
-        yield client, client.describe_server()
+def _resolve_excluded(client: Client, root: str, arguments: Sequence[str]) -> set[str]:
+    """Return the topmost paths of --exclude. One that is misspelled would export what it was to keep out."""
+    paths = {resolve_path(argument, "/") for argument in arguments}
+    for path in sorted(paths):
+        if path == root or not is_within(path, root):
+            raise InvalidArgument(f"--exclude {path} is not below {root}")
+        _check_user_path(client, path)
+    topmost = {path for path in paths if paths.isdisjoint(ancestors_of(path))}
+    for path in sorted(topmost):
+        client.sync(parent := parent_of(path))
+        if not client.exists(parent) or path.rpartition("/")[2] not in client.children(parent)[0]:
+            raise ClientError(
+                f"--exclude {path} does not exist",
+                hint="correct the path, or add `unmanaged: true` to the file by hand",
+                failure=Failure.NO_NODE,
+            )
+    return topmost
+
+
+def _with_marks(
+    znodes: Iterable[tuple[str, Znode]], excluded: Iterable[str]
+) -> Iterator[tuple[str, Znode | None]]:
+    """Put the mark of each excluded subtree after its parent."""
+    by_parent: dict[str, list[str]] = {}
+    for path in sorted(excluded):
+        by_parent.setdefault(parent_of(path), []).append(path)
+    for path, znode in znodes:
+        yield path, znode
+        for child in by_parent.get(path, ()):
+            yield child, None
 
 
 def _compare(
-    client: Client, file: Path, root: str | None, target: ServerDescription
+    client: Client, file: Path, root: str | None, *, lists_all: bool
 ) -> tuple[Document, Differences]:
     is_input = str(file) == "-"
     name = "standard input" if is_input else str(file)
@@ -215,12 +265,12 @@ def _compare(
             document = document.moved_to(resolve_path(root, "/"))
         for path in document.znodes:
             _check_user_path(client, path)
-        live = (
-            _read(client, document.root, target, progress) if client.exists(document.root) else ()
-        )
-        found = compare(document, live, target)
-    differences = len(found.missing) + sum(
-        map(len, (found.extra, found.values, found.acls, found.kinds))
+        live = read_counterparts(client, document, guard_memory(progress), lists_all=lists_all)
+        found = compare(document, live, client.describe_server())
+    differences = (
+        len(found.missing)
+        + len(found.extra)
+        + sum(map(len, (found.values, found.acls, found.kinds)))
     )
     guard.check(own_growth_bytes=DIFFERENCE_BYTES * differences)
     return document, found
@@ -240,12 +290,12 @@ def _check_empty_name(root: str, *, prune: bool) -> None:
     """Reject a root that an unset variable may have turned into its parent. "/$NAME" would mean the whole tree."""
     if root != "/":
         raise InvalidArgument(
-            f"--root {root} contains an empty znode name, so nothing was changed; "
+            f"--root {root} contains an empty znode name; "
             f"if you mean {resolve_path(root, '/')}, pass exactly that path"
         )
     if prune:
         raise InvalidArgument(
-            "--root / with --prune would delete every other subtree, so nothing was changed; "
+            "--root / with --prune would delete every other subtree; "
             "if you mean that, omit --root, and use a file whose own root is /"
         )
 
@@ -253,18 +303,3 @@ def _check_empty_name(root: str, *, prune: bool) -> None:
 def _check_user_path(client: Client, path: str) -> None:
     if belongs_to_server(client, path):
         raise InvalidArgument(f"{path} belongs to the server, so a file cannot have it")
-
-
-def _read(
-    client: Client, root: str, target: ServerDescription, progress: Progress
-) -> Iterator[Live]:
-    def stop(error: ZnodeError) -> None:
-        if not belongs_to_server(client, error.path):
-            raise error
-
-    # The member may be lagging, and a plan or an export must not miss what its user has just written.
-    client.sync(root)
-    # `read_live` reports the progress, so the walk has only its checkpoints.
-    reads = guard_reads(lambda: target, no_progress)
-    values = read_values(client, walk(client, root, stop, reads), stop, reads)
-    return read_live(client, values, guard_memory(progress), target)

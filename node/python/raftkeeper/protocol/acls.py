@@ -12,17 +12,32 @@ from raftkeeper.protocol.wire import (
     parse_permissions,
 )
 
+type Identity = tuple[str, str]
+"""A scheme and an ID."""
+
 ANYONE = ("world", "anyone")
+READ, WRITE, ADMIN = PERMISSIONS["read"], PERMISSIONS["write"], PERMISSIONS["admin"]
+ALL_PERMISSIONS = sum(PERMISSIONS.values())
 NO_DIGEST = "none"
 """The `auth.digest_algorithm` that disables the scheme."""
 _MASKED = ":x"
 _SHA1_BITS = 160
+_ALGORITHMS = (
+    "MD5",
+    "SHA1",
+    *(f"{family}-{bits}" for family in ("SHA", "SHA3") for bits in (224, 256, 384, 512)),
+)
 _DIGEST_BYTES = frozenset({16, 20, 28, 32, 64})
 """The sizes of the hashes that ZooKeeper can use. That of SHA-384 is left out, because a long password can have it."""
 
 
 def format_acl_entry(entry: AclEntry) -> str:
     return f"{entry.scheme}:{entry.identity}:{format_permissions(entry.permissions)}"
+
+
+def format_masked_acl(acl: Iterable[AclEntry]) -> str:
+    """Format an ACL for a message, without its password hashes."""
+    return " ".join(format_acl_entry(mask(entry)) for entry in acl)
 
 
 def split_acl_entry(text: str) -> AclEntry:
@@ -37,18 +52,20 @@ def split_acl_entry(text: str) -> AclEntry:
     return AclEntry(permissions, scheme, identity)
 
 
-def parse_acl_entry(text: str, algorithm: str | None = None) -> AclEntry:
+def parse_acl_entry(
+    text: str, algorithm: str | None = None, *, allows_auth: bool = True
+) -> AclEntry:
     """Parse an entry that is to be written. Raise ValueError if it is malformed, or can match nobody.
 
     `algorithm` is the server's `auth.digest_algorithm`, or None if it is unknown, because ZooKeeper does not tell it.
+    Without `allows_auth`, no message recommends that scheme.
     """
+    alternative = ", or use auth::cdrwa for your own identities" if allows_auth else ""
     _, scheme, identity = entry = split_acl_entry(text)
     if is_masked(entry):
-        raise ValueError(
-            f"the password hash in {text!r} is masked; enter the hash, or use auth::cdrwa for your own identities"
-        )
+        raise ValueError(f"the password hash in {text!r} is masked; enter the hash{alternative}")
     if scheme == "digest":
-        _check_digest(identity, algorithm)
+        _check_digest(identity, algorithm, alternative)
     if scheme in {"sasl", "x509", "ip"} and not identity.strip():
         raise ValueError(f"the ACL entry {text!r} would match nobody, because its ID is empty")
     return entry
@@ -58,6 +75,13 @@ def digest_id(credential: str, algorithm: str) -> str:
     """Return the `digest` ID that a server derives from `USER:PASSWORD`."""
     hashed = hashlib.new(_openssl_name(algorithm), credential.encode(errors="replace")).digest()
     return f"{credential.partition(':')[0]}:{base64.b64encode(hashed).decode()}"
+
+
+def derive_digest_ids(credential: str, algorithm: str | None) -> set[str]:
+    """Return the `digest` IDs that a server may derive from `USER:PASSWORD`. `algorithm` is None if it is unknown."""
+    if algorithm == NO_DIGEST:
+        return set()
+    return {digest_id(credential, one) for one in ([algorithm] if algorithm else _ALGORITHMS)}
 
 
 def is_digest_of(identity: str, algorithm: str) -> bool:
@@ -86,7 +110,7 @@ def lets_anyone_read(acl: Iterable[AclEntry]) -> bool:
     return any(entry[1:] == ANYONE and entry.permissions & PERMISSIONS["read"] for entry in acl)
 
 
-def _check_digest(identity: str, algorithm: str | None) -> None:
+def _check_digest(identity: str, algorithm: str | None, alternative: str) -> None:
     """Raise ValueError if no password matches a `digest` ID. The message omits the ID, which may have a password."""
     if algorithm == NO_DIGEST:
         raise ValueError(
@@ -99,8 +123,8 @@ def _check_digest(identity: str, algorithm: str | None) -> None:
     if algorithm and size in _DIGEST_BYTES:
         cause = f"its hash has {size} bytes, but the server uses {algorithm}, which gives {hash_bytes(algorithm)}"
     raise ValueError(
-        f"a digest entry would match nobody, because {cause}. Use auth::cdrwa for your own identities, or get the "
-        f"hash with `printf USER:PASSWORD | openssl {_openssl_name(algorithm or 'SHA1')} -binary | openssl base64 -A`"
+        f"a digest entry would match nobody, because {cause}. Get the hash with `printf USER:PASSWORD | "
+        f"openssl {_openssl_name(algorithm or 'SHA1')} -binary | openssl base64 -A`{alternative}"
     )
 
 
@@ -127,15 +151,35 @@ def is_as_private(acl: bytes, other: bytes) -> bool:
     return ANYONE in theirs or mine <= theirs
 
 
-def is_as_strict(acl: bytes, other: bytes) -> bool:
-    """Return whether an encoded ACL grants nobody a permission that `other` does not grant them."""
+def is_as_strict(acl: bytes, other: bytes, among: int = ALL_PERMISSIONS) -> bool:
+    """Return whether an encoded ACL grants nobody one of these permissions that `other` does not grant them."""
     if acl == other:
         return True
     for bit in PERMISSIONS.values():
-        mine, theirs = _granted(acl, bit), _granted(other, bit)
+        mine, theirs = _granted(acl, bit & among), _granted(other, bit & among)
         if not (ANYONE in theirs or mine <= theirs):
             return False
     return True
+
+
+def permissions_by_identity(acl: Iterable[AclEntry]) -> dict[Identity, int]:
+    """Return the permissions of all entries that name each identity."""
+    granted: dict[Identity, int] = {}
+    for permissions, scheme, identity in acl:
+        granted[scheme, identity] = granted.get((scheme, identity), 0) | permissions
+    return granted
+
+
+def intersect(acl: Iterable[AclEntry], other: Iterable[AclEntry]) -> tuple[AclEntry, ...]:
+    """Return an ACL that grants only what both grant to the same identity, or to anyone."""
+    mine, theirs = permissions_by_identity(acl), permissions_by_identity(other)
+
+    def held(granted: dict[Identity, int], identity: Identity) -> int:
+        return granted.get(identity, 0) | granted.get(ANYONE, 0)
+
+    shared = (AclEntry(held(mine, one) & held(theirs, one), *one) for one in mine | theirs)
+    # The server accepts no ACL without an entry.
+    return tuple(entry for entry in shared if entry.permissions) or (AclEntry(0, *ANYONE),)
 
 
 def gained_access_to_children(acl: bytes, former: bytes) -> set[tuple[str, str]]:

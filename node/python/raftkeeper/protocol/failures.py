@@ -25,6 +25,9 @@ class Failure(Enum):
     TOO_LARGE = "A list, a plan or a request exceeds a limit."
     NO_RESOURCES = "The command lacks the memory or the disk space."
     INVALID_FILE = "The file does not describe a subtree that can be applied."
+    WOULD_EXPOSE = (
+        "Applying the file would expose a value, or create a znode more open than its parent."
+    )
     IO_ERROR = "A local file could not be read or written."
     OUTSIDE_HISTORY = "No member retains the history of that zxid or time."
     NOT_CONFIRMED = "The plan was declined, or needs `--yes`. Nothing was changed."

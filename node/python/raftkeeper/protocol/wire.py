@@ -27,6 +27,7 @@ PERSISTENT_RECURSIVE = 1
 
 OK, NO_NODE, NO_AUTH, BAD_VERSION, NODE_EXISTS, NOT_EMPTY = 0, -101, -102, -103, -110, -111
 SYSTEM_ERROR, CONNECTION_LOSS, TIMED_OUT, BAD_ARGUMENTS, NOT_READ_ONLY = -1, -4, -7, -8, -119
+INVALID_ACL = -114
 RUNTIME_INCONSISTENCY, UNIMPLEMENTED, AUTH_FAILED, AUTHENTICATION_REQUIRED = -2, -6, -115, -124
 SESSION_EXPIRED, QUOTA_EXCEEDED, THROTTLED = -112, -125, -127
 ERRORS: Final = {
@@ -43,7 +44,7 @@ ERRORS: Final = {
     NODE_EXISTS: "another client has an ephemeral znode at this path on the target",
     NOT_EMPTY: "the znode has children",
     SESSION_EXPIRED: "the session has expired",
-    -114: "the ACL is empty, is larger than 64 KiB, or has an invalid scheme or ID",
+    INVALID_ACL: "the ACL is empty, is larger than 64 KiB, or has an invalid scheme or ID",
     AUTHENTICATION_REQUIRED: "the server requires authentication with one of its auth.required_schemes",
     QUOTA_EXCEEDED: "a quota is exceeded",
     THROTTLED: "the server has no memory for more watches; raise its client.memory_bytes_max",

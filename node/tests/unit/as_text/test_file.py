@@ -2,6 +2,7 @@
 
 import io
 import re
+from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
@@ -32,7 +33,7 @@ ZNODES = st.builds(Znode, VALUES, st.sampled_from([OPEN_ACL, PRIVATE]), KINDS)
 NAMES = (TEXTS | st.just("n" * 2000)).filter(lambda name: name and not why_invalid(f"/{name}"))
 
 
-def write(znodes: dict[str, Znode]) -> bytes:
+def write(znodes: Mapping[str, Znode | None]) -> bytes:
     write_znodes(znodes.items(), stream := io.BytesIO())
     return stream.getvalue()
 
@@ -99,6 +100,16 @@ def test_file_of_the_guide_is_valid() -> None:
         ("/a/b: x: y", "mapping values"),
         ("/a/b: \x01", "control characters"),
         ("/a/b: \udce9", "not UTF-8"),
+        ("/a/b: *shared", "*shared is a YAML alias"),
+        ("/a/b: {value: x, acl: *open}", "*open is a YAML alias"),
+        ("/a/b: {<<: *defaults}", "*defaults is a YAML alias"),
+        ("/a/b: one\n  two", "would join the lines"),
+        ("/a/b: {lines: [one\n  two]}", "would join the lines"),
+        ("/a/b: {unmanaged: false}", "expected `unmanaged: true`"),
+        ("/a/b: {unmanaged: true, value: x}", "no other field"),
+        ("/a/b: {value: x, unmanaged: true}", "no other field"),
+        ("/a/b/c/d: x\n/a/b: {unmanaged: true}", "below /a/b, which is unmanaged"),
+        ("/: {unmanaged: true}", "cannot be unmanaged"),
         ("--- {}", "second document"),
     ],
 )

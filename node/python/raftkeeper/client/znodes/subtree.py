@@ -6,7 +6,7 @@ A znode's Stat is read before its children or its data, so the size of every res
 a few thousand znodes for each level of the tree, and the names of the children of the current znode's ancestors.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from typing import Final, NamedTuple, Protocol
@@ -16,7 +16,7 @@ from raftkeeper.client.errors import ListError, ZnodeError
 from raftkeeper.client.session import Reply
 from raftkeeper.process.progress import Progress, no_progress
 from raftkeeper.protocol import wire
-from raftkeeper.protocol.paths import child_path
+from raftkeeper.protocol.paths import child_path, parent_of
 
 BATCH: Final = 1000
 """Maximum number of requests in flight during a subtree operation."""
@@ -87,6 +87,8 @@ def walk(
     *,
     depth_max: int | None = None,
     watch: bool = False,
+    excluded: Collection[str] = (),
+    within: Container[str] | None = None,
 ) -> Iterator[Visited]:
     """Yield `root` and its descendants, depth first, each before its children, with siblings sorted by name.
 
@@ -97,11 +99,15 @@ def walk(
         options: The operations and the memory that the walk may use.
         depth_max: The number of levels to descend, or None for all.
         watch: Set a child watch on every znode.
+        excluded: The descendants that are left out with their subtrees. No request reads them.
+        within: The only znodes whose children are listed, or None for all.
 
     Raises:
         ListError: `root` cannot be read.
     """
-    frontier = _Frontier(client, on_error, options, depth_max, watch=watch)
+    frontier = _Frontier(
+        client, on_error, options, depth_max, watch=watch, excluded=excluded, within=within
+    )
     frontier.start(root)
     while frontier.stack:
         if isinstance(top := frontier.stack[-1], list):
@@ -133,6 +139,8 @@ class _Frontier:
         depth_max: int | None,
         *,
         watch: bool,
+        excluded: Collection[str],
+        within: Container[str] | None,
     ) -> None:
         self.stack: list[_Pending] = []
         """In the reverse of the walk's order, so the next znode is on top."""
@@ -141,6 +149,11 @@ class _Frontier:
         self._options = options
         self._depth_max = depth_max
         self._watch = watch
+        self._within = within
+        self._excluded: dict[str, set[str]] = {}
+        """The names of the excluded znodes, by parent."""
+        for path in excluded:
+            self._excluded.setdefault(parent_of(path), set()).add(path.rpartition("/")[2])
         self._known = 0
         """The number of children of all znodes that have been taken for listing."""
 
@@ -205,6 +218,8 @@ class _Frontier:
                 self._report(ListError(error, path), remaining[path].depth)
                 continue
             names = wire.parse_names(body)
+            if excluded := self._excluded.get(path):
+                names = [name for name in names if name not in excluded]
             names.sort()
             parent = remaining[path]._replace(children=names or (), stat=wire.parse_stat(body))
             found[path] = [[parent], _Unread(parent, range(len(names)))] if names else [[parent]]
@@ -212,7 +227,11 @@ class _Frontier:
 
     def _list_with_stats(self, parents: list[Visited]) -> dict[str, list[_Pending]]:
         """List those znodes that are not wide. One unreadable child fails a whole list, which is then left out."""
-        narrow = [one for one in parents if one.stat.children <= CHILDREN_MAX]
+        narrow = [
+            one
+            for one in parents
+            if one.stat.children <= CHILDREN_MAX and one.path not in self._excluded
+        ]
         paths = [self._client.server_path(one.path) for one in narrow]
         replies = self._client.send_idempotent(list(map(wire.children_with_stats_request, paths)))
         found: dict[str, list[_Pending]] = {}
@@ -267,13 +286,17 @@ class _Frontier:
     ) -> list[_Pending]:
         """Return siblings in order, with each run of those that need no listing as one list."""
         prefix, depth, last = child_path(parent.path, ""), parent.depth + 1, parent.children[-1:]
-        descends, lists_leaves = depth != self._depth_max, self._watch
+        descends, lists_leaves, within = depth != self._depth_max, self._watch, self._within
         run: list[Visited] = []
         arranged: list[_Pending] = []
         for name, stat in children:
             # This skips the constructor's Python code, which would take a tenth of the walk's time.
             znode = tuple.__new__(Visited, (prefix + name, depth, name in last, (), stat))
-            if descends and (stat.children or lists_leaves):
+            if (
+                descends
+                and (stat.children or lists_leaves)
+                and (within is None or znode.path in within)
+            ):
                 arranged += [run, znode] if run else [znode]
                 run = []
             else:
