@@ -252,6 +252,7 @@ impl IoThread {
             for buffer in spent.drain(..) {
                 routed.front.recycle(buffer);
             }
+            routed.front.begin_immediate_latency();
             let connected = routed.connected();
             let steps = routed.front.machine().steps();
             for (conn, report) in reports.drain(..) {

@@ -345,6 +345,12 @@ impl Front {
         self.enforce_budget();
     }
 
+    /// Starts the calls that `set_immediate_latency` will measure. Earlier latencies of 0, such as those of throttled
+    /// requests that a tick has served, stay as they are: they may have been reported, and a count must never fall.
+    pub fn begin_immediate_latency(&mut self) {
+        self.set_immediate_latency(0);
+    }
+
     /// Sets the latency of the requests that were received and completed in the same call, as most reads are. The
     /// engine has no clock, so it records them with a latency of 0 until the caller has measured it.
     pub fn set_immediate_latency(&mut self, latency_us: i64) {

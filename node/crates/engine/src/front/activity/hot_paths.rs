@@ -10,6 +10,7 @@
 use core::cmp::Reverse;
 use core::hash::BuildHasher;
 
+use super::busiest_sessions::BusiestSessions;
 use super::{SECOND_US, changes_state, operation_path, operations, truncate};
 use crate::auth::AuthId;
 use crate::front::connection::Connection;
@@ -41,7 +42,7 @@ pub struct Hot {
     /// The estimated traffic, in bytes: the size of the requests plus the size of the responses
     /// to reads.
     pub bytes: u64,
-    /// The session that sent the most recently sampled request.
+    /// The session that sent the most sampled requests.
     pub session: i64,
 }
 
@@ -84,9 +85,10 @@ impl Load {
 #[derive(Clone, Debug, Default)]
 struct Slot {
     name: String,
-    session: i64,
     current: Load,
     previous: Load,
+    current_sessions: BusiestSessions,
+    previous_sessions: BusiestSessions,
 }
 
 impl Slot {
@@ -113,14 +115,16 @@ impl Table {
         if slot.name != name {
             name.clone_into(&mut slot.name);
             (slot.current, slot.previous) = Default::default();
+            (slot.current_sessions, slot.previous_sessions) = Default::default();
         }
-        slot.session = session;
+        slot.current_sessions.add(session, load.reads + load.writes);
         slot.current = slot.current.plus(load);
     }
 
     fn start_window(&mut self) {
         for slot in self.buckets.as_flattened_mut() {
             slot.previous = core::mem::take(&mut slot.current);
+            slot.previous_sessions = core::mem::take(&mut slot.current_sessions);
         }
     }
 
@@ -130,7 +134,8 @@ impl Table {
         slots.sort_unstable_by_key(|slot| (Reverse(slot.requests()), &slot.name));
         let describe = |slot: &Slot| {
             let Load { reads, writes, bytes } = slot.current.plus(slot.previous);
-            Hot { name: slot.name.clone(), reads, writes, bytes, session: slot.session }
+            let session = slot.current_sessions.busiest(&slot.previous_sessions);
+            Hot { name: slot.name.clone(), reads, writes, bytes, session }
         };
         slots.into_iter().take(limit).map(describe).collect()
     }

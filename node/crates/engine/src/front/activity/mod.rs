@@ -3,6 +3,7 @@
 //! Memory use is fixed, apart from a small record per session. A request that is neither sampled nor slow
 //! only updates counters, without allocating memory or reading the clock.
 
+mod busiest_sessions;
 pub mod hot_paths;
 mod ring;
 pub mod session_history;

@@ -34,6 +34,21 @@ fn hot_path_counts_are_exact_at_low_request_rates_and_expire_over_time() {
     assert_eq!(node.front.hot_paths(10).paths, []);
 }
 
+#[test]
+fn hot_path_names_its_busiest_session_and_not_the_latest() {
+    let mut node = Node::new();
+    let (heavy, light) = (node.client(), [(); 8].map(|()| node.client()));
+    for client in light.into_iter().cycle().take(40) {
+        node.feed(heavy.conn, &get(1, "/a"));
+        node.feed(client.conn, &get(1, "/a"));
+        node.tick(1);
+    }
+    assert_eq!(node.front.hot_paths(1).paths[0].session, heavy.session);
+    node.tick(210);
+    node.feed(light[0].conn, &get(1, "/a"));
+    assert_eq!(node.front.hot_paths(1).paths[0].session, light[0].session);
+}
+
 fn multi_of(op: i32, frames: &[Vec<u8>]) -> Vec<u8> {
     let mut body = Vec::new();
     for frame in frames {
