@@ -90,9 +90,14 @@ class Engine:
     def set_applications(self, lines: Sequence[tuple[str, str, str]]) -> None:
         """Confine all clients to the subtrees in these lines of (top-level znode or "/", scheme, ID).
 
+        The ID of a line that pins a certificate is its reserved subject, a space, `sha256=` and the hash in hex.
+
         Raises:
             ValueError: An `ip` ID is invalid. The previous lines stay in force.
         """
+
+    def ensemble_key(self) -> bytes:
+        """Return a secret that all members derive from the replicated state."""
 
     def set_public_settings(self, settings: str) -> None:
         """Set the JSON text that is sent to any client that requests IMPORT_STATUS."""
@@ -741,7 +746,7 @@ class Hot(TypedDict):
     writes: int
     bytes: int
     session: int
-    """The session that sent the latest sampled request."""
+    """The session that sent the most sampled requests."""
 
 @type_check_only
 class HotPaths(TypedDict):
@@ -1371,6 +1376,9 @@ type _RecordPosition = tuple[int, int, int, int, int]
 
 def is_ip_prefix(text: str) -> bool:
     """Return whether a text is an address or a prefix that the `ip` scheme accepts."""
+
+def is_reserved_subject(subject: str) -> bool:
+    """Return whether a certificate with this formatted subject has an identity only while a line pins it."""
 
 def crc32c(data: bytes, seed: int = 0) -> int: ...
 def encode_mark(mark: _Mark) -> bytes: ...

@@ -59,6 +59,15 @@ def test_removed_client_loses_its_lock_although_it_keeps_reconnecting(voters: in
     assert client.disconnects > voters
 
 
+def test_edits_of_other_lines_do_not_keep_a_removed_clients_lock() -> None:
+    world = ScriptedWorld()
+    client = hold_lock(world)
+    for second in range(4 * client.timeout_ms // 1000):
+        set_lines(world.running(), [("/other", "sasl", f"user{second}")])
+        world.wait(1)
+    assert not is_locked(world)
+
+
 def test_member_with_an_incomplete_file_only_sends_its_client_away() -> None:
     world = ScriptedWorld()
     client = hold_lock(world)

@@ -61,11 +61,15 @@ class CertificateAuthority:
 
         This mimics the output of a plain `openssl x509 -req`.
         """
+        return self.issue_for(f"/CN={common_name}", file)
+
+    def issue_for(self, subject: str, file: Path) -> Path:
+        """Like `issue_without_extensions`, for any subject in the notation of `openssl req -subj`."""
         ca_key, request, key = (self.directory / name for name in ("ca.key", "new.csr", "new.key"))
         self._ca.private_key_pem.write_to_path(ca_key)
         openssl(
             *("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"),
-            *("-keyout", key, "-out", request, "-subj", f"/CN={common_name}"),
+            *("-keyout", key, "-out", request, "-subj", subject),
         )
         openssl(
             *("x509", "-req", "-in", request, "-CA", self.file, "-CAkey", ca_key),

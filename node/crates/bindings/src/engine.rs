@@ -25,6 +25,11 @@ pub fn is_ip_prefix(text: &str) -> bool {
     Network::parse(text).is_some()
 }
 
+#[pyfunction]
+pub fn is_reserved_subject(subject: &str) -> bool {
+    raftkeeper_engine::front::is_reserved_subject(subject)
+}
+
 #[pyclass(module = "raftkeeper._engine")]
 pub struct Engine {
     pub shared: Arc<SharedEngine<RoutedEngine>>,
@@ -130,6 +135,11 @@ impl Engine {
         }
         self.with(|front| front.set_applications(applications));
         Ok(())
+    }
+
+    /// No session has the ID 0, so no client is given this password.
+    fn ensemble_key(&mut self) -> [u8; 16] {
+        self.with(|front| front.machine().password(0))
     }
 
     fn set_public_settings(&mut self, settings: String) {

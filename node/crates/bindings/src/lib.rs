@@ -34,6 +34,7 @@ fn initialize(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(clock::wall_ms, module)?)?;
     module.add_function(wrap_pyfunction!(disk::direct_alignment, module)?)?;
     module.add_function(wrap_pyfunction!(engine::is_ip_prefix, module)?)?;
+    module.add_function(wrap_pyfunction!(engine::is_reserved_subject, module)?)?;
     module.add_function(wrap_pyfunction!(state_import::next_import_epoch, module)?)?;
     module.add_function(wrap_pyfunction!(state_import::zxid_after_source, module)?)?;
     module.add("IMPORT_EPOCH_BITS", raftkeeper_engine::machine::IMPORT_EPOCH_BITS)?;

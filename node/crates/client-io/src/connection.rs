@@ -2,14 +2,14 @@
 
 use std::net::SocketAddr;
 
-use raftkeeper_engine::front::SocketReport;
 use raftkeeper_engine::front::limits::LOGIN_BACKLOG_US;
+use raftkeeper_engine::front::{ClientCertificate, SocketReport};
 
 use crate::accept::Accepted;
 use crate::limits::{
     COMMAND_STALL_US_MAX, FIRST_BYTES_US_MAX, UNSENT_HIGH_BYTES, UNSENT_LOW_BYTES,
 };
-use crate::routed::{Identity, Reason, Request};
+use crate::routed::{Reason, Request};
 use crate::stream::{Output, Stream};
 
 /// The number of bytes needed to identify the protocol. The first four bytes on a socket are either a
@@ -58,7 +58,7 @@ pub struct Connection {
     /// The sizes of the unsent output and of the TLS buffers, as last reported to the engine in a `SocketReport`.
     reported: (usize, usize),
     pub stage: Stage,
-    pub identity: Option<Identity>,
+    pub identity: Option<Box<ClientCertificate>>,
     pub output: Output,
     /// Whether a poll has reported the socket. A new socket is writable, so its first event waits only for the I/O
     /// thread, and never for the client.

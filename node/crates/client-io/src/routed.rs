@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Instant;
 
-use raftkeeper_engine::front::{Action, Front};
+use raftkeeper_engine::front::{Action, ClientCertificate, Front};
 
 use crate::accept::Accepted;
 use crate::limits::{DISCONNECT_BYTES, UNCHARGED_MAIL_BYTES};
@@ -72,7 +72,7 @@ pub enum Request {
     Connect {
         socket: u32,
         peer: SocketAddr,
-        identity: Option<Identity>,
+        identity: Option<Box<ClientCertificate>>,
         must_reconnect: bool,
         has_eof: bool,
         data: Vec<u8>,
@@ -85,14 +85,6 @@ pub enum Request {
     LoginBacklog,
     /// The socket was closed.
     Disconnect { conn: u64 },
-}
-
-/// The identity from a client's TLS certificate.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
-    pub subject: String,
-    /// Whether the client bypasses ACL checks.
-    pub is_super: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -177,8 +169,8 @@ impl RoutedEngine {
                     return 0;
                 }
                 let conn = self.connect(thread, *socket, peer, now_us);
-                if let Some(Identity { subject, is_super }) = identity {
-                    self.front.set_certificate(conn, subject, *is_super);
+                if let Some(certificate) = identity {
+                    self.front.set_certificate(conn, certificate);
                 }
                 if *must_reconnect {
                     self.front.require_reconnect(conn);

@@ -140,6 +140,7 @@ def build_status(node: NodeAccess) -> dict[str, Any]:
         "peer_errors": list(map(asdict, view.transport.errors())) if view.transport else [],
         "client_address": format_address(view.config.client.listen, view.config.client.port),
         "applications_sha256": view.applications.sha256 if view.applications else None,
+        "pins_certificates": True,
     }
     parts = view.parts
     if parts is None:

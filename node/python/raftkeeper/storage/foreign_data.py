@@ -10,6 +10,7 @@ from pathlib import Path
 
 from raftkeeper.storage.directory_swap import is_swapping
 from raftkeeper.storage.layout import (
+    CONFINED,
     EVENTS,
     HARD_STATE,
     IDENTITY,
@@ -41,7 +42,17 @@ _CONVERTIBLE = (
 _LEVELS = ("*", "*/*", "*/*/*")
 """Glob patterns that search three levels deep, enough to find files such as coordination/log/changelog_*.bin."""
 
-LEFTOVERS = (LOCK, EVENTS, SUPERUSER_TOKEN, LOG, SNAPSHOTS, STAGING, SWAP, SWAP + TEMPORARY_SUFFIX)
+LEFTOVERS = (
+    LOCK,
+    EVENTS,
+    CONFINED,
+    SUPERUSER_TOKEN,
+    LOG,
+    SNAPSHOTS,
+    STAGING,
+    SWAP,
+    SWAP + TEMPORARY_SUFFIX,
+)
 """Files that an interrupted conversion or restore may leave behind. The next attempt overwrites them."""
 
 LOST_FOUND = "lost+found"

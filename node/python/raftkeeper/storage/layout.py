@@ -2,6 +2,7 @@
 
 lock                    held by the process that uses the directory
 superuser-token         authenticates local tools while the node runs (`clients/superuser_token.py`)
+confined                the node last ran with `auth.applications_file`, for `data export`; empty and never synced
 identity                cluster ID, member ID, disk incarnation and recovery epoch
 hard_state              the term, vote and log mark, in two slots to survive a torn write or a corrupt sector
 commit_index            how much of the log is known to be committed, for offline tools (`commit_marker`)
@@ -22,6 +23,7 @@ from pathlib import Path
 
 LOCK = "lock"
 SUPERUSER_TOKEN = "superuser-token"  # noqa: S105  a file name, not a secret
+CONFINED = "confined"
 IDENTITY = "identity"
 HARD_STATE = "hard_state"
 COMMIT_MARKER = "commit_index"

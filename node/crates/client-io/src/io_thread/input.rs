@@ -10,9 +10,9 @@ use crate::connection::{Connection, FIRST_BYTES, Stage, is_command, is_zookeeper
 use crate::handshake_slots::Grant;
 use crate::limits::{EVENTS_MAX, READ_BYTES_MAX};
 use crate::notices::{CommandId, Notice};
-use crate::routed::{Identity, Reason, Request};
+use crate::routed::{Reason, Request};
 use crate::stream::{Input, starts_tls_handshake};
-use crate::tls::subject_of_client;
+use crate::tls::certificate_of_client;
 
 const LOST_HANDSHAKE_SLOT: &str = "TLS: the handshake stalled while other clients were waiting";
 const TLS_ON_PLAINTEXT_PORT: &str = "the client uses TLS, but this is the plaintext port";
@@ -148,12 +148,9 @@ impl IoThread {
         else {
             return;
         };
-        match subject_of_client(session) {
-            Ok(subject) => {
-                connection.identity = subject.map(|subject| {
-                    let is_super = subject == self.common.settings.super_subject;
-                    Identity { subject, is_super }
-                });
+        match certificate_of_client(session, &self.common.settings.super_subject) {
+            Ok(certificate) => {
+                connection.identity = certificate.map(Box::new);
                 (connection.stage, connection.since_us) =
                     (Stage::FirstBytes(Vec::new()), self.now_us);
                 self.end_handshake();

@@ -13,19 +13,24 @@ pub use client_verifier::ClientVerifier;
 pub use config::{ClientAuth, InvalidTlsConfig, TlsConfig};
 pub use failure::describe_failure;
 
+use raftkeeper_engine::front::ClientCertificate;
 use rustls::ServerConnection;
 use webpki::EndEntityCert;
 
 use crate::limits::SUBJECT_BYTES_MAX;
 
-/// Returns the subject of the client's verified certificate, or `None` if the client presented no certificate or the
+/// Returns the client's verified certificate, or `None` if the client presented no certificate or the
 /// subject is empty.
 ///
 /// # Errors
 /// Returns the reason for rejecting the client if the subject is malformed or too long.
-pub fn subject_of_client(session: &ServerConnection) -> Result<Option<String>, &'static str> {
-    let presented = session.peer_certificates().and_then(<[_]>::first);
-    presented.map_or(Ok(None), |encoded| subject_of(encoded))
+pub fn certificate_of_client(
+    session: &ServerConnection,
+    super_subject: &str,
+) -> Result<Option<ClientCertificate>, &'static str> {
+    let Some(encoded) = session.peer_certificates().and_then(<[_]>::first) else { return Ok(None) };
+    let subject = subject_of(encoded)?;
+    Ok(subject.map(|subject| ClientCertificate::new(&subject, encoded, subject == super_subject)))
 }
 
 /// Returns a certificate's subject, or `None` if it is empty.

@@ -9,6 +9,7 @@
 //!   and read barriers wait, but pings still get responses. `apply` also yields after finishing a request that spanned
 //!   several calls, so that no client waits for two long requests in a row.
 
+use core::cell::RefCell;
 use std::collections::BTreeSet;
 
 use super::activity::session_history::EndCause;
@@ -326,13 +327,22 @@ impl Front {
         zxid: i64,
     ) -> usize {
         let Self { machine, connections, watches, auth, .. } = self;
+        let outside = RefCell::new(Vec::new());
         let may_read = |id| {
             let connection = connections.get(id).filter(|c| c.state != State::Closed);
-            connection.is_some_and(|c| {
-                may_watch(&c.scope, path) && machine.can_read(acl, auth.ids(c.auth))
-            })
+            let reader = connection.filter(|c| machine.can_read(acl, auth.ids(c.auth)));
+            let Some(reader) = reader else { return false };
+            let is_in_scope = may_watch(&reader.scope, path);
+            if !is_in_scope {
+                outside.borrow_mut().push(id);
+            }
+            is_in_scope
         };
         let work = watches.select_recipients(kind, path, may_read);
+        for id in outside.into_inner() {
+            work.charge_processing(path.len());
+            watches.withhold(id, path, Some(kind));
+        }
         // Creating the event already charged `STEPS_PER_EVENT` to the work meter. Charge only the amount by which
         // selecting the recipients exceeded that.
         machine.meter().charge((work.steps() as usize).saturating_sub(STEPS_PER_EVENT));

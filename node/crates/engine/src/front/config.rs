@@ -5,6 +5,7 @@ use std::hash::BuildHasher;
 use super::auth::digest::DigestAlgorithm;
 use super::auth::superuser::SuperuserToken;
 use super::keyed_hash::KeyedState;
+use crate::auth::AuthId;
 
 /// The settings of the engine's client-facing front end, [`Front`](super::Front).
 #[derive(Clone, Debug)]
@@ -62,5 +63,9 @@ impl Config {
     /// Returns a keyed hash of a client address.
     pub(super) fn hash_address(&self, address: &str) -> u64 {
         KeyedState::new(self.origin).hash_one(address)
+    }
+
+    pub(super) fn hash_identity(&self, identity: &AuthId) -> u64 {
+        KeyedState::new(self.origin).hash_one(identity)
     }
 }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::activity::traffic::Traffic;
+use super::auth::certificate::ClientCertificate;
 use super::auth::own_ids;
 use super::budget::admission::WaitReason;
 use super::connection::flow::can_resume_input;
@@ -31,11 +32,10 @@ impl Front {
         id
     }
 
-    /// Adds the subject of a verified client certificate as an `x509` identity. With `is_super`, the connection
-    /// bypasses ACL checks. Call it once, right after `connect`.
-    pub fn set_certificate(&mut self, id: u64, subject: &str, is_super: bool) {
+    /// Gives a connection the identity of its verified certificate. Call it once, right after `connect`.
+    pub fn set_certificate(&mut self, id: u64, certificate: &ClientCertificate) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        if !self.auth.add_certificate(connection, subject, is_super, &self.config) {
+        if !self.auth.add_certificate(connection, certificate, &self.config) {
             self.close(
                 id,
                 Action::Close,

@@ -69,6 +69,7 @@ mod watch;
 pub use activity::hot_paths::{Hot, HotPaths};
 pub use activity::session_history::{ClosedConnection, EndCause, EndedSession};
 pub use activity::slow_requests::{SlowRequest, SlowRequests};
+pub use auth::certificate::{ClientCertificate, is_reserved_subject};
 pub use auth::digest::DigestAlgorithm;
 pub use auth::sasl::SaslStep;
 pub use auth::superuser::SuperuserToken;

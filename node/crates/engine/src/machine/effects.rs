@@ -19,7 +19,7 @@ pub(super) fn reset<T>(buffer: &mut Vec<T>) {
 
 /// The type of a watch event. The values match the wire protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(i32)]
+#[repr(u8)]
 pub enum EventKind {
     Created = 1,
     Deleted = 2,

@@ -361,6 +361,8 @@ class Status(_ImportField):
     client_address: str
     applications_sha256: NotRequired[str | None]
     """The SHA-256, in hex, of the version of `auth.applications_file` in force. Null without that setting."""
+    pins_certificates: NotRequired[bool]
+    """True if the build gives a reserved subject its identity only while a line pins it. Older builds omit it."""
     role: str
     leader_id: int
     leader_age_ms: NotRequired[int]

@@ -29,8 +29,11 @@ FILES_CHECK_EVERY_S: Final = 1.0
 FILES_WAIT_S: Final = 0.25
 """How long the event loop waits for a check of those files, from its start. It is well below the election timeout."""
 
+FROZEN_US: Final = 2_000_000
+"""After a gap of this length between ticks, a member does not know for as long when its messages were sent."""
+
 APPLICATIONS_SETTLE_S: Final = 4.0
-"""How long `auth.applications_file` must stay the same before it takes access away. Rewriting it takes far less."""
+"""How long `auth.applications_file` must lack a line before it is removed. Rewriting the file takes far less."""
 
 APPLICATION_LINES_MAX: Final = 4096
 """Maximum number of lines in that file. Each new connection is compared with every `ip` line."""

@@ -4,29 +4,34 @@ The engine decides each request (`front/confinement`). This module decides when 
 file that is rewritten in place is briefly empty or half written:
 
 - A line that ends with a newline is complete, so it applies at once. An unfinished one could name another identity.
-- Everything else, including each removal, applies once the file has been the same for `APPLICATIONS_SETTLE_S`.
-- A malformed file changes nothing.
+- A line is removed once every well-formed version has lacked it for `APPLICATIONS_SETTLE_S`. Each line has its own
+  time, so other edits do not postpone it. An unfinished line is added in the same way.
+- A malformed version is skipped. It cancels only what an unfinished version has begun, which may have been its start.
 """
 
 import asyncio
 import hashlib
+import hmac
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from raftkeeper._engine import Engine, is_ip_prefix
+from raftkeeper._engine import Engine, is_ip_prefix, is_reserved_subject
 from raftkeeper.files.credential_files import credential_lines
 from raftkeeper.files.local_input import read_file
 from raftkeeper.protocol.acls import ANYONE, is_digest_of
 from raftkeeper.protocol.paths import parent_of, why_invalid
+from raftkeeper.protocol.subjects import normalize_subject
 from raftkeeper.protocol.system_paths import KEEPER, ZOOKEEPER
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.node_error import NodeError
 from raftkeeper.server.logs.logger import get_logger
 from raftkeeper.server.ports.reloading_files import UNUSABLE, ReloadingFiles, describe_unusable
 from raftkeeper.server.settings.client_sections import Auth
+from raftkeeper.storage.layout import CONFINED
 
 log = get_logger(__name__)
 
@@ -39,6 +44,7 @@ class Line(NamedTuple):
     znode: str
     scheme: str
     id: str
+    """For a reserved subject, this includes the pin: `UID=orders@raftkeeper sha256=HEX`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +54,8 @@ class _Version:
     lines: frozenset[Line]
     complete_lines: frozenset[Line]
     """All lines, except the last one if the file does not end with a newline."""
+    is_finished: bool
+    """Whether the file ends with a newline, which an empty or half-written one does not."""
     sha256: str
 
 
@@ -67,6 +75,11 @@ class ApplicationsFile:
         self._settling: asyncio.TimerHandle | None = None
         self._publish: Callable[[], None] = lambda: None
         self._lines = self._files.value.lines
+        self._finished_lines = self._lines
+        """The lines of the latest finished version."""
+        self._due_s: dict[Line, float] = {}
+        """When each line that is either in force or in the file, but not both, is removed or added."""
+        self._lines_sha256 = _hash_lines(self._lines)
         self.sha256 = self._files.value.sha256
         """The SHA-256, in hex, of the latest version of the file that has taken effect completely."""
 
@@ -85,29 +98,50 @@ class ApplicationsFile:
         self._publish = publish
         publish()
 
+    def fingerprint(self, key: bytes) -> str:
+        """Return a text that is equal on members with the same lines in force, whatever their order and comments.
+
+        It is keyed, because anyone may read it, and could otherwise test guesses of a `digest` line's password.
+        """
+        return hmac.digest(key, self._lines_sha256, "sha256")[:8].hex()
+
     def _on_change(self) -> None:
+        version = self._files.value
+        if self._files.error:
+            removed = self._lines - self._finished_lines
+            self._due_s = {line: at_s for line, at_s in self._due_s.items() if line in removed}
+        else:
+            if version.is_finished:
+                self._finished_lines = version.lines
+            self._replace(self._lines | version.complete_lines)
+            due_s = asyncio.get_running_loop().time() + limits.APPLICATIONS_SETTLE_S
+            changed = self._lines ^ version.lines
+            self._due_s = {line: self._due_s.get(line, due_s) for line in changed}
+        self._await_next()
+
+    def _settle(self) -> None:
+        # The file is only polled, so it may have been completed since the last check.
+        self._files.newest()
+        now_s = asyncio.get_running_loop().time()
+        due = {line for line, at_s in self._due_s.items() if at_s <= now_s}
+        self._due_s = {line: at_s for line, at_s in self._due_s.items() if line not in due}
+        self._replace(self._lines ^ due)
+        self._await_next()
+
+    def _await_next(self) -> None:
+        """Schedule the next change, or report the version that is now in force."""
         if self._settling is not None:
             self._settling.cancel()
-        if self._files.error:
-            return
-        version = self._files.value
-        self._replace(self._lines | version.complete_lines)
-        if self._lines == version.lines:
-            self.sha256 = version.sha256
-        else:
+        if self._due_s:
             loop = asyncio.get_running_loop()
-            self._settling = loop.call_later(limits.APPLICATIONS_SETTLE_S, self._settle, version)
-
-    def _settle(self, version: _Version) -> None:
-        # The file is only polled, so it may have been completed since the last check.
-        if self._files.newest() is version and not self._files.error:
-            self._replace(version.lines)
-            self.sha256 = version.sha256
+            self._settling = loop.call_at(min(self._due_s.values()), self._settle)
+        elif self._lines == self._files.value.lines:
+            self.sha256 = self._files.value.sha256
 
     def _replace(self, lines: frozenset[Line]) -> None:
         if lines != self._lines:
             added, removed = len(lines - self._lines), len(self._lines - lines)
-            self._lines = lines
+            self._lines, self._lines_sha256 = lines, _hash_lines(lines)
             self._publish()
             log.info("applications.changed", added=added, removed=removed, lines=len(lines))
 
@@ -117,8 +151,23 @@ class ApplicationsFile:
             lines = parse_applications(content, self._digest_algorithm)
         except ValueError as error:
             raise ValueError(f"{self._path}: {error}") from error
-        complete = lines if content.endswith((b"\n", b"\r")) else lines[:-1]
-        return _Version(frozenset(lines), frozenset(complete), hashlib.sha256(content).hexdigest())
+        is_finished = content.endswith((b"\n", b"\r"))
+        complete = lines if is_finished else lines[:-1]
+        sha256 = hashlib.sha256(content).hexdigest()
+        return _Version(frozenset(lines), frozenset(complete), is_finished, sha256)
+
+
+def record_confinement(data_dir: Path, *, is_confined: bool) -> None:
+    """Leave a mark for `data export`, which sees only the data directory."""
+    with suppress(OSError):  # a full disk must not keep the node from serving reads
+        if is_confined:
+            (data_dir / CONFINED).touch(0o600)
+        else:
+            (data_dir / CONFINED).unlink(missing_ok=True)
+
+
+def _hash_lines(lines: frozenset[Line]) -> bytes:
+    return hashlib.sha256("\n".join(sorted(map(" ".join, lines))).encode()).digest()
 
 
 def parse_applications(content: bytes, digest_algorithm: str) -> list[Line]:
@@ -149,7 +198,24 @@ def _parse_line(text: str, digest_algorithm: str) -> Line:
     scheme, _, identity = rest[0].partition(":")
     if expected := _expected_id(scheme, identity, digest_algorithm):
         raise ValueError(f"the identity for {znode} can match nobody; expected {expected}")
-    return Line(znode, scheme, identity)
+    return Line(znode, scheme, _parse_subject(identity) if scheme == "x509" else identity)
+
+
+def _parse_subject(text: str) -> str:
+    """Return the ID of an `x509` line: its normalized subject, followed by the pin if the subject is reserved."""
+    written, *pins = re.split(r"[ \t](?=sha256=)", text)
+    subject = normalize_subject(written.rstrip())
+    if not is_reserved_subject(subject):
+        return normalize_subject(text)
+    if len(pins) == 1 and re.fullmatch(r"sha256=[0-9a-f]{64}", pins[0]):
+        return f"{subject} {pins[0]}"
+    # The operator accepts other spellings, such as `uid=`, and a malformed file would block every later removal.
+    if not is_reserved_subject(re.sub(r"\A(UID) +=", r"\1=", written.rstrip())):
+        return text
+    raise ValueError(
+        "a subject of the form UID=NAME@raftkeeper needs the pin of its certificate; expected `sha256=` after it, "
+        "and the 64 lowercase hex digits of `openssl x509 -in CERTIFICATE -outform DER | sha256sum`"
+    )
 
 
 def _expected_id(scheme: str, identity: str, digest_algorithm: str) -> str:

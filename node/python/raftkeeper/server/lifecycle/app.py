@@ -20,7 +20,7 @@ from raftkeeper.raft import AcknowledgedEntryLost, ConflictingHistory, Membershi
 from raftkeeper.server.basics import limits
 from raftkeeper.server.basics.clock import SystemClock
 from raftkeeper.server.basics.node_error import EXIT_FAILED, EXIT_OK, CorruptData, NodeError
-from raftkeeper.server.clients.applications import ApplicationsFile
+from raftkeeper.server.clients.applications import ApplicationsFile, record_confinement
 from raftkeeper.server.clients.client_ports import Clients, FourLetterCommands
 from raftkeeper.server.clients.connection_limit import establish_connection_limit
 from raftkeeper.server.clients.sasl import SaslAuthenticator, open_mechanisms
@@ -441,6 +441,8 @@ class Node:
             parts.engine, self._config.storage.data_dir, parts.clients.listeners
         )
         self._set_public_settings(parts.engine)
+        is_confined = self._view.applications is not None
+        record_confinement(self._config.storage.data_dir, is_confined=is_confined)
         if self._view.applications is not None:
             self._view.applications.enforce(
                 parts.engine, lambda: self._set_public_settings(parts.engine)

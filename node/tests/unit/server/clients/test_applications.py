@@ -19,6 +19,7 @@ from raftkeeper.server.settings.config import Config
 DIGEST = "digest:super:D/InIHSb7yEEbrWz8b9l71RjZJU="
 FILE = f"/a x509:CN=Big Data,O=Example\n/b sasl:b/host@REALM\n/ {DIGEST}\n/c ip:fe80::/10\n"
 A, B = ("/a", "sasl", "ann"), ("/b", "sasl", "bob")
+PIN = "sha256=" + "0a" * 32
 BOTH = "/a sasl:ann\n/b sasl:bob\n"
 
 
@@ -56,6 +57,11 @@ def test_file_is_read_as_editors_save_it(content: str) -> None:
         ("/a sasl:ann:cdrwa", "no permissions"),
         ("/a sasl:ann # ours", "no comment"),
         ("/a x509:clickhouse", "x509:CN="),
+        ("/a x509:UID=a@raftkeeper", "needs the pin"),
+        ("/a x509:UID = a@raftkeeper", "needs the pin"),
+        (f"/a x509:UID=a@raftkeeper {PIN[:-1]}", "needs the pin"),
+        (f"/a x509:UID=a@raftkeeper {PIN.replace('0a', '0A')}", "needs the pin"),
+        (f"/a x509:UID=a@raftkeeper {PIN} {PIN}", "needs the pin"),
         ("/a ip:10.0.0", "ip:ADDRESS"),
         ("/a digest:ann:hunter2", "digest:USER:HASH"),
     ],
@@ -64,6 +70,23 @@ def test_invalid_line_is_named_without_its_identity(line: str, message: str) -> 
     with pytest.raises(ValueError, match=f"^line 2: .*{re.escape(message)}") as caught:
         parse_applications(f"/b sasl:bob\n{line}\n".encode(), "SHA1")
     assert "hunter2" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("written", "identity"),
+    [
+        ("CN=orders, OU=data", "CN=orders,OU=data"),
+        (f"UID = a@raftkeeper \t {PIN}", f"UID=a@raftkeeper {PIN}"),
+        # The operator accepts these, so they must not make the file malformed.
+        ("uid=a@raftkeeper", "uid=a@raftkeeper"),
+        ('CN="a', 'CN="a'),
+        ("CN=a sha256=0", r"CN=a sha256\=0"),
+    ],
+)
+def test_subject_is_normalized_and_only_a_reserved_one_has_a_pin(
+    written: str, identity: str
+) -> None:
+    assert parse_applications(f"/a x509:{written}\n".encode(), "SHA1") == [("/a", "x509", identity)]
 
 
 def test_too_many_lines_are_refused() -> None:
@@ -146,8 +169,43 @@ def test_file_that_is_being_rewritten_changes_nothing(run: Run, briefly: str) ->
     assert member.given == [{A, B}]
 
 
-def test_malformed_file_keeps_the_previous_lines_and_cancels_a_removal(run: Run) -> None:
+def test_malformed_file_keeps_the_lines_that_only_its_empty_start_lacked(run: Run) -> None:
     member, _ = run("", "/a\n")
     assert member.given == [{A, B}]
     assert member.reports(BOTH)
     assert "line 1" in watched[SETTING].error
+
+
+def test_malformed_file_does_not_cancel_the_removal_in_a_finished_one(run: Run) -> None:
+    member, _ = run("/a sasl:ann\n", "/a\n")
+    assert member.given == [{A, B}, {A}]
+
+
+def test_each_line_is_removed_at_its_own_time_however_often_the_file_changes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "FILES_WAIT_S", 60)
+
+    async def main() -> None:
+        member = Member(tmp_path, BOTH)
+        monkeypatch.setattr(limits, "APPLICATIONS_SETTLE_S", 0)
+        member.write("/a sasl:ann\n")
+        monkeypatch.setattr(limits, "APPLICATIONS_SETTLE_S", 3600)
+        for content in ("/a sasl:ann\n", "/a\n", "# nobody\n"):
+            member.write(content)
+        await asyncio.sleep(0.01)
+        assert member.given == [{A, B}, {A}]
+        assert member.reports(BOTH)
+
+    asyncio.run(main())
+
+
+def test_fingerprint_depends_on_the_lines_and_the_key_but_not_on_their_layout(
+    tmp_path: Path,
+) -> None:
+    def fingerprint(content: str, key: bytes = b"key") -> str:
+        return Member(tmp_path, content).file.fingerprint(key)
+
+    assert fingerprint(BOTH) == fingerprint("# ours\n/b   sasl:bob\n/a sasl:ann")
+    assert fingerprint(BOTH) != fingerprint("/a sasl:bob\n/b sasl:ann\n")
+    assert fingerprint(BOTH) != fingerprint(BOTH, b"other key")

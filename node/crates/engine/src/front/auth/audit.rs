@@ -12,6 +12,7 @@ use crate::entry::Request;
 use crate::error::ErrorCode;
 use crate::front::connection::Connection;
 use crate::front::limits::AUDIT_BYTES_MAX;
+use crate::front::opcode::is_write;
 use crate::jute::Reader;
 use crate::machine::{CONFIG_PATH, Create, Effects, Event, EventKind, SetAcl, read_header};
 use crate::ops;
@@ -73,18 +74,28 @@ impl Audit {
     /// Logs a request that `add_change` does not cover: a failed write, a `setACL` or a znode import.
     pub fn add_outcome(&mut self, request: &Request<'_>, auth: &[AuthId], effects: &Effects) {
         let succeeded = effects.error == ErrorCode::OK && !is_failed_multi(request.op, effects);
-        if succeeded && !matches!(request.op, ops::SET_ACL | ops::IMPORT) {
-            return;
+        if !succeeded || matches!(request.op, ops::SET_ACL | ops::IMPORT) {
+            self.add_request(request.session, auth, (request.op, request.body), succeeded);
         }
-        let body = &mut Reader::new(request.body);
+    }
+
+    /// Logs a write as the client sent it. Other requests are ignored.
+    fn add_request(
+        &mut self,
+        session: i64,
+        auth: &[AuthId],
+        (op, body): (i32, &[u8]),
+        succeeded: bool,
+    ) {
+        let body = &mut Reader::new(body);
         let (mut mode, mut acl) = ("", String::new());
-        let (operation, znode) = match request.op {
+        let (operation, znode) = match op {
             ops::CREATE
             | ops::CREATE2
             | ops::CREATE_CONTAINER
             | ops::CREATE_TTL
             | ops::CREATE_IF_NOT_EXISTS => {
-                let create = Create::read(request.op, body).ok();
+                let create = Create::read(op, body).ok();
                 mode = create.map_or("", |create| mode_name(create.flags.into()));
                 ("create", create.and_then(|create| create.path))
             }
@@ -97,12 +108,13 @@ impl Audit {
             }
             ops::MULTI | ops::MULTI_WITHOUT_TTL => ("multiOperation", None),
             ops::IMPORT => ("import", None),
+            ops::RECONFIG => ("reconfig", None),
             _ => return,
         };
         let znode = znode.unwrap_or_default();
         let fields =
             [("operation", operation), ("znode", znode), ("znode_type", mode), ("acl", &acl)];
-        self.put(request.session, auth, &fields, succeeded);
+        self.put(session, auth, &fields, succeeded);
     }
 
     /// Appends one audit line, omitting empty fields. If `auth` is empty, the line is attributed to the
@@ -211,6 +223,22 @@ impl Authenticator {
         let znode = if succeeded { CONFIG_PATH } else { "" };
         let fields = [("operation", "reconfig"), ("znode", znode)];
         audit.put(connection.session, self.sets.ids(connection.auth), &fields, succeeded);
+    }
+
+    /// Logs a write that `auth.applications_file` does not allow, which never reaches the log.
+    pub fn audit_refusal(&mut self, connection: &Connection, op: i32, body: &[u8]) {
+        let Some(audit) = self.audit.as_mut().filter(|_| is_write(op)) else { return };
+        // Nothing paces refusals, so they must leave space for the writes that were applied.
+        if audit.lines.len() >= AUDIT_BYTES_MAX / 2 {
+            audit.dropped += 1;
+        } else {
+            audit.add_request(
+                connection.session,
+                self.sets.ids(connection.auth),
+                (op, body),
+                false,
+            );
+        }
     }
 
     /// Returns the audit log, if it is enabled.

@@ -1,12 +1,14 @@
 //! Client authentication. A connection gets its identities from its IP address, TLS certificate, auth packets and SASL.
 
 pub mod audit;
+pub mod certificate;
 pub mod digest;
 pub mod sasl;
 pub mod sets;
 pub mod superuser;
 
 use audit::Audit;
+use certificate::ClientCertificate;
 use sasl::SaslExchanges;
 use sets::{AuthSetId, AuthSets, authenticate, decode_auth, is_within_size_limit, super_id};
 
@@ -48,10 +50,23 @@ impl Authenticator {
         let ids = self.ids(connection.auth);
         match &self.applications {
             Some(applications) if !connection.is_unconfined && !is_superuser(config, ids) => {
-                applications.scope_of(&connection.address, ids)
+                // The lines of a reserved subject name the pin, so they do not apply to its other certificates.
+                let pin = connection.pin.as_deref();
+                let logins = ids.iter().filter(|id| pin.is_none() || &*id.scheme != "x509");
+                applications.scope_of(&connection.address, logins.chain(pin))
             }
             _ => Scope::Tree,
         }
+    }
+
+    /// Returns whether a connection's pin has been added or removed since it connected.
+    pub fn has_outdated_pin(&self, connection: &Connection) -> bool {
+        let has_identity = || self.ids(connection.auth).iter().any(|id| &*id.scheme == "x509");
+        connection.pin.as_ref().is_some_and(|pin| self.is_pinned(pin) != has_identity())
+    }
+
+    fn is_pinned(&self, pin: &AuthId) -> bool {
+        self.applications.as_ref().is_some_and(|applications| applications.has_login(pin))
     }
 
     pub fn ids(&self, set: AuthSetId) -> &[AuthId] {
@@ -88,20 +103,23 @@ impl Authenticator {
             || connection.has_superuser_token
     }
 
-    /// Adds the subject of a verified client certificate as an `x509` identity. Returns false if the subject is too
-    /// long.
+    /// Adds the subject of a verified client certificate as an `x509` identity, unless it is reserved and no line pins
+    /// the certificate. Returns false if the subject is too long.
     pub fn add_certificate(
         &mut self,
         connection: &mut Connection,
-        subject: &str,
-        is_super: bool,
+        certificate: &ClientCertificate,
         config: &Config,
     ) -> bool {
+        connection.pin.clone_from(&certificate.pin);
+        if certificate.pin.as_ref().is_some_and(|pin| !self.is_pinned(pin)) {
+            return true;
+        }
         let mut ids = own_ids(self.ids(connection.auth), config.skip_acl).to_vec();
-        if is_super {
+        if certificate.is_super {
             ids.push(super_id());
         }
-        ids.push(AuthId { scheme: "x509".into(), id: subject.into() });
+        ids.push(certificate.identity.clone());
         if !is_within_size_limit(&ids) {
             return false;
         }

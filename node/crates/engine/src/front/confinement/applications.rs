@@ -27,6 +27,15 @@ impl Scope {
         top.is_some_and(|name| names.contains(name))
     }
 
+    /// Returns whether every path of `other` is in the scope.
+    pub fn includes(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Tree, _) => true,
+            (Self::Subtrees(_), Self::Tree) => false,
+            (Self::Subtrees(names), Self::Subtrees(others)) => names.is_superset(others),
+        }
+    }
+
     fn extend(&mut self, other: &Self) {
         match (&mut *self, other) {
             (Self::Tree, _) => {}
@@ -73,13 +82,26 @@ impl Applications {
         true
     }
 
+    /// Returns the identities that have a line, other than `world` and `ip` ones.
+    pub fn logins(&self) -> impl Iterator<Item = &AuthId> {
+        self.logins.keys()
+    }
+
+    pub fn has_login(&self, identity: &AuthId) -> bool {
+        self.logins.contains_key(identity)
+    }
+
     /// Returns the union of the lines that apply to a client.
-    pub fn scope_of(&self, address: &str, identities: &[AuthId]) -> Scope {
+    pub fn scope_of<'a>(
+        &self,
+        address: &str,
+        identities: impl Iterator<Item = &'a AuthId>,
+    ) -> Scope {
         let own = parse_address(address);
         let networks = self.networks.iter();
         let by_address =
             networks.filter(|(network, _)| own.is_some_and(|own| network.contains(own)));
-        let by_login = identities.iter().filter_map(|identity| self.logins.get(identity));
+        let by_login = identities.filter_map(|identity| self.logins.get(identity));
         let mut scope = self.everyone.clone();
         for more in by_address.map(|(_, scope)| scope).chain(by_login) {
             scope.extend(more);

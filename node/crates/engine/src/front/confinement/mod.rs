@@ -13,11 +13,13 @@ pub mod access;
 pub mod applications;
 pub mod unlisted;
 
-use access::Denial;
+use access::{Denial, may_watch};
 use applications::{Applications, Scope};
+use unlisted::Logins;
 
 use super::auth::own_ids;
-use super::connection::{State, StatusResponse};
+use super::connection::{Connection, State, StatusResponse};
+use super::read::task::CATCH_UP_ZXID;
 use super::{Action, Front};
 use crate::error::ErrorCode;
 use crate::ops;
@@ -25,32 +27,63 @@ use crate::ops;
 pub const UNLISTED: &str = "the client has no line in auth.applications_file";
 
 impl Front {
-    /// Replaces the lines of `auth.applications_file`, also for the open connections. A connection whose scope stays
-    /// the same is not disturbed.
+    /// Replaces the lines of `auth.applications_file`, also for the open connections. A connection whose scope and
+    /// identities stay the same is not disturbed.
     pub fn set_applications(&mut self, applications: Applications) {
+        let listed = applications.logins().map(|login| self.config.hash_identity(login));
+        self.unlisted.lift_bars(&listed.collect());
         self.auth.set_applications(applications);
-        self.unlisted.lift_bars();
         let changed: Vec<(u64, Scope)> = (self.connections.iter())
             .map(|connection| (connection, self.auth.scope_of(connection, &self.config)))
-            .filter(|(connection, scope)| connection.scope != *scope)
+            .filter(|(c, scope)| c.scope != *scope || self.auth.has_outdated_pin(c))
             .map(|(connection, scope)| (connection.id, scope))
             .collect();
         for (id, scope) in changed {
-            self.change_scope(id, scope);
+            self.change_access(id, scope);
         }
+        self.enforce_budget();
     }
 
-    fn change_scope(&mut self, id: u64, scope: Scope) {
+    fn change_access(&mut self, id: u64, scope: Scope) {
         let Some(connection) = self.connections.get_mut(id) else { return };
-        connection.scope = scope;
+        let before = core::mem::replace(&mut connection.scope, scope);
         if connection.scope.is_empty() && connection.session != 0 {
             return self.bar(id);
         }
+        let has_outdated_pin = self.auth.has_outdated_pin(connection);
         // A streamed multiRead is decided twice, and both passes must produce the same bytes.
         if !connection.suspended.is_empty() {
             self.close(id, Action::Abort, "the client's access changed during a large read");
         }
+        self.release_events(id, &before);
+        // The client reconnects, and gets the identities that its certificate has now.
+        if has_outdated_pin {
+            self.close(
+                id,
+                Action::Close,
+                "the pin of the client's certificate was added or removed",
+            );
+        }
         self.review_login(id);
+    }
+
+    /// Sends a connection the events that were withheld because they were outside its scope `before`.
+    fn release_events(&mut self, id: u64, before: &Scope) {
+        let Some(connection) = self.connections.get(id).filter(|c| !before.includes(&c.scope))
+        else {
+            return;
+        };
+        let is_gained = |path: &str| may_watch(&connection.scope, path) && !may_watch(before, path);
+        let released = self.watches.release(id, is_gained);
+        for (kind, path) in &released.events {
+            let Some(connection) = self.connections.open_output(id) else { return };
+            connection.xid_width.put_event(&mut connection.out, *kind as i32, CATCH_UP_ZXID, path);
+            connection.metrics.sent += 1;
+        }
+        // A client with a persistent watch reads the znodes again after it reconnects.
+        if released.has_gap {
+            self.close(id, Action::Close, "the client has gained znodes that it was watching");
+        }
     }
 
     /// Starts or ends the wait for a line. Call it when a connection has gained a session or an identity.
@@ -59,8 +92,13 @@ impl Front {
         if !connection.scope.is_empty() {
             self.unlisted.forget(connection.session);
         } else if connection.session != 0 && !connection.read_only {
-            self.unlisted.await_line(connection.session);
+            self.unlisted.await_line(connection.session, self.logins_of(connection));
         }
+    }
+
+    fn logins_of(&self, connection: &Connection) -> Logins {
+        let identities = self.auth.ids(connection.auth).iter();
+        identities.map(|identity| self.config.hash_identity(identity)).collect()
     }
 
     /// Returns whether a connection must not resume `session`. A certificate or an address with a line lifts the bar.
@@ -85,12 +123,14 @@ impl Front {
         let has_finished_login = connection.has_resumed
             && !matches!(op, ops::AUTH | ops::SASL | ops::IMPORT_STATUS | ops::CLOSE_SESSION);
         if has_finished_login && connection.scope.is_empty() {
+            self.auth.audit_refusal(connection, op, body);
             self.bar(id);
             return false;
         }
         let Err(denial) = access::decide(&connection.scope, op, body, &self.machine) else {
             return true;
         };
+        self.auth.audit_refusal(connection, op, body);
         self.record_denial(id, &denial);
         let response = StatusResponse {
             failed_part: denial.part,
@@ -118,7 +158,7 @@ impl Front {
             return;
         };
         if !connection.read_only {
-            self.unlisted.bar(connection.session);
+            self.unlisted.bar(connection.session, self.logins_of(connection));
         }
         let identities = own_ids(self.auth.ids(connection.auth), self.config.skip_acl);
         self.rejections.record_unlisted(&connection.address, identities);

@@ -13,34 +13,48 @@
 //! 1. No member ends a session for this reason. Once every member bars it, it expires as after a partition, so its
 //!    client has been disconnected for a timeout before it loses a lock.
 //! 2. A member with an incomplete file only sends the client to another member.
-//! 3. Any change of the lines lifts every bar, so a session survives if its line returns in time.
+//! 3. A bar is lifted only by a line of the session's own client. A session therefore survives if its line returns in
+//!    time, and changes of other lines do not keep it alive.
 //! 4. There is at most one record for each live session.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::machine::Machine;
 
+/// The hashes of the identities that a session's client has shown. A line for one of them lifts its bar.
+pub type Logins = Box<[u64]>;
+
+#[derive(Debug, Default)]
+struct Waiting {
+    /// The time that the session has spent on this member without a line.
+    spent_us: i64,
+    logins: Logins,
+}
+
 #[derive(Debug, Default)]
 pub struct Unlisted {
-    /// The sessions that have not shown a line yet, with the time that they have spent on this member since.
-    waiting: BTreeMap<i64, i64>,
-    barred: BTreeSet<i64>,
+    /// The sessions that have not shown a line yet.
+    waiting: BTreeMap<i64, Waiting>,
+    barred: BTreeMap<i64, Logins>,
     /// The session clock at the last tick.
     ticked_us: i64,
 }
 
 impl Unlisted {
-    pub fn await_line(&mut self, session: i64) {
-        self.waiting.entry(session).or_insert(0);
+    pub fn await_line(&mut self, session: i64, logins: Logins) {
+        keep_fuller(&mut self.waiting.entry(session).or_default().logins, logins);
     }
 
-    pub fn bar(&mut self, session: i64) {
-        self.waiting.remove(&session);
-        self.barred.insert(session);
+    pub fn bar(&mut self, session: i64, logins: Logins) {
+        let known = self.barred.entry(session).or_default();
+        if let Some(waiting) = self.waiting.remove(&session) {
+            keep_fuller(known, waiting.logins);
+        }
+        keep_fuller(known, logins);
     }
 
     pub fn is_barred(&self, session: i64) -> bool {
-        self.barred.contains(&session)
+        self.barred.contains_key(&session)
     }
 
     pub fn forget(&mut self, session: i64) {
@@ -48,8 +62,9 @@ impl Unlisted {
         self.barred.remove(&session);
     }
 
-    pub fn lift_bars(&mut self) {
-        self.barred.clear();
+    /// Lifts the bars of the sessions that have shown one of the `listed` identities.
+    pub fn lift_bars(&mut self, listed: &BTreeSet<u64>) {
+        self.barred.retain(|_, logins| !logins.iter().any(|login| listed.contains(login)));
     }
 
     /// Counts the time since the last tick against the waiting sessions that the process `origin` owns, unless the
@@ -62,9 +77,9 @@ impl Unlisted {
         origin: u64,
     ) -> Vec<i64> {
         let elapsed_us = clock_us - core::mem::replace(&mut self.ticked_us, clock_us);
-        self.barred.retain(|&session| machine.session(session).is_some());
+        self.barred.retain(|&session, _| machine.session(session).is_some());
         let mut overdue = Vec::new();
-        self.waiting.retain(|&session, spent_us| {
+        self.waiting.retain(|&session, Waiting { spent_us, .. }| {
             let Some(view) = machine.session(session) else { return false };
             if view.owner.0 == origin && !is_excused {
                 *spent_us += elapsed_us;
@@ -75,8 +90,15 @@ impl Unlisted {
             true
         });
         for &session in &overdue {
-            self.bar(session);
+            self.bar(session, Logins::default());
         }
         overdue
+    }
+}
+
+/// Keeps the longer list, because a client that has just reconnected has not repeated its logins yet.
+fn keep_fuller(known: &mut Logins, shown: Logins) {
+    if shown.len() >= known.len() {
+        *known = shown;
     }
 }

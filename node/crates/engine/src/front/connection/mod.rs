@@ -25,6 +25,7 @@ use super::read::suspended::Suspended;
 use super::session::abandoned::Resumption;
 use super::session::lease::SessionLease;
 use super::watch::fan_out::EventCount;
+use crate::auth::AuthId;
 use crate::entry::Request;
 use crate::error::ErrorCode;
 use crate::ops;
@@ -196,6 +197,8 @@ pub struct Connection {
     pub session: i64,
     pub timeout_ms: i32,
     pub auth: AuthSetId,
+    /// If the client's certificate has a reserved subject, the identity of the lines that pin it.
+    pub pin: Option<Box<AuthId>>,
     /// Whether the client has presented the node's superuser token.
     pub has_superuser_token: bool,
     /// Whether the client has presented that token only to be exempt from `auth.applications_file`.

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use super::ReadContext;
 use super::clickhouse::{has_extension, is_extension_in_multi_read};
 use crate::error::ErrorCode;
+use crate::front::confinement::access::may_watch;
 use crate::front::connection::framing::XidWidth;
 use crate::front::watch::{CHILD, DATA, PERSISTENT, RECURSIVE};
 use crate::jute::Reader;
@@ -19,7 +20,7 @@ use crate::machine::{
 use crate::ops;
 
 /// The zxid in the header of a catch-up event: a watch event for a change that happened before the watch was set.
-const CATCH_UP_ZXID: i64 = -1;
+pub const CATCH_UP_ZXID: i64 = -1;
 
 #[derive(Debug, Default)]
 pub struct Task {
@@ -202,7 +203,7 @@ impl ReadContext<'_> {
     }
 
     /// Decodes a whole setWatches request into `task` before any watch is set, so that a malformed request has no
-    /// effect. Watches outside the client's scope are dropped.
+    /// effect. Watches outside the client's scope are set too, unless it has no line, and their events are withheld.
     pub fn begin_set_watches(
         &mut self,
         op: i32,
@@ -216,7 +217,7 @@ impl ReadContext<'_> {
         task.since = reader.i64()?;
         for watch in lists.into_iter().take(if op == ops::SET_WATCHES { 3 } else { 5 }) {
             for _ in 0..reader.vec_len()?.unwrap_or(0) {
-                if self.is_in_scope(ops::ADD_WATCH, reader.rest()) {
+                if self.is_in_scope(ops::ADD_WATCH, reader.rest()) || !self.scope.is_empty() {
                     task.watches.push_back(((body.len() - reader.rest().len()) as u32, watch));
                 }
                 reader.string()?;
@@ -351,13 +352,22 @@ impl ReadContext<'_> {
     fn catch_up(&mut self, path: &str, watch: Watch, task: &mut Task) {
         self.machine.meter().charge(2 * STEPS_PER_PATH);
         let missed = match (watch, self.machine.readable_zxids(path, self.viewer.auth)) {
-            (Watch::Data | Watch::Children, Err(ErrorCode::NO_NODE)) => EventKind::Deleted,
-            (Watch::Data, Ok(zxids)) if zxids.mzxid > task.since => EventKind::DataChanged,
-            (Watch::Children, Ok(zxids)) if zxids.pzxid > task.since => EventKind::ChildrenChanged,
-            (Watch::Absent, Ok(_)) => EventKind::Created,
-            _ => return self.watches.add(self.conn, path, watch.bit()),
+            (Watch::Data | Watch::Children, Err(ErrorCode::NO_NODE)) => Some(EventKind::Deleted),
+            (Watch::Data, Ok(zxids)) if zxids.mzxid > task.since => Some(EventKind::DataChanged),
+            (Watch::Children, Ok(zxids)) if zxids.pzxid > task.since => {
+                Some(EventKind::ChildrenChanged)
+            }
+            (Watch::Absent, Ok(_)) => Some(EventKind::Created),
+            _ => None,
         };
-        self.xid_width.put_event(&mut task.events, missed as i32, CATCH_UP_ZXID, path);
+        if !may_watch(self.scope, path) {
+            self.watches.add(self.conn, path, watch.bit());
+            self.watches.withhold(self.conn, path, missed);
+        } else if let Some(missed) = missed {
+            self.xid_width.put_event(&mut task.events, missed as i32, CATCH_UP_ZXID, path);
+        } else {
+            self.watches.add(self.conn, path, watch.bit());
+        }
     }
 }
 

@@ -43,7 +43,7 @@ fn authenticating_with_any_one_of_the_required_schemes_is_sufficient() {
     assert_eq!(node.call(client, &auth("digest", b"a:b")).error, OK);
     assert_eq!(node.call(client, &create(1, "/a", b"")).error, OK);
     let conn = node.front.connect("10.0.0.1", node.now_us);
-    node.front.set_certificate(conn, "CN=a", false);
+    node.front.set_certificate(conn, &crate::front::ClientCertificate::new("CN=a", b"", false));
     let certified = node.open_session(conn);
     assert_eq!(node.call(certified, &get(1, "/a")).error, OK);
     let mut node = requiring(&["x509"]);

@@ -1,12 +1,13 @@
 //! Tests for `x509` identities from client certificates.
 
 use super::*;
+use crate::front::{ClientCertificate, is_reserved_subject};
 
 const SUBJECT: &str = "CN=reader,O=Example";
 
 fn certified(node: &mut Node, is_super: bool) -> Client {
     let conn = node.front.connect("10.0.0.1", node.now_us);
-    node.front.set_certificate(conn, SUBJECT, is_super);
+    node.front.set_certificate(conn, &ClientCertificate::new(SUBJECT, b"", is_super));
     node.open_session(conn)
 }
 
@@ -49,7 +50,7 @@ fn certificate_with_a_superuser_subject_bypasses_acls() {
 fn oversized_certificate_subject_closes_the_connection() {
     let mut node = Node::new();
     let conn = node.front.connect("10.0.0.1", node.now_us);
-    node.front.set_certificate(conn, &"CN=x,".repeat(1_000), false);
+    node.front.set_certificate(conn, &ClientCertificate::new(&"CN=x,".repeat(1_000), b"", false));
     assert_eq!(node.actions(), [(conn, Action::Close)]);
     assert_eq!(node.feed_raw(conn, &connect_request(0, [0; 16], 10_000)), []);
     assert_eq!(node.commit_raw(), BTreeMap::new());
@@ -64,4 +65,14 @@ fn client_with_a_certificate_bypasses_acls_when_skip_acl_is_set() {
     assert_eq!(node.call(client, &get(2, "/closed")).error, OK);
     let identity = node.call(client, &request(3, ops::WHO_AM_I, &[])).body;
     assert_eq!(Reader::new(&identity).i32(), Ok(3));
+}
+
+#[test]
+fn only_a_single_uid_that_ends_with_the_suffix_is_reserved() {
+    for subject in ["UID=orders@raftkeeper", "UID=@raftkeeper", "UID=a+CN=b@raftkeeper"] {
+        assert!(is_reserved_subject(subject), "{subject}");
+    }
+    for subject in ["CN=orders@raftkeeper", "UID=a,O=b@raftkeeper", "UID=a@raftkeeper.io", ""] {
+        assert!(!is_reserved_subject(subject), "{subject}");
+    }
 }

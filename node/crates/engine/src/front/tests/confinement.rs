@@ -1,12 +1,13 @@
 //! Tests of `auth.applications_file`: what a confined client can do, and what happens when its line is removed.
 
 use super::super::confinement::access::rule_of;
+use super::super::limits::AUDIT_BYTES_MAX;
 use super::super::opcode::{Class, class_of};
 use super::catalog::{Arguments, Bench, multi, opcodes};
 use super::*;
 use crate::auth::AuthId;
 use crate::front::{Applications, SuperuserToken};
-use crate::machine::{put_errors, read_header};
+use crate::machine::{EventKind, put_errors, read_header};
 
 const NO_AUTH: i32 = ErrorCode::NO_AUTH.0;
 const TIMEOUT_TICKS: usize = 100;
@@ -190,7 +191,7 @@ fn multi_fails_at_its_first_outside_part_and_multi_read_only_there() {
 }
 
 #[test]
-fn set_watches_drops_only_the_outside_paths() {
+fn set_watches_sends_no_event_for_the_outside_paths() {
     let mut node = Node::confined(config());
     let client = node.user("a");
     let mut body = 0_i64.to_be_bytes().to_vec();
@@ -240,6 +241,107 @@ fn session_survives_if_its_line_returns_in_time() {
     node.call(client, &login("a"));
     let read = |node: &mut Node| assert_eq!(node.call(client, &get(1, "/a")).error, OK);
     assert_eq!(node.ticks_until_expiry(client.session, read), usize::MAX);
+}
+
+#[test]
+fn other_lines_do_not_keep_a_removed_session_alive() {
+    let mut node = Node::confined(config());
+    let removed = node.user("a");
+    node.front.set_applications(lines(&[("/b", "b")]));
+    let mut added = 0;
+    let ticks = node.ticks_until_expiry(removed.session, |node| {
+        added += 1;
+        node.front.set_applications(lines(&[("/b", &format!("user{added}"))]));
+        assert!(node.resume(removed).is_none());
+    });
+    assert!((TIMEOUT_TICKS..TIMEOUT_TICKS + 10).contains(&ticks), "{ticks}");
+}
+
+#[test]
+fn line_lifts_the_bar_of_a_session_that_had_not_repeated_its_login() {
+    let mut node = Node::confined(config());
+    let client = node.user("c");
+    node.tick(TIMEOUT_TICKS * 3 / 5);
+    let Some(client) = node.resume(client) else { unreachable!("it is not barred yet") };
+    node.tick(TIMEOUT_TICKS * 3 / 5);
+    assert!(node.resume(client).is_none());
+    node.front.set_applications(lines(&[("/c", "c")]));
+    assert!(node.resume(client).is_some());
+}
+
+/// Returns the kind and the path of each event that a client has been sent.
+fn take_events(node: &mut Node, client: Client) -> Vec<(i32, String)> {
+    let events = node.feed(client.conn, &ping()).into_iter().filter(|event| event.xid == -1);
+    let describe = |body: &[u8]| {
+        let mut reader = Reader::new(body);
+        let (kind, _) = (reader.i32().unwrap_or_default(), reader.i32());
+        (kind, reader.string().unwrap_or_default().to_owned())
+    };
+    events.map(|event| describe(&event.body)).collect()
+}
+
+#[test]
+fn watch_that_was_restored_before_its_line_arrived_misses_no_event() {
+    let mut node = Node::confined(config());
+    let (waiter, owner) = (node.user("a"), node.user("b"));
+    let paths = ["/b/before", "/b/meanwhile", "/b/after"];
+    for path in paths {
+        node.call(owner, &create(1, path, b""));
+    }
+    let mut body = node.front.machine.last_zxid().to_be_bytes().to_vec();
+    body.put_i32(3);
+    body.extend([paths.map(text).concat(), vec![0; 8]].concat());
+    node.call(owner, &set(1, "/b/before", b""));
+    assert_eq!(node.call(waiter, &request(-8, ops::SET_WATCHES, &body)).error, OK);
+    node.call(owner, &delete(1, "/b/meanwhile"));
+    node.call(owner, &create(1, "/b/meanwhile", b""));
+    node.front.set_applications(lines(&[("/a", "a"), ("/c", "a"), ("/b", "b")]));
+    assert_eq!(take_events(&mut node, waiter), []);
+    for path in paths {
+        let check = request(1, ops::CHECK_WATCHES, &[text(path), vec![0, 0, 0, 2]].concat());
+        assert_eq!(node.call(waiter, &check).error, OK, "{path}");
+    }
+
+    node.front.set_applications(lines(&[("/b", "a"), ("/b", "b")]));
+    let missed = [(EventKind::DataChanged, "/b/before"), (EventKind::Deleted, "/b/meanwhile")];
+    assert_eq!(take_events(&mut node, waiter), missed.map(|(kind, p)| (kind as i32, p.into())));
+    node.feed(owner.conn, &paths.map(|path| set(1, path, b"")).concat());
+    let events = node.commit().remove(&waiter.conn).unwrap_or_default();
+    assert!(events.len() == 1 && events[0].body.ends_with(&text("/b/after")), "{events:?}");
+    assert_eq!(node.actions(), []);
+}
+
+#[test]
+fn client_whose_line_returns_gets_its_event_or_is_told_to_read_again() {
+    let mut node = Node::confined(config());
+    let both = [("/a", "a"), ("/b", "a"), ("/b", "b")];
+    node.front.set_applications(lines(&both));
+    let (waiter, cache, owner) = (node.user("a"), node.user("a"), node.user("b"));
+    node.call(waiter, &read(1, ops::GET_CHILDREN, "/b", true));
+    node.call(cache, &request(1, ops::ADD_WATCH, &[text("/b"), vec![0, 0, 0, 1]].concat()));
+    node.front.set_applications(lines(&[("/a", "a"), ("/b", "b")]));
+    node.call(owner, &create(1, "/b/child", b""));
+    node.front.set_applications(lines(&both));
+    assert_eq!(node.actions(), [(cache.conn, Action::Close)]);
+    assert_eq!(take_events(&mut node, waiter), [(EventKind::ChildrenChanged as i32, "/b".into())]);
+}
+
+#[test]
+fn refused_write_is_audited_but_cannot_crowd_out_an_applied_one() {
+    let mut node = Node::confined(config());
+    node.front.set_audit_time("now", "keeper");
+    let client = node.user("a");
+    node.feed(client.conn, &[get(1, "/b"), delete(2, "/b")].concat());
+    let audited = node.front.take_audit_lines();
+    assert_eq!(audited.lines().count(), 1, "{audited}");
+    assert!(audited.ends_with("operation=delete\tznode=/b\tresult=failure\n"), "{audited}");
+
+    let long = delete(1, &format!("/b/{}", "x".repeat(AUDIT_BYTES_MAX / 1000)));
+    for _ in 0..1000 {
+        node.feed(client.conn, &long);
+    }
+    node.call(client, &set(1, "/a", b""));
+    assert!(node.front.take_audit_lines().ends_with("znode=/a\tresult=success\n"));
 }
 
 #[test]

@@ -7,12 +7,14 @@
 pub mod fan_out;
 pub mod index;
 pub mod listing;
+mod withheld;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 
 use fan_out::EventCount;
 use index::WatchIndex;
+use withheld::Withheld;
 
 use super::budget::ledger::Ledger;
 use super::keyed_hash::{KeyedMap, KeyedState};
@@ -50,6 +52,7 @@ const fn kinds_of(event: EventKind) -> (u8, u8) {
 struct Watcher {
     conn: u64,
     kinds: u8,
+    withheld: Withheld,
 }
 
 #[derive(Debug)]
@@ -71,6 +74,8 @@ struct ConnectionWatches {
     /// The memory used by this connection's watches. Paths that other connections also watch are counted in
     /// full.
     bytes: usize,
+    /// Whether the connection has had a watch outside its scope.
+    may_have_withheld: bool,
 }
 
 /// All watches of this node's connections.
@@ -168,7 +173,7 @@ impl Watches {
                 (before, before | kinds)
             }
             Err(at) => {
-                watchers.insert(at, Watcher { conn, kinds });
+                watchers.insert(at, Watcher { conn, kinds, withheld: [None; 2] });
                 self.bytes += WATCHER_BYTES;
                 let watching = self.by_conn.entry(conn).or_default();
                 watching.paths.insert(number);
