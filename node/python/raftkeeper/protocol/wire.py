@@ -44,7 +44,8 @@ ERRORS: Final = {
     NODE_EXISTS: "another client has an ephemeral znode at this path on the target",
     NOT_EMPTY: "the znode has children",
     SESSION_EXPIRED: "the session has expired",
-    INVALID_ACL: "the ACL is empty, is larger than 64 KiB, or has an invalid scheme or ID",
+    INVALID_ACL: "the ACL is empty, is larger than 64 KiB, or has an invalid scheme or ID. To write an x509 "
+    "entry, even a superuser must present a trusted certificate",
     AUTHENTICATION_REQUIRED: "the server requires authentication with one of its auth.required_schemes",
     QUOTA_EXCEEDED: "a quota is exceeded",
     THROTTLED: "the server has no memory for more watches; raise its client.memory_bytes_max",

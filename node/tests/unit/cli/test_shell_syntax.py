@@ -95,3 +95,11 @@ def test_connection_string_without_a_server_is_rejected(servers: str) -> None:
 def test_acl_with_a_masked_password_digest_is_rejected() -> None:
     with pytest.raises(ClientError, match="masked"):
         parse_acl("world:anyone:r,digest:alice:x:cdrwa")
+
+
+@pytest.mark.parametrize(
+    "subject", ["CN=a", "CN=a,OU=b,2.5.4.5=#1302", r"O=Example\, Inc.", "CN=a:r,OU=b", "CN=a\\\\"]
+)
+def test_acl_entry_may_have_a_subject_with_commas(subject: str) -> None:
+    entries = parse_acl(f"world:anyone:r,x509:{subject}:rw,x509:CN=b,O=c:r,sasl:a=b:r")
+    assert [entry.identity for entry in entries] == ["anyone", subject, "CN=b,O=c", "a=b"]

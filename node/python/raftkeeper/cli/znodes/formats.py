@@ -1,5 +1,6 @@
 """RaftKeeper's own formats for Stats, ACLs and errors, and the ACL syntax that all front ends accept."""
 
+import re
 from typing import Final
 
 from raftkeeper.cli.output import format_time
@@ -14,13 +15,18 @@ ERROR_MESSAGES: Final = {
     wire.NODE_EXISTS: "znode already exists",
     wire.NOT_EMPTY: "znode has children; use --recursive to delete them too",
     wire.BAD_VERSION: "znode version does not match --version",
-    wire.NO_AUTH: f"{wire.ERRORS[wire.NO_AUTH]}; check the credentials in --auth",
+    wire.NO_AUTH: f"{wire.ERRORS[wire.NO_AUTH]}; check the identity of --certificate or --auth",
     wire.SYSTEM_ERROR: "the server rejected the request (SYSTEMERROR); its memory or disk may be "
     "full. Check `raftkeeper status`",
     wire.NOT_READ_ONLY: "the server has no quorum and serves only reads",
-    -114: "the ACL is not valid; the auth scheme also requires credentials (--auth)",
-    -124: "the server requires authentication; pass credentials with --auth",
+    -114: f"{wire.ERRORS[-114]}. The auth scheme requires --certificate or --auth",
+    -124: "the server requires authentication; pass --certificate or --auth",
 }
+
+_ATTRIBUTE: Final = re.compile(r" *[A-Za-z0-9.]+ *=")
+"""The start of a subject's next attribute. The next entry has a colon in the place of the equals sign."""
+_ESCAPED: Final = re.compile(r"(?<!\\)(\\\\)*\\\Z")
+"""A backslash that escapes the comma after the text."""
 
 STATE_MESSAGES: Final = {
     State.DISCONNECTED: "Connection lost; reconnecting.",
@@ -61,6 +67,18 @@ def describe_acl_entry(entry: AclEntry) -> str:
 def parse_acl(text: str, algorithm: str | None = None) -> list[AclEntry]:
     """Parse comma-separated `scheme:id:permissions` entries. Raise ClientError if one is malformed."""
     try:
-        return [parse_acl_entry(item, algorithm) for item in text.split(",")]
+        return [parse_acl_entry(item, algorithm) for item in _split_entries(text)]
     except ValueError as error:
         raise InvalidArgument(str(error)) from None
+
+
+def _split_entries(text: str) -> list[str]:
+    """Split an ACL at its commas, except those that are in the subject of an `x509` entry."""
+    entries: list[str] = []
+    for part in text.split(","):
+        last = entries[-1] if entries else ""
+        if last.startswith("x509:") and (_ESCAPED.search(last) or _ATTRIBUTE.match(part)):
+            entries[-1] += f",{part}"
+        else:
+            entries.append(part)
+    return entries
