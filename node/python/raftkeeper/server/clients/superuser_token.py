@@ -14,6 +14,7 @@ import ipaddress
 import json
 import os
 import secrets
+import threading
 from collections.abc import Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
@@ -35,6 +36,8 @@ DISCLOSED_LIFETIME_S: Final = 60.0
 
 Connections that have already authenticated are not affected.
 """
+SAVE_RETRY_S: Final = 1.0
+"""Interval between attempts to write the token file, as while the disk is full."""
 
 SocketAddress = tuple[str, int]
 """An IP address and a port."""
@@ -53,8 +56,10 @@ class SuperuserToken:
         self._replacement: asyncio.TimerHandle | None = None
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="superuser-token")
         self._saving: Future[None] | None = None
+        self._is_closed = threading.Event()
         self._issue()
-        self._save()
+        if not self._try_save():
+            self._saving = self._thread.submit(self._retry_save)
 
     def disclose(self) -> bytes:
         """Return the token for a remote caller, and schedule its replacement."""
@@ -74,6 +79,7 @@ class SuperuserToken:
         if self._replacement is not None:
             self._replacement.cancel()
             self._replacement = None
+        self._is_closed.set()
         self._thread.shutdown(wait=True)
 
     def _replace(self) -> None:
@@ -89,11 +95,24 @@ class SuperuserToken:
         self._engine.set_superuser_token(self._token, file_name)
 
     def _save(self) -> None:
+        if not self._try_save():
+            self._retry_save()
+
+    def _retry_save(self) -> None:
+        """Write the latest token as soon as that is possible, because local commands are denied without it."""
+        while not self._is_closed.wait(SAVE_RETRY_S):
+            with suppress(OSError):  # the first failure has been logged
+                self._write_file()
+                return
+
+    def _try_save(self) -> bool:
         try:
             self._write_file()
         except OSError as error:  # a full disk must not keep the node from serving reads
             log.warning("node.superuser_token_failed", reason=str(error))
             remove_token(self._path.parent)
+            return False
+        return True
 
     def _write_file(self) -> None:
         # Skip the fsync. A restarted node generates a new token, so the file does not need to survive a crash.

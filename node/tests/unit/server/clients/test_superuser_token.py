@@ -1,12 +1,13 @@
 """Tests of when the superuser token expires and which servers a local tool may send it to."""
 
 import asyncio
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from tests.unit.migration.fake_server import bootstrapped_engine
 
-from harness.polling import async_wait_until
+from harness.polling import async_wait_until, wait_until
 from raftkeeper._engine import Engine
 from raftkeeper.backup.local_engine import EngineClient
 from raftkeeper.protocol import wire
@@ -39,6 +40,17 @@ def test_disclosed_token_is_rotated_even_if_its_file_is_unwritable(
         assert read_token(data_dir / SUPERUSER_TOKEN, LISTENER) == (new if is_writable else None)
 
     asyncio.run(scenario())
+
+
+def test_token_is_written_once_the_disk_allows_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(superuser_token, "SAVE_RETRY_S", 0.01)
+    engine, data_dir = bootstrapped_engine(), tmp_path / "unwritable"
+    with closing(SuperuserToken(engine, data_dir, [LISTENER])):
+        data_dir.mkdir()
+        token = wait_until(lambda: read_token(data_dir / SUPERUSER_TOKEN, LISTENER))
+    assert is_accepted(engine, token)
 
 
 @pytest.mark.parametrize(
