@@ -90,6 +90,7 @@ class MemberApi:
             memory_used_bytes=view.memory.used_bytes,
             memory_limit_bytes=view.memory.limit.limit_bytes,
             problems=problems,
+            applications_fingerprint=view.applications_fingerprint,
         )
         return summary if view.parts is None else self._add_ensemble_state(summary, view.parts)
 

@@ -141,6 +141,7 @@ def environment(view: NodeView) -> dict[str, str]:
         "raftkeeper.members": members,
         "raftkeeper.problems": json.dumps(problems),
         "raftkeeper.problem_kinds": json.dumps([one.kind for one in found]),
+        "raftkeeper.applications": view.applications_fingerprint,
         "host.name": view.host_name,
         "python.version": platform.python_version(),
         "python.executable": sys.executable,

@@ -6,7 +6,14 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from raftkeeper.client.probes import MemberReport
-from raftkeeper.protocol.problems import NOT_IN_SYNC, Problem, ProblemKind, Runbook, find_waiting
+from raftkeeper.protocol.problems import (
+    NO_APPLICATIONS,
+    NOT_IN_SYNC,
+    Problem,
+    ProblemKind,
+    Runbook,
+    find_waiting,
+)
 from raftkeeper.protocol.serving_state import ServingState
 from raftkeeper.text.wording import count
 
@@ -56,6 +63,8 @@ class MemberCondition:
     """The problems that the member reports. The leader's include those of the members that are behind."""
     why_unchecked: str = ""
     """Why the member's problems are unknown although it was reached, or ''."""
+    applications: str = ""
+    """The fingerprint of the lines of `auth.applications_file` in force, or '' if that is unknown."""
     replication: tuple[int, int] | None = None
     """The number of voters in sync and the total number of voters. Only the leader reports these."""
 
@@ -99,6 +108,7 @@ def assess_reports(reports: Sequence[MemberReport]) -> Assessment:
                 standalone=report.role == "standalone",
                 problems=report.problems,
                 why_unchecked=report.why_unchecked,
+                applications=report.applications,
                 replication=(voters_in_sync, voters)
                 if leader and report.metrics is leader
                 else None,
@@ -130,7 +140,8 @@ def assess_health(
         problems = [one for one in problems if one.kind != ProblemKind.STALLED_LOG]
     # Members report a problem of the shared state separately, with slightly different figures.
     shared = {one.runbook: one for m in members for one in m.problems if one.member_id is None}
-    problems = sorted(dict.fromkeys([*problems, *shared.values()]), key=_rank)
+    problems += [*shared.values(), *_find_different_lists(members)]
+    problems = sorted(dict.fromkeys(problems), key=_rank)
     summary = (
         "standalone node" if all(m.standalone for m in members) else "the ensemble has a leader"
     )
@@ -251,6 +262,25 @@ def _find_split(cluster_ids: Mapping[str, str]) -> Problem | None:
     )
     message = f"the servers belong to {len(ensembles)} different ensembles: {groups}"
     return Problem(runbook=Runbook.CLUSTER_ID_MISMATCH, message=message)
+
+
+def _find_different_lists(members: Sequence[MemberCondition]) -> list[Problem]:
+    """Return a problem if the members that serve clients do not confine them alike.
+
+    No member reports this problem itself, so it keeps none from being stopped while an edit reaches the others.
+    """
+    groups: dict[str, dict[str, None]] = {}
+    for member in members:
+        if member.applications and member.state and member.state.is_serving:
+            groups.setdefault(member.applications, {})[member.name] = None
+    if len(groups) < 2:
+        return []
+    lists = " and ".join(
+        f"{'no file' if fingerprint == NO_APPLICATIONS else f'list {fingerprint[:8]}'} ({', '.join(names)})"
+        for fingerprint, names in groups.items()
+    )
+    message = f"the members enforce different lines of auth.applications_file: {lists}"
+    return [Problem(runbook=Runbook.LISTS_DIFFER, message=message)]
 
 
 def _list_problems(member: MemberCondition, members: Sequence[MemberCondition]) -> list[Problem]:

@@ -39,6 +39,7 @@ _MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;([^;\s]*))?(?:;(\S*))?"
 _CLUSTER_ID = re.compile(r"^raftkeeper\.cluster_id=(\w+)$", re.MULTILINE)
 _PROBLEMS = re.compile(r"^raftkeeper\.problems=(.*)$", re.MULTILINE)
 _PROBLEM_KINDS = re.compile(r"^raftkeeper\.problem_kinds=(.*)$", re.MULTILINE)
+_APPLICATIONS = re.compile(r"^raftkeeper\.applications=(\w+)$", re.MULTILINE)
 _STATE = re.compile(r"^raftkeeper\.state=(.*)\nraftkeeper\.reason=(.*)$", re.MULTILINE)
 _PEER_PORTS = re.compile(r"(:[0-9]+){1,2}(\|.*)?$")
 _WILDCARD_HOSTS = ("0.0.0.0:", "[::]:", "[0:0:0:0:0:0:0:0]:")
@@ -96,6 +97,8 @@ class MemberReport:
     observers: frozenset[int] = frozenset()
     """The members in `peers` that do not vote."""
     problems: tuple[Problem, ...] = ()
+    applications: str = ""
+    """The fingerprint of the lines of `auth.applications_file` in force, or '' if the server reports none."""
     why_unchecked: str = ""
     """Why `problems` is incomplete although the server was reached, or ''."""
 
@@ -289,6 +292,8 @@ def _read_details(report: MemberReport, details: str) -> None:
         report.id = int(match[1])
     if match := _CLUSTER_ID.search(details):
         report.cluster_id = match[1]
+    if match := _APPLICATIONS.search(details):
+        report.applications = match[1]
     report.has_plaintext_port = bool(re.search(r"\bclientPort=[1-9]", details))
     members = _MEMBER.findall(details)
     for peer, spec, client, tls_client in members:

@@ -256,6 +256,7 @@ def _condition(
         in_sync=member.in_sync,
         standalone=standalone,
         problems=summary.problems if summary else (),
+        applications=summary.applications_fingerprint if summary else "",
         replication=replication,
     )
 

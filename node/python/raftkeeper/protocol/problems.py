@@ -22,6 +22,9 @@ CHILD_LIST_WARNING_FRACTION: Final = 0.75
 COUNTER_WARNING_PERCENT: Final = 75
 """The share of its limit at which a sequence counter is reported. At 100 creates per second, two months remain."""
 
+NO_APPLICATIONS: Final = "none"
+"""What a member without `auth.applications_file` reports in place of the fingerprint of its lines."""
+
 # Phrases that follow a member's name, and that both the members and the tools use.
 HAS_STALLED_DISK: Final = "has a stalled disk"
 HAS_LOST_FILES: Final = "has lost files from its data directory, and must not be restarted"
@@ -53,6 +56,7 @@ class Runbook(StrEnum):
     SNAPSHOTS_FAILING = "snapshots-failing"
     MEMORY_NEARLY_FULL = "memory-nearly-full"
     RELOAD_FAILED = "reload-failed"
+    LISTS_DIFFER = "lists-differ"
     RESTART_WOULD_FAIL = "restart-would-fail"
     RENEWAL_DUE = "renewal-due"
     CHILD_LIST_NEAR_LIMIT = "child-list-near-limit"

@@ -60,6 +60,28 @@ def test_any_member_of_a_healthy_ensemble_is_safe_to_stop() -> None:
     assert [len(check.effects) for check in overview.stop_checks] == [2, 1, 1]
 
 
+@pytest.mark.parametrize(
+    ("third", "health"),
+    [
+        ("aa", Health.HEALTHY),
+        ("", Health.HEALTHY),
+        ("bb", Health.DEGRADED),
+        ("none", Health.DEGRADED),
+    ],
+    ids=["same lines", "older build", "other lines", "no file"],
+)
+def test_different_lists_degrade_the_ensemble_but_keep_no_member_from_stopping(
+    third: str, health: Health
+) -> None:
+    results = {
+        member: replace(summary, applications_fingerprint=third if member == 3 else "aa")
+        for member, summary in ensemble().items()
+    }
+    overview = observe(results)
+    assert overview.health is health
+    assert stoppable(overview) == [1, 2, 3]
+
+
 def test_verdict_is_the_leaders() -> None:
     refused = Disruption(safe=False, reason="member 3 has the disruption grant")
     results = ensemble()

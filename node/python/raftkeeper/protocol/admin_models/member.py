@@ -109,6 +109,8 @@ class Summary:
     """All members, including the responding one. Empty until the member has loaded its data."""
     problems: tuple[Problem, ...] = ()
     """What needs attention, apart from `state`: disk space, certificates, memory and limits."""
+    applications_fingerprint: str = ""
+    """Equal on members that enforce the same lines of `auth.applications_file`. `none` without that setting."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -10,6 +10,7 @@ from time import gmtime, strftime
 
 from raftkeeper import _engine
 from raftkeeper._engine import Engine, __version__
+from raftkeeper.protocol.problems import NO_APPLICATIONS
 from raftkeeper.raft import RaftCore
 from raftkeeper.server.basics.clock import Clock
 from raftkeeper.server.basics.scheduler import Scheduler
@@ -113,6 +114,15 @@ class NodeView:
     def uptime_ms(self) -> int:
         """Time since the node started."""
         return (self.clock.now_us() - self.started_us) // 1000
+
+    @property
+    def applications_fingerprint(self) -> str:
+        """A text that is equal on the members that confine their clients alike, or '' until the data is loaded."""
+        if self.parts is None or not self.parts.driver.serving_gate.has_tree:
+            return ""
+        if self.applications is None:
+            return NO_APPLICATIONS
+        return self.applications.fingerprint(self.parts.engine.ensemble_key())
 
     def client_endpoint_of(self, member_id: int) -> str:
         """Return where tools reach a member's client port, or '' if that is unknown."""
