@@ -1,6 +1,7 @@
 """Tests of `auth.applications_file` with real nodes, kazoo, the command line and the console."""
 
 import hashlib
+import shutil
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
@@ -18,7 +19,11 @@ from harness.cluster import Ensemble, Node
 from harness.console import run_console
 from harness.kazoo_client import kazoo_client
 from harness.polling import wait_until
+from raftkeeper.cli.main import main
+from raftkeeper.client.health import Assessment, Health, assess_reports
+from raftkeeper.client.probes import probe_ensemble
 from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.problems import Runbook
 
 
 def write_lines(file: Path, *names: str) -> Path:
@@ -131,3 +136,40 @@ def test_removed_application_loses_its_lock_and_the_other_keeps_its_connection(
         file.write_text(file.read_text().partition("\n")[2])
         wait_until(lambda: not other.exists("/one/lock"))
         assert changes == []
+
+
+@pytest.mark.slow
+def test_ensemble_is_degraded_while_a_member_has_another_list(tmp_path: Path) -> None:
+    ensemble = Ensemble(tmp_path, auth_applications_file=write_lines(tmp_path / "list", "one"))
+    stale = write_lines(tmp_path / "stale", "one", "retired")
+    ensemble.nodes[3].settings["auth_applications_file"] = stale
+
+    def assess() -> Assessment:
+        return assess_reports(probe_ensemble(ensemble.address.split(","), 60))
+
+    with ensemble:
+        wait_until(lambda: [one.runbook for one in assess().problems] == [Runbook.LISTS_DIFFER])
+        assert "(member 1, member 2) and list" in assess().reason
+        stale.write_text("# the same lines\n" + (tmp_path / "list").read_text())
+        wait_until(lambda: assess().health is Health.HEALTHY)
+
+
+def test_way_back_objects_to_dropping_the_confinement(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def export(name: str, *options: str) -> int:
+        # The command keeps a directory locked until its process exits.
+        copy = shutil.copytree(node.data_directory, tmp_path / f"{name}-copy")
+        return main(["data", "export", str(copy), f"--to={tmp_path / name}", *options])
+
+    file = write_lines(tmp_path / "applications", "one")
+    with Node(tmp_path / "node", auth_applications_file=file) as node:
+        node.stop()
+        assert export("refused") == 1
+        assert "auth.applications_file" in capsys.readouterr().err
+        assert not (tmp_path / "refused").exists()
+        assert export("accepted", "--drop-confinement") == 0
+        del node.settings["auth_applications_file"]
+        node.start()
+        node.stop()
+        assert export("unconfined") == 0

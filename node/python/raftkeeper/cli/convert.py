@@ -37,6 +37,11 @@ from raftkeeper.process.progress import Progress
 from raftkeeper.server.settings.sources import ConfigError
 from raftkeeper.storage import StorageError, StorageOptions
 from raftkeeper.storage.foreign_data import LEFTOVERS, check_empty
+from raftkeeper.storage.layout import CONFINED
+
+_UNCONFINED = (
+    "ZooKeeper has no such list, so every client that it admits can use all znodes with an open ACL"
+)
 
 AcknowledgeOption = Annotated[
     bool,
@@ -170,6 +175,13 @@ def export(
     *,
     to: Annotated[Path, typer.Option(help="Empty directory to use as ZooKeeper's dataDir.")],
     acknowledge_data_loss: AcknowledgeOption = False,
+    drop_confinement: Annotated[
+        bool,
+        typer.Option(
+            "--drop-confinement",
+            help="Accept that ZooKeeper has no auth.applications_file, so that only ACLs protect the znodes.",
+        ),
+    ] = False,
     as_json: JsonOption = False,
 ) -> None:
     """Export an ensemble's data as a ZooKeeper 3.9 snapshot.
@@ -181,6 +193,12 @@ def export(
     resumed there. The others expire normally.
     """
     check_empty(to)
+    confined = next((source for source in sources if (source / CONFINED).exists()), None)
+    if confined and not drop_confinement:
+        raise ConversionError(
+            f"the member in {confined} had auth.applications_file. {_UNCONFINED}. Set ACLs or restrict the"
+            " network first, or add --drop-confinement"
+        )
     with progress_bar("Reading") as progress:
         if len(sources) > 1 or not sources[0].is_file():
             engine, selected, positions, risk = _read_own_members(sources, progress)
@@ -205,6 +223,10 @@ def export(
         f"{exported.path}: {znodes:,} znodes, up to zxid {zxid}",
         *warnings,
     ]
+    if selected.is_file():
+        lines.append(
+            f"A backup does not record whether the ensemble had auth.applications_file. {_UNCONFINED}."
+        )
     if exported.has_ttl_znodes:
         lines.append("The tree has TTL znodes, which require extendedTypesEnabled=true in zoo.cfg.")
     if maxbuffer := exported.maxbuffer_bytes:
