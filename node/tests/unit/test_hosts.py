@@ -109,6 +109,7 @@ def test_guide_shows_the_example_configuration_which_confines_clients() -> None:
     config = validate_settings(values, {}, [])
     assert (config.client.plaintext, config.client.tls_client_auth) == (False, "need")
     assert config.auth.applications_file
+    assert config.admin.tls_certificate == config.client.tls_certificate
 
 
 @pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not on PATH")
