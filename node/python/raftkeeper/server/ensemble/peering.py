@@ -109,6 +109,8 @@ class Peering:
             log_bytes_max=settings.log_bytes_max,
         )
         self.entry_interval = self._leading.interval
+        self._ticked_us: int | None = None
+        self._thawed_us: int | None = None
         self._followed: tuple[Role, MemberId, int] | None = None
         self._announced_term = core.term
         """The last term whose leader was logged, or the term at startup. Its election is no news."""
@@ -191,12 +193,23 @@ class Peering:
             self._on_leader_known()
             if previous != now[1:] and not self.is_alone:
                 voted = core.term > self._announced_term and core.vote == core.leader_id
+                # A vote dates the election, unless the request or the result has waited for a frozen process.
+                voted = voted and not self._has_just_thawed()
                 self._announced_term = core.term
                 log.info("ensemble.leader", leader=core.leader_id, term=core.term, voted=voted)
         self._choose_batcher()
         if self.batcher is self._following:
             self._following.resend_pending()
         return True
+
+    def _is_tick_overdue(self, now_us: int) -> bool:
+        return self._ticked_us is not None and now_us - self._ticked_us > limits.FROZEN_US
+
+    def _has_just_thawed(self) -> bool:
+        now_us = self._clock.now_us()
+        if self._is_tick_overdue(now_us):
+            return True  # the message has arrived before the late tick
+        return self._thawed_us is not None and now_us - self._thawed_us < limits.FROZEN_US
 
     def tick(self) -> None:
         """Count Raft ticks without a leader, and set `leaderless` after an election timeout.
@@ -207,6 +220,10 @@ class Peering:
         restart it.
         """
         core, settings = self._core, self._settings
+        now_us = self._clock.now_us()
+        if self._is_tick_overdue(now_us):
+            self._thawed_us = now_us
+        self._ticked_us = now_us
         if core.leader_id != NO_MEMBER:
             fetch = core.follower.fetch
             if (
