@@ -58,6 +58,21 @@ def test_signing_out_ends_every_sign_in_of_the_browser(
     expect_heading(page, "Sign in")
 
 
+def test_section_of_a_shared_address_is_kept_and_is_no_sign_in_link(
+    page: Page, browser: Browser, next_link: Callable[[], str]
+) -> None:
+    home, shared = page.url, "runbook?page=not-checked#resolution"
+    page.goto(f"{home}../{shared}")
+    expect(page).to_have_url(home + shared)
+    with browser.new_page() as colleague:
+        colleague.goto(home + shared, wait_until="networkidle")
+        expect_heading(colleague, "Sign in")
+        expect(colleague.get_by_text("This link is invalid")).to_have_count(0)
+        colleague.get_by_label("Sign-in link").fill(next_link())
+        colleague.get_by_role("button", name="Sign in").click()
+        expect(colleague).to_have_url(re.compile(re.escape(shared) + "$"))
+
+
 def test_shared_used_and_unknown_urls_lead_to_the_sign_in(
     page: Page, browser: Browser, next_link: Callable[[], str]
 ) -> None:
