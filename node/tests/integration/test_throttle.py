@@ -1,10 +1,12 @@
 """Tests for client throttling over real sockets."""
 
+import re
 from pathlib import Path
 
 import pytest
 from tests.integration.admin_caller import Caller
 
+from harness.cluster import Node
 from harness.cluster.admin import AdminEnsemble
 from harness.polling import wait_until
 from harness.raw_client import RawClient
@@ -53,3 +55,38 @@ def test_hung_client_loses_its_lock_despite_a_backlog_of_hours(tmp_path: Path) -
             wait_until(
                 lambda: rival.call(wire.CREATE, lock).error == wire.OK, "the lock to be free"
             )
+
+
+def test_throttle_names_an_address_as_the_member_records_it(tmp_path: Path) -> None:
+    with Node(tmp_path, admin=True) as node, RawClient(node.port).handshake() as client:
+        admin = Caller(node)
+        for nobody in ("0.0.0.0", "::", "::ffff:0.0.0.0", "224.0.0.1"):
+            error = admin.error(routes.SET_THROTTLE, target=nobody, requests_per_second=5)
+            assert error == "BAD_REQUEST"
+        admin(routes.SET_THROTTLE, target="::ffff:127.0.0.1", requests_per_second=5)
+        connection = admin(routes.SESSION, id=format_hex(client.session)).session.connection
+        assert connection is not None
+        assert connection.throttle == 5
+
+
+def test_throttled_requests_never_lower_a_latency_count(tmp_path: Path) -> None:
+    """The throughput of `top` and the console takes a lower count for a reset, and then shows the total."""
+
+    def count_fastest() -> int:
+        line = re.search(
+            r"request_read_latency_seconds_bucket\{.*?\} (\d+)", node.http_get("/metrics")
+        )
+        assert line is not None
+        return int(line[1])
+
+    with Node(tmp_path, admin=True) as node, RawClient(node.port).handshake(30_000) as client:
+        Caller(node)(routes.SET_THROTTLE, target="127.0.0.1", requests_per_second=50)
+        for _ in range(100):
+            client.send(wire.EXISTS, wire.read_body("/"))
+        for _ in range(100):
+            client.read_response()
+        before = count_fastest()
+        assert before > 0
+        with RawClient(node.port).handshake() as other:
+            other.exists("/")
+        assert count_fastest() >= before

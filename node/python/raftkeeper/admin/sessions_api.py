@@ -1,6 +1,5 @@
 """HTTP handlers that describe, close and throttle sessions, and report the load that they cause."""
 
-import ipaddress
 import re
 from functools import partial
 from typing import TYPE_CHECKING
@@ -12,6 +11,7 @@ from raftkeeper.admin.routing import Call, Handlers
 from raftkeeper.admin.time_series import TimeSeries
 from raftkeeper.admin.tree_access import TreeAccess, when_consistent
 from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.addresses import parse_client_ip, why_no_client_has
 from raftkeeper.protocol.admin_models import sessions as models
 from raftkeeper.protocol.admin_models.fields import SESSION_ID_PATTERN
 from raftkeeper.protocol.admin_models.route import NoParameters
@@ -204,6 +204,8 @@ class SessionsApi:
         target = _parse_target(limit.target)
         if isinstance(target, int):
             await self._find(limit.target, 1)
+        elif reason := why_no_client_has(target):
+            raise bad_request(reason)
         try:
             self._node.inspector().throttle(
                 target, requests_per_second=limit.requests_per_second, duration_ms=limit.duration_ms
@@ -294,7 +296,7 @@ def _parse_session(text: str) -> int:
 
 def _parse_address(text: str, expected: str) -> str:
     try:
-        return str(ipaddress.ip_address(text))
+        return parse_client_ip(text)
     except ValueError as error:
         raise bad_request(f"{text[:60]!r} is not {expected}") from error
 

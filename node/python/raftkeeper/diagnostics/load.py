@@ -171,6 +171,14 @@ def report_throttles(responses: Responses[Throttles]) -> ThrottlesReport:
     for member, response in responses.by_member.items():
         for throttle in response.throttles:
             remaining[throttle.target, throttle.requests_per_second][member] = throttle.remaining_ms
+
+    def unlimited(target: str) -> tuple[int, ...]:
+        return tuple(
+            member
+            for member, response in sorted(responses.by_member.items())
+            if all(throttle.target != target for throttle in response.throttles)
+        )
+
     return ThrottlesReport(
         collected_ms=responses.collected_ms,
         failures=responses.failures,
@@ -181,6 +189,7 @@ def report_throttles(responses: Responses[Throttles]) -> ThrottlesReport:
                 requests_per_second=rate,
                 remaining_ms=max(by_member.values()),
                 member_ids=tuple(sorted(by_member)),
+                unlimited_member_ids=unlimited(target),
             )
             for (target, rate), by_member in sorted(remaining.items())
         ),

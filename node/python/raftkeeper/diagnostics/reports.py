@@ -300,6 +300,8 @@ class ActiveThrottle(Throttle):
     """A throttle that is in effect for a session or an IP address. Each member enforces it separately."""
 
     member_ids: tuple[int, ...]
+    unlimited_member_ids: tuple[int, ...] = ()
+    """The members that responded and do not limit the target, as after their restart."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -4,7 +4,6 @@ Every member knows every session and its ephemeral znodes. Only the member that 
 knows its identities, load and watches.
 """
 
-import ipaddress
 import re
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache, partial
@@ -22,6 +21,7 @@ from raftkeeper.diagnostics.reports import (
 from raftkeeper.diagnostics.session_end import explain_end
 from raftkeeper.diagnostics.znodes import find_watches
 from raftkeeper.protocol import admin_routes as routes
+from raftkeeper.protocol.addresses import parse_client_ip, why_no_client_has
 from raftkeeper.protocol.admin_models.sessions import (
     EndedSessionsQuery,
     Session,
@@ -68,7 +68,7 @@ def parse_address(text: str) -> str | None:
     The forms that logs use are accepted too, such as /10.0.3.7:41234 and [::1]:41234.
     """
     try:
-        return str(ipaddress.ip_address(_split_port(text)[0]))
+        return parse_client_ip(_split_port(text)[0])
     except ValueError:
         return None
 
@@ -86,6 +86,8 @@ def parse_target(text: str) -> str:
             "the port for every client of that address",
             code="BAD_REQUEST",
         )
+    if address and (reason := why_no_client_has(address)):
+        raise AdminError(reason, code="BAD_REQUEST")
     try:
         return address or parse_id(text)
     except AdminError:

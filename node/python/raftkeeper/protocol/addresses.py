@@ -100,3 +100,20 @@ def is_wildcard(host: str) -> bool:
         return ipaddress.ip_address(host).is_unspecified
     except ValueError:
         return False
+
+
+def parse_client_ip(text: str) -> str:
+    """Return an IP address as the members record a client's. Raise ValueError if the text is not one."""
+    address = ipaddress.ip_address(text)
+    if isinstance(address, ipaddress.IPv6Address):
+        # They record an IPv4 client of an IPv6 socket by its IPv4 address, and no zone.
+        address = address.ipv4_mapped or ipaddress.IPv6Address(address.packed)
+    return str(address)
+
+
+def why_no_client_has(ip: str) -> str:
+    """Return why no connection can come from an IP address, or ''."""
+    address = ipaddress.ip_address(ip)
+    if address.is_unspecified or address.is_multicast or ip == "255.255.255.255":
+        return f"no client has the address {ip}, and it does not stand for all clients. Give one client's address"
+    return ""

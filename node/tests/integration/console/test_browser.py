@@ -309,6 +309,24 @@ def test_action_that_a_member_missed_is_a_warning_and_its_restart_no_election(
         expect(tab.page.get_by_text(re.compile(rf"{message}\b", re.IGNORECASE))).to_have_count(1)
 
 
+def test_throttle_that_limits_nobody_is_refused_or_marked(tab: Tab, staged: Incidents) -> None:
+    tab.open("sessions?address=0.0.0.0")
+    tab.click("Throttle…", "button")
+    tab.click("Throttle", "button")
+    expect(
+        tab.page.get_by_text(re.compile("No client has the address 0.0.0.0", re.IGNORECASE))
+    ).to_be_visible()
+    staged.diagnostics.throttle("::ffff:192.0.2.1", 5)
+    try:
+        with staged.member_down() as member_id:
+            pass
+        tab.open("activity")
+        expect(tab.rows("Throttles")).to_contain_text([f"Not enforced on member {member_id}"])
+        expect(tab.rows("Throttles").get_by_role("link")).to_have_text("192.0.2.1")
+    finally:
+        staged.diagnostics.unthrottle("192.0.2.1")
+
+
 def test_election_is_shown_by_those_who_saw_it_and_never_by_a_restart(
     tab: Tab, staged: Incidents
 ) -> None:

@@ -77,7 +77,7 @@ def session_rows(sessions: Iterable[Session]) -> Rows:
 
 
 def path_rows(paths: Iterable[PathLoad], heading: str = "PATH") -> Rows:
-    rows: Rows = [("READS/S", "WRITES/S", "KIB/S", "SAMPLED SESSION", heading)]
+    rows: Rows = [("READS/S", "WRITES/S", "KIB/S", "BUSIEST SESSION", heading)]
     return rows + [(*_format_load(load), load.session_id, _mark_cut(load.path)) for load in paths]
 
 
@@ -118,11 +118,16 @@ def throttle_rows(throttles: Iterable[ActiveThrottle]) -> Rows:
             one.target,
             f"{one.requests_per_second:,}",
             duration(one.remaining_ms),
-            join_ids(one.member_ids),
+            _describe_enforcement(one),
         )
         for one in throttles
     ]
     return rows
+
+
+def _describe_enforcement(throttle: ActiveThrottle) -> str:
+    members, others = join_ids(throttle.member_ids), join_ids(throttle.unlimited_member_ids)
+    return f"{members} (not enforced on {others}; set it again)" if others else members
 
 
 def watch_rows(watches: Iterable[Watch]) -> Rows:

@@ -216,7 +216,7 @@ class HotPath:
     writes: int
     bytes: int
     session: str
-    """The ID of the session that sent the latest sampled request for the path."""
+    """The ID of the session that sent the most sampled requests for the path."""
 
 
 @dataclass(frozen=True, kw_only=True)
