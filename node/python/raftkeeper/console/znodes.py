@@ -33,7 +33,7 @@ _MESSAGES: Final = {
     wire.BAD_VERSION: "another client has changed the znode",
     wire.NODE_EXISTS: "the znode already exists",
     -8: "the path is invalid or reserved, or the request is too large",
-    -114: "the ACL has an unknown scheme or an invalid ID, or is too large",
+    -114: "the ACL has an unknown scheme or an invalid ID, or is too large. An x509 entry needs a trusted certificate",
 }
 
 

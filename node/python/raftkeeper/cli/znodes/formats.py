@@ -19,7 +19,7 @@ ERROR_MESSAGES: Final = {
     wire.SYSTEM_ERROR: "the server rejected the request (SYSTEMERROR); its memory or disk may be "
     "full. Check `raftkeeper status`",
     wire.NOT_READ_ONLY: "the server has no quorum and serves only reads",
-    -114: f"{wire.ERRORS[-114]}. The auth scheme requires --certificate or --auth",
+    wire.INVALID_ACL: f"{wire.ERRORS[wire.INVALID_ACL]}. The auth scheme requires --certificate or --auth",
     -124: "the server requires authentication; pass --certificate or --auth",
 }
 
