@@ -81,7 +81,7 @@ def prepare_users(secret: str, site: Site) -> None:
 
 def prepare_import(site: Site) -> None:
     site.provider.load_image(zookeeper.image())
-    zookeeper.ZooKeeper(site.api, site.namespace).start()
+    zookeeper.ZooKeeper(site.provider, site.api, site.namespace, site.directory).start()
 
 
 PREREQUISITES: dict[str, Callable[[Site], None]] = {
@@ -128,7 +128,7 @@ def check_cluster(site: Site, ensemble: Ensemble, spec: Object) -> None:
         ensemble.wait(
             "the members", lambda: sum(map(is_ready, ensemble.pods())) == spec["replicas"]
         )
-        old = zookeeper.ZooKeeper(site.api, site.namespace)
+        old = zookeeper.ZooKeeper(site.provider, site.api, site.namespace, site.directory)
         cli(old.hosts[0], "create", "/imported", "from ZooKeeper")
         if "volumes" in source:  # the example leaves this choice to the user
             ensemble.wait(

@@ -28,15 +28,17 @@ from e2e.framework.hardened import HARDENED
 from e2e.framework.provider import Provider
 from e2e.framework.shell import CommandFailed
 from e2e.load import CLIENTS, Load
+from e2e.test_quick_start import run_in_namespace
+from harness.guides import shell_blocks
 from harness.polling import wait_until
 
 ROLLOUT_TIMEOUT_S = 600
 
 
 @pytest.fixture
-def source(provider: Provider, api: Api, namespace: str) -> ZooKeeper:
+def source(provider: Provider, api: Api, namespace: str, tmp_path: Path) -> ZooKeeper:
     provider.load_image(zookeeper.image())
-    found = ZooKeeper(api, namespace)
+    found = ZooKeeper(provider, api, namespace, tmp_path)
     found.start()
     return found
 
@@ -83,6 +85,39 @@ def test_hbase_runs_through_a_takeover(
     (resumed,) = re.findall(r"; (\d+) of \d+ sessions resumed", message)
     assert int(resumed) >= CLIENTS + 3, message  # the master, the region server and the writer
     print(f"{message}; clients: {report}")
+
+
+def test_helm_does_not_revive_the_source_until_the_way_back(
+    ensemble: Ensemble, source: ZooKeeper, provider: Provider
+) -> None:
+    original = source.specs()
+    grant_role(ensemble)
+    ensemble.apply(bootstrap=example_bootstrap("import.yaml"))
+    ensemble.wait_for_import("ReadyForCutover")
+    assert source.specs() == original
+    ensemble.change(bootstrap={"import": {"cutover": True}})
+    ensemble.wait_for_import("Completed")
+
+    def are_gated() -> bool:
+        reasons = [
+            one.get("reason")
+            for pod in source.pods()
+            for one in pod["status"].get("conditions", ())
+        ]
+        assert reasons == ["SchedulingGated"] * zookeeper.REPLICAS
+        return True
+
+    # Helm 4 applies on the server, and Helm 3 merges on the client.
+    for style in ("--force-conflicts", "--server-side=false"):
+        source.scale(0)
+        source.helm("upgrade", style)
+        ensemble.wait("the gate to hold ZooKeeper's pods", are_gated)
+    ensemble.wait_settled(3)
+
+    *_, way_back = shell_blocks("migrating/kubernetes.md", "The way back")
+    run_in_namespace(provider, ensemble.namespace, way_back)
+    source.wait_for(zookeeper.REPLICAS)
+    assert source.specs() == original
 
 
 def test_source_is_restored_after_the_importer_dies_during_the_cutover(

@@ -31,6 +31,13 @@ def kubectl(provider: Provider, *words: str) -> str:
     return run(*command, cwd=REPOSITORY, timeout_s=TIMEOUT_S)
 
 
+def run_in_namespace(provider: Provider, namespace: str, script: str) -> str:
+    """Run a page's commands, with `namespace` as kubectl's default."""
+    words = (*provider.kubectl, f"--kubeconfig={provider.kubeconfig}", f"--namespace={namespace}")
+    alias = f'kubectl() {{ command {shlex.join(map(str, words))} "$@"; }}'
+    return run("bash", "-eo", "pipefail", "-c", f"{alias}\n{script}", timeout_s=TIMEOUT_S)
+
+
 @pytest.fixture
 def bare_cluster(
     request: pytest.FixtureRequest, provider: Provider, api: Api, tmp_path: Path

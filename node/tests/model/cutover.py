@@ -357,6 +357,9 @@ class ModelControl:
         duration_s = world.scenario.switch_s if is_first else COMMAND_S
         await world.act(duration_s, lambda: world.loop.after(delay_us, redirect))
 
+    async def retire(self) -> None:
+        """Do nothing, as on hosts."""
+
     async def routes(self, servers: Sequence[ClientRoute]) -> ClientRoutes:
         return ClientRoutes(servers=servers)
 

@@ -191,11 +191,17 @@ async def test_source_that_comes_back_is_reported(world: World) -> None:
     record(world, start_pod(world, "zoo-import"), "complete")
     await reach(world, "Completed")
     await world.settle()
-    for replicas in (0, 3):
-        metadata = {"namespace": SPACE, "name": "zk"}
-        world.api.put({"kind": "StatefulSet", "metadata": metadata, "spec": {"replicas": replicas}})
+    gated = {"template": {"spec": {"schedulingGates": [{"name": "raftkeeper.io/superseded"}]}}}
+    for spec, ready, reason in (
+        ({"replicas": 0}, 0, "SourceNotGated"),
+        ({"replicas": 3}, 0, "SourceRestarted"),
+        ({"replicas": 3} | gated, 0, "Reconciled"),
+        ({"replicas": 3} | gated, 1, "SourceRestarted"),
+    ):
+        metadata, status = {"namespace": SPACE, "name": "zk"}, {"readyReplicas": ready}
+        world.api.put({"kind": "StatefulSet", "metadata": metadata, "spec": spec, "status": status})
         await world.start("after:*")(KEY)
-        assert ("StatefulSet zk runs again" in str(world.cluster()["status"])) == bool(replicas)
+        assert world.plan()["reason"] == reason
 
 
 @pytest.mark.parametrize("cutover", [False, True])

@@ -1,6 +1,9 @@
 """Runs Apache ZooKeeper as a three-pod StatefulSet, to serve as the source of the import tests."""
 
+import json
 from pathlib import Path
+
+import yaml
 
 from e2e.apps import java
 from e2e.apps.pods import USER, restricted_container, restricted_pod
@@ -8,6 +11,8 @@ from e2e.framework import archive
 from e2e.framework.api import Api, Object
 from e2e.framework.cache import built_once
 from e2e.framework.ensemble import is_ready
+from e2e.framework.provider import Provider
+from e2e.framework.shell import run
 from harness.cluster.zookeeper import jars
 from harness.polling import wait_until
 
@@ -42,14 +47,17 @@ def image() -> Path:
 class ZooKeeper:
     """A ZooKeeper ensemble with one member in each zone."""
 
-    def __init__(self, api: Api, namespace: str) -> None:
+    def __init__(self, provider: Provider, api: Api, namespace: str, directory: Path) -> None:
+        """`start` writes the Helm chart into `directory`."""
+        self._provider = provider
+        self._chart = directory / "chart"
         self._api = api
         self._namespace = namespace
         self.host = f"{NAME}.{namespace}.svc"
         self.hosts = [f"{NAME}-{number}.{HEADLESS}.{namespace}.svc" for number in range(REPLICAS)]
 
     def start(self) -> None:
-        """Create the ensemble and wait until every member serves."""
+        """Install the ensemble with Helm, and wait until every member serves."""
         settings = [
             *("tickTime=2000", "initLimit=20", "syncLimit=10", "clientPort=2181"),
             *("dataDir=/data/zookeeper", "admin.enableServer=false", "quorumListenOnAllIPs=true"),
@@ -57,28 +65,43 @@ class ZooKeeper:
         ]
         pods = {"selector": {"app": NAME}}
         headless = pods | {"clusterIP": "None", "publishNotReadyAddresses": True}
-        for kind, body in (
-            ("configmaps", {"data": {"zoo.cfg": "\n".join(settings)}}),
-            ("services", {"metadata": {"name": HEADLESS}, "spec": headless}),
-            ("services", {"spec": pods | {"ports": [{"port": 2181, "targetPort": "zk-client"}]}}),
-            ("statefulsets", {"spec": _stateful_set()}),
-        ):
-            self._api.create(kind, self._namespace, {"metadata": {"name": NAME}, **body})
-        self._wait_for(REPLICAS)
+        objects: tuple[tuple[str, Object], ...] = (
+            ("ConfigMap", {"data": {"zoo.cfg": "\n".join(settings)}}),
+            ("Service", {"metadata": {"name": HEADLESS}, "spec": headless}),
+            ("Service", {"spec": pods | {"ports": [{"port": 2181, "targetPort": "zk-client"}]}}),
+            ("StatefulSet", {"spec": _stateful_set()}),
+        )
+        (self._chart / "templates").mkdir(parents=True)
+        chart = {"apiVersion": "v2", "name": NAME, "version": "1.0.0"}
+        (self._chart / "Chart.yaml").write_text(json.dumps(chart))
+        for number, (kind, body) in enumerate(objects):
+            version = "apps/v1" if kind == "StatefulSet" else "v1"
+            manifest = {"apiVersion": version, "kind": kind, "metadata": {"name": NAME}, **body}
+            (self._chart / f"templates/{number}.yaml").write_text(yaml.safe_dump(manifest))
+        self.helm("install")
+        self.wait_for(REPLICAS)
+
+    def helm(self, *words: str) -> None:
+        """Run a Helm command on the release and its chart."""
+        release = (NAME, self._chart, "--namespace", self._namespace)
+        run(*self._provider.helm, "--kubeconfig", self._provider.kubeconfig, *words, *release)
+
+    def pods(self) -> list[Object]:
+        return self._api.list("pods", self._namespace, f"app={NAME}")
 
     def scale(self, replicas: int) -> None:
         """Scale the StatefulSet to `replicas`. Members that are stopped keep their volumes."""
         self._api.patch("statefulsets", self._namespace, NAME, {"spec": {"replicas": replicas}})
-        self._wait_for(replicas)
+        self.wait_for(replicas)
 
     def specs(self) -> list[Object]:
         """Return the specs of the StatefulSet and of the client Service."""
         kinds = ("statefulsets", "services")
         return [self._api.get(kind, self._namespace, NAME)["spec"] for kind in kinds]
 
-    def _wait_for(self, replicas: int) -> None:
+    def wait_for(self, replicas: int) -> None:
         def is_reached() -> bool:
-            pods = self._api.list("pods", self._namespace, f"app={NAME}")
+            pods = self.pods()
             return len(pods) == replicas and all(map(is_ready, pods))
 
         wait_until(is_reached, f"{replicas} ZooKeeper pods", timeout_s=TIMEOUT_S, interval_s=0.5)

@@ -41,6 +41,8 @@ SCHEDULE: Final = f"{GROUP}/schedule"
 """Name of the RaftKeeperBackupSchedule that created a backup."""
 BACKUP: Final = f"{GROUP}/backup"
 """Name of the RaftKeeperBackup that a Job runs."""
+SUPERSEDED: Final = f"{GROUP}/superseded"
+"""The scheduling gate that a takeover's Job gives to ZooKeeper's pod template."""
 CLIENT: Final = f"{GROUP}/application"
 """Name of the entry of spec.applications that a Secret is for."""
 

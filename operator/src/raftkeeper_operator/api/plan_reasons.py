@@ -73,6 +73,7 @@ class Activity(StrEnum):
     ROLLOUT_RESTART_IGNORED = "RolloutRestartIgnored"
     SCALING_DOWN_STATEFUL_SET = "ScalingDownStatefulSet"
     SITE_ISOLATED = "SiteIsolated"
+    SOURCE_NOT_GATED = "SourceNotGated"
     SOURCE_RESTARTED = "SourceRestarted"
     STARTING_IMPORT = "StartingImport"
     STARTING_RECOVERY = "StartingRecovery"

@@ -1,6 +1,7 @@
 """Observation of an import's Jobs, and of the pods that use its source volumes."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.imports import SourceMember
@@ -45,12 +46,22 @@ async def read_import(kube: Kube, cluster: ClusterContext, template: Object) -> 
         source = await kube.get(
             STATEFUL_SETS, cluster.namespace, spec.ensemble.takeover.stateful_set
         )
-        if source and get_field(source, "spec", "replicas"):
-            return ObservedImport(jobs, restarted=name_of(source))
+        if source is not None:
+            return _with_source(ObservedImport(jobs), source)
     if spec.volumes is None or not (spec.cutover and cluster.importing):
         return ObservedImport(jobs)
     users = await volume_users(kube, cluster.namespace, spec.volumes.members)
     return ObservedImport(jobs, tuple(sorted(users)))
+
+
+def _with_source(observed: ObservedImport, source: Object) -> ObservedImport:
+    """Add the state of the StatefulSet that a takeover has replaced."""
+    gates = get_field(source, "spec", "template", "spec", "schedulingGates") or ()
+    is_gated = {"name": labels.SUPERSEDED} in gates
+    # A gate holds only the pods that are created after it.
+    runs = get_field(source, *(("status", "readyReplicas") if is_gated else ("spec", "replicas")))
+    name = name_of(source)
+    return replace(observed, restarted=name if runs else "", ungated="" if is_gated else name)
 
 
 async def list_import_jobs(kube: Kube, cluster: ClusterContext) -> list[Object]:

@@ -85,6 +85,8 @@ class ObservedImport:
     """Names of non-import pods that mount a source volume. Empty until the cutover is requested."""
     restarted: str = ""
     """Name of the StatefulSet that a takeover has stopped for good, if it has been scaled up again."""
+    ungated: str = ""
+    """Name of that StatefulSet, if it lacks the scheduling gate that keeps its pods from starting."""
 
     def job(self, member: int) -> ImportJob | None:
         return next((job for job in self.jobs if job.member == member), None)

@@ -43,6 +43,9 @@ class SourceControl(Protocol):
     async def switch(self, side: Side) -> None:
         """Direct the clients' new connections to one side."""
 
+    async def retire(self) -> None:
+        """Keep the stopped servers from starting again, if the deployment can. Call it only after the release."""
+
     async def routes(self, servers: Sequence[ClientRoute]) -> ClientRoutes:
         """Return the addresses that `switch` must redirect, given the client addresses of the source's `servers`."""
 
@@ -72,6 +75,9 @@ class ShellControl:
     async def switch(self, side: Side) -> None:
         if self.switch_command:
             await _run_shell(self.switch_command.replace("{to}", side))
+
+    async def retire(self) -> None:
+        """Do nothing. The user's stop command must keep a server from restarting."""
 
     async def routes(self, servers: Sequence[ClientRoute]) -> ClientRoutes:
         return ClientRoutes(self.named_routes, servers if self.switch_command else ())

@@ -132,6 +132,7 @@ class Takeover:
             await self.source.control.claim()
         async with mirroring(self.preflight.target, self.notify, resume=resume) as mirror:
             await self.follow(mirror)
+            await self._retire_source()
             return await self._await_clients(mirror)
 
     async def recall(self) -> str:
@@ -171,6 +172,14 @@ class Takeover:
             link.role.shadow = None
             self.notify(f"lost the link to server.{link.leader.number}: {link.error}; reconnecting")
             timeout_s = NO_LEADER_S_MAX
+
+    async def _retire_source(self) -> None:
+        # The target serves, so a failure must not end the run. The operator reports a source that can still start.
+        try:
+            async with within(STEP_S, "keeping the source from starting again"):
+                await self.source.control.retire()
+        except ClientError as error:
+            self.notify(f"the source may still be started on its old data: {error}")
 
     async def _check_memory(self) -> None:
         # ZooKeeper's data size is no lower bound, because it counts the full path of every znode.

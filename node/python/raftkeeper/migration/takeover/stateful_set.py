@@ -7,6 +7,8 @@ A stop deletes the pods with a short grace period, and then shrinks the range. I
 observed the new range, and after that every stopped pod has terminated or is gone. It fails if someone else has changed
 the StatefulSet's spec.
 
+After the release, the pod template gets a scheduling gate. Helm scales the StatefulSet up again, but keeps the gate.
+
 See docs/design/migration.md#takeover-on-kubernetes.
 """
 
@@ -40,6 +42,8 @@ TARGET: Final = "raftkeeper.io/import-target"
 """The annotation with the labels of that process's target, as JSON."""
 ORIGINAL: Final = "raftkeeper.io/original-spec"
 """The annotation with the spec fields to restore, as JSON. It exists only while they are changed."""
+GATE: Final = {"name": "raftkeeper.io/superseded"}
+"""The scheduling gate that keeps the pods of a replaced ZooKeeper from starting."""
 ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 GRACE_S: Final = 1
 """The grace period of a stopped pod. With 0, the pod would disappear before its process is dead."""
@@ -157,6 +161,7 @@ class StatefulSetControl:
             for pod in map(_pod, self.members):
                 await self._call(session, "GET", "pods", pod)
                 await self._call(session, "DELETE", "pods", pod, dry_run=True)
+            await self._add_gate(session, dry_run=True)
             lost = await self._repoint(session, dry_run=True)
         return [f"the ports {lost} of Service {self.service} will stop working"] if lost else []
 
@@ -184,6 +189,10 @@ class StatefulSetControl:
         elif self.service:
             await self._revert("services", self.service)
 
+    async def retire(self) -> None:
+        async with self.api.session() as session:
+            await self._add_gate(session, dry_run=False)
+
     async def routes(self, servers: Sequence[ClientRoute]) -> ClientRoutes:
         """Return the Service's ports that are switched. The pods' own addresses cannot be redirected."""
         if not self.service:
@@ -207,7 +216,16 @@ class StatefulSetControl:
             return "deletes the volumes of stopped pods. Set persistentVolumeClaimRetentionPolicy.whenScaled to Retain"
         if spec["template"]["spec"].get("terminationGracePeriodSeconds") == 0:
             return "removes pods before they have stopped. Set terminationGracePeriodSeconds to 1 or more"
+        if GATE in _gates(spec):
+            return f"has the scheduling gate {GATE['name']}, so an abort could not start its pods. Remove it"
         return ""
+
+    async def _add_gate(self, session: aiohttp.ClientSession, *, dry_run: bool) -> None:
+        gates = _gates((await self._call(session, "GET", "statefulsets", self.name))["spec"])
+        if GATE not in gates:
+            path = "/spec/template/spec/schedulingGates"
+            patch = self._patch({}, {"op": "add", "path": path, "value": [*gates, GATE]})
+            await self._call(session, "PATCH", "statefulsets", self.name, patch, dry_run=dry_run)
 
     async def _read_unchanged(self, session: aiohttp.ClientSession) -> Object:
         found = await self._call(session, "GET", "statefulsets", self.name)
@@ -313,6 +331,10 @@ class StatefulSetControl:
 
 def _pod(member: Member) -> str:
     return member.host.partition(".")[0]
+
+
+def _gates(spec: Object) -> list[Object]:
+    return list(spec["template"]["spec"].get("schedulingGates", ()))
 
 
 def _window(members: Sequence[Member]) -> Object:

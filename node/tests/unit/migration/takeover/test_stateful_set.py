@@ -1,6 +1,8 @@
 """Tests for the control of a StatefulSet, against a fake API server whose controller and kubelet are slow."""
 
 import copy
+import functools
+import operator
 from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -101,7 +103,7 @@ class Kubernetes:
 def apply_patch(body: Object, operations: list[Object]) -> bool:
     for operation in operations:
         *parents, key = (part.replace("~1", "/") for part in operation["path"].split("/")[1:])
-        parent = body[parents[0]] if len(parents) == 1 else body["metadata"]["annotations"]
+        parent = functools.reduce(operator.getitem, parents, body)
         if operation["op"] == "test" and parent.get(key) != operation["value"]:
             return False
         parent[key] = operation.get("value")
@@ -186,6 +188,19 @@ async def test_successor_restores_the_source_and_disarms_its_predecessor(
     assert not kube.settle()
 
 
+async def test_only_retiring_adds_the_gate_and_keeps_the_others(kube: Kubernetes) -> None:
+    def gates() -> list[str]:
+        return [gate["name"] for gate in kube.specs()[0]["template"]["spec"]["schedulingGates"]]
+
+    kube.objects["statefulsets"]["spec"]["template"]["spec"]["schedulingGates"] = [{"name": "own"}]
+    control = await kube.prepared()
+    await control.stop(kube.members)
+    assert gates() == ["own"]
+    for _ in range(2):
+        await control.retire()
+        assert gates() == ["own", "raftkeeper.io/superseded"]
+
+
 async def test_stop_fails_after_someone_else_has_scaled_the_source(kube: Kubernetes) -> None:
     control = await kube.prepared()
     await control.stop(kube.members[:1])
@@ -221,6 +236,11 @@ async def test_preflight_names_a_missing_permission(
             "statefulsets",
             {"template": {"spec": {"terminationGracePeriodSeconds": 0}}},
             "before they have stopped",
+        ),
+        (
+            "statefulsets",
+            {"template": {"spec": {"schedulingGates": [stateful_set.GATE]}}},
+            "an abort could not start its pods",
         ),
         ("services", {"clusterIP": "None"}, "is headless"),
         ("services", {"selector": {}}, "has no selector"),

@@ -20,11 +20,14 @@ client is still writing to the source. A retry could succeed between two of thos
 be lost. A takeover Job that dies during its cutover is replaced at once, because its successor restores the source.
 """
 
+import json
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final
 
+from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.conditions import Reason
+from raftkeeper_operator.api.kubectl_command import kubectl_command
 from raftkeeper_operator.api.plan_reasons import Activity, PlanReason
 from raftkeeper_operator.decide.facts import Facts
 from raftkeeper_operator.decide.plan import (
@@ -124,6 +127,15 @@ def _conclude(facts: Facts) -> Plan | None:
             Activity.SOURCE_RESTARTED,
             f"the import is complete, but StatefulSet {observed.restarted} runs again. Clients that reach "
             "it share no data or locks with the others. Scale it to zero, and check the selector of its Service",
+        )
+    if observed.ungated:
+        gate = {"spec": {"template": {"spec": {"schedulingGates": [{"name": labels.SUPERSEDED}]}}}}
+        words = ("patch", f"statefulset/{observed.ungated}", "--patch", json.dumps(gate))
+        return wait(
+            Activity.SOURCE_NOT_GATED,
+            f"the import is complete, but `helm upgrade` could start StatefulSet {observed.ungated} on its old data, "
+            f"because it lacks the scheduling gate. Run `{kubectl_command(facts.state.namespace, *words)}`",
+            recheck_ms=AWAITING_RECHECK_MS,
         )
     if record is not None and record.phase == "clients missing":
         advice = "When the applications work, add `clients` to spec.bootstrap.import.accept"
