@@ -47,6 +47,18 @@
   annotations:
     summary: "{{ $labels.namespace }}/{{ $labels.cluster }} is not being backed up: {{ $labels.reason }}"
     runbook: docs/runbook/backup-failed.md
+- alert: RaftKeeperBackupOverdue
+  # A hibernated cluster takes no backups, and its data does not change.
+  expr: >-
+    max without (instance, pod) (raftkeeper_operator_backup_schedule_deadline_timestamp_seconds) < time()
+    unless on (namespace, cluster) raftkeeper_operator_cluster_hibernated == 1
+  for: 15m
+  labels:
+    severity: warning
+    raftkeeper_cluster: "{{ $labels.cluster }}"
+  annotations:
+    summary: "Schedule {{ $labels.namespace }}/{{ $labels.schedule }} has not backed up {{ $labels.cluster }} in time"
+    runbook: docs/runbook/backup-failed.md
 - alert: RaftKeeperCertificatesInvalid
   # The operator reissues the expired certificates of a hibernated cluster when it wakes up.
   expr: >-

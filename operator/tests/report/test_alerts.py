@@ -14,6 +14,7 @@ from tests.report.test_reporter import NAME, NAMESPACE, Harness
 
 from harness import promtool
 from raftkeeper_operator.api.conditions import Reason
+from raftkeeper_operator.app.backup_reconciler import export_deadlines
 from raftkeeper_operator.clients.kube import Kube
 
 pytestmark = pytest.mark.skipif(not shutil.which("promtool"), reason="promtool is not on PATH")
@@ -79,6 +80,47 @@ async def test_failed_backup_fires(prometheus: Prometheus) -> None:
     await prometheus.harness.report(healthy_cluster(), backups_error="the Job was rejected")
     prometheus.scrape(minutes=2)
     prometheus.assert_firing(["RaftKeeperBackupFailed"])
+
+
+@pytest.mark.parametrize(
+    ("spec", "status", "fires"),
+    [
+        ({}, {}, True),
+        ({}, {"lastSuccessfulAt": "1970-01-01T01:00:30Z"}, False),
+        ({"suspend": True}, {}, False),
+    ],
+)
+async def test_schedule_without_a_recent_backup_fires_although_its_cluster_is_missing(
+    api: FakeApi, kube: Kube, spec: dict, status: dict, fires: bool
+) -> None:
+    prometheus = Prometheus(Harness(api, kube))
+    hourly = {
+        "cluster": NAME,
+        "schedule": "@hourly",
+        "timeout": "10m",
+        "destination": {"volume": {"claimName": "backups"}},
+    }
+    metadata = {"namespace": NAMESPACE, "name": "hourly"}
+    api.put(
+        {
+            "kind": "RaftKeeperBackupSchedule",
+            "metadata": metadata,
+            "spec": hourly | spec,
+            "status": status,
+        }
+    )
+    key = ("raftkeeperbackupschedules", NAMESPACE, "hourly")
+    # The clock of promtool starts at 0.
+    api.objects.get(key)["metadata"]["creationTimestamp"] = "1970-01-01T00:00:30Z"
+    await export_deadlines(kube, (), prometheus.harness.metrics)
+    prometheus.scrape(minutes=80)
+    prometheus.assert_firing([])
+    prometheus.scrape(minutes=10)
+    prometheus.assert_firing(["RaftKeeperBackupOverdue"] if fires else [])
+    api.objects.delete(key, {})
+    await export_deadlines(kube, (), prometheus.harness.metrics)
+    prometheus.scrape(minutes=7)
+    prometheus.assert_firing([])
 
 
 async def test_expired_certificate_fires_unless_the_cluster_hibernates(

@@ -17,10 +17,11 @@ from raftkeeper_operator.clients.resources import BACKUPS, SCHEDULES
 from raftkeeper_operator.decide.backups.backup_plan import (
     decide_backups,
     next_due_ms,
+    success_deadline_ms,
     why_backups_wait,
 )
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.observe.backup_reader import read_backups
+from raftkeeper_operator.observe.backup_reader import read_backups, read_schedule
 from raftkeeper_operator.observe.backup_record import ENDED, status_of
 from raftkeeper_operator.observe.fields import get_field, name_of
 from raftkeeper_operator.observe.observed_backups import ObservedBackups
@@ -32,6 +33,7 @@ from raftkeeper_operator.report.backup_status import (
     started_backup_report,
 )
 from raftkeeper_operator.report.cluster_status import timestamp
+from raftkeeper_operator.report.metrics import Metrics
 
 log = structlog.get_logger(__name__)
 
@@ -143,3 +145,15 @@ async def report_orphans(kube: Kube, namespaces: tuple[str, ...], clusters: set[
                     log.info("backups.orphan_not_found", name=name_of(body))
                 except Rejected as error:
                     log.warning("status.write_failed", name=name_of(body), error=str(error))
+
+
+async def export_deadlines(kube: Kube, namespaces: tuple[str, ...], metrics: Metrics) -> None:
+    """Export when each schedule needs its next successful backup, whether or not its cluster is being reconciled."""
+    deadlines_s = {}
+    for namespace in namespaces or ("",):
+        for body in await kube.list_objects(SCHEDULES, namespace):
+            schedule = read_schedule(body)
+            if schedule is not None and (deadline_ms := success_deadline_ms(schedule)):
+                key = (body["metadata"]["namespace"], schedule.spec.cluster, schedule.name)
+                deadlines_s[key] = deadline_ms / 1000
+    metrics.set_backup_deadlines(deadlines_s)

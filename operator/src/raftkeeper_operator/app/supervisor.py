@@ -14,7 +14,7 @@ from raftkeeper_operator.act.executor import Executor
 from raftkeeper_operator.act.failpoints import Failpoints
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.app import kopf_app
-from raftkeeper_operator.app.backup_reconciler import report_orphans
+from raftkeeper_operator.app.backup_reconciler import export_deadlines, report_orphans
 from raftkeeper_operator.app.health import Key, Progress
 from raftkeeper_operator.app.reconcile_loop import ReconcileLoops
 from raftkeeper_operator.app.reconciler import ClusterReconciler
@@ -128,10 +128,11 @@ class Supervisor:
             log.warning("operator.list_clusters_failed", error=str(error))
             return
         self._progress.clusters_listed({_key(body) for body in bodies if needs_task(body)})
-        await self._report_orphans(kube, {_key(body) for body in bodies})
+        await self._check_backups(kube, {_key(body) for body in bodies})
 
-    async def _report_orphans(self, kube: Kube, found: set[Key]) -> None:
+    async def _check_backups(self, kube: Kube, found: set[Key]) -> None:
         try:
+            await export_deadlines(kube, self._settings.namespaces, self._metrics)
             await report_orphans(kube, self._settings.namespaces, found)
         except KubeError as error:
             log.warning("operator.list_backups_failed", error=str(error))

@@ -61,7 +61,7 @@ async def read_backups(
             observation.state.now_ms,
             backups=tuple([await _with_jobs(kube, backup, jobs) for backup in backups]),
             schedules=tuple(
-                schedule for body in schedules.values() if (schedule := _read_schedule(body))
+                schedule for body in schedules.values() if (schedule := read_schedule(body))
             ),
             job_revision=job_revision(observation.cluster, observation.working_template),
         ),
@@ -180,7 +180,8 @@ def _owned_job(job: Object | None, uid: str) -> Object | None:
     return job if controller_of(job or {}) in {"", uid} else None
 
 
-def _read_schedule(body: Object) -> ObservedSchedule | None:
+def read_schedule(body: Object) -> ObservedSchedule | None:
+    """Parse a schedule, or return None if its spec is invalid."""
     try:
         spec = BackupScheduleSpec.model_validate(body.get("spec") or {})
     except pydantic.ValidationError as error:
@@ -192,4 +193,5 @@ def _read_schedule(body: Object) -> ObservedSchedule | None:
         milliseconds(get_field(body, "metadata", "creationTimestamp")),
         spec,
         milliseconds(get_field(body, "status", "lastScheduledAt")),
+        milliseconds(get_field(body, "status", "lastSuccessfulAt")),
     )

@@ -81,6 +81,7 @@ class ObservedSchedule:
     created_ms: int
     spec: BackupScheduleSpec
     last_scheduled_ms: int = 0
+    last_successful_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)

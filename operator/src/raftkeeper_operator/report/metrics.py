@@ -1,6 +1,6 @@
 """Definitions of the operator's Prometheus metrics."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
@@ -54,6 +54,12 @@ class Metrics:
             [*cluster, "condition", "status", "reason"],
         )
         self._exported_conditions: dict[tuple[str, str], set[tuple[str, str, str]]] = {}
+        self._backup_deadline = gauge(
+            "backup_schedule_deadline_timestamp_seconds",
+            "Time by which a schedule's next backup should have succeeded. Absent while it is suspended.",
+            [*cluster, "schedule"],
+        )
+        self._exported_schedules: set[tuple[str, str, str]] = set()
         self.wakeups = counter(
             "wakeups_total", "Number of reconcile triggers, by source.", ["source"]
         )
@@ -91,6 +97,14 @@ class Metrics:
             self._condition.remove(namespace, name, *condition)
         if conditions:
             self._exported_conditions[namespace, name] = conditions
+
+    def set_backup_deadlines(self, deadlines_s: Mapping[tuple[str, str, str], float]) -> None:
+        """Replace the deadlines of all schedules, keyed by `(namespace, cluster, schedule)`."""
+        for key, deadline_s in deadlines_s.items():
+            self._backup_deadline.labels(*key).set(deadline_s)
+        for key in self._exported_schedules - deadlines_s.keys():
+            self._backup_deadline.remove(*key)
+        self._exported_schedules = set(deadlines_s)
 
     def forget(self, namespace: str, name: str) -> None:
         """Remove all time series of a cluster."""

@@ -134,6 +134,18 @@ def next_due_ms(schedule: ObservedSchedule, now_ms: int) -> int:
         return 0
 
 
+def success_deadline_ms(schedule: ObservedSchedule) -> int:
+    """Return the time by which a schedule's next backup should have succeeded, or 0 if it is suspended or invalid.
+
+    It follows from the schedule alone, so it also passes if the cluster is missing, paused or without a leader.
+    """
+    since_ms = schedule.last_successful_ms or schedule.created_ms
+    # The margin covers a schedule that is slowed. It must not skip the time of a backup, so it is added afterward.
+    margin_ms = schedule.spec.timeout_ms + slowed_interval_ms(schedule)
+    due_ms = next_due_ms(schedule, since_ms)
+    return due_ms + margin_ms if due_ms else 0
+
+
 def slowed_interval_ms(schedule: ObservedSchedule) -> int:
     """Return the shortest interval between a schedule's backups while it is slowed, in whole seconds."""
     return (
