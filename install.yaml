@@ -1528,6 +1528,14 @@ spec:
                         pattern: ^/[-A-Za-z0-9._:@+=~]*$
                         maxLength: 128
                       default: []
+                    home:
+                      type: string
+                      pattern: ^/[-A-Za-z0-9._:@+=~]*$
+                      maxLength: 128
+                      description: The one of `znodes` in which the Secret's files make HBase and ClickHouse
+                        keep their own state. Without it, each uses its default, `/hbase` or `/clickhouse`,
+                        if `znodes` allows that, and otherwise the first of `znodes`. An edit that would
+                        change either is refused unless it sets this field.
                     identity:
                       type: string
                       pattern: ^(world:anyone|ip:([0-9.]+|[0-9A-Fa-f:]+)(/[0-9]{1,3})?|digest:[!-9;-~]+:[A-Za-z0-9+/]{27}=|(sasl:|x509:[A-Za-z0-9][A-Za-z0-9.]*=)\S(.*\S)?)$
@@ -1535,6 +1543,15 @@ spec:
                       description: A login that the application already has, written as in an ACL. By
                         default, it gets a client certificate. One of `sasl:USER`, `x509:SUBJECT`, `digest:USER:HASH`,
                         `ip:ADDRESS[/BITS]` or `world:anyone`. The last two admit clients without a credential.
+                    secretAnnotations:
+                      type: object
+                      maxProperties: 64
+                      description: Annotations for the application's Secret, such as those that let a
+                        tool mirror it to other namespaces.
+                      additionalProperties:
+                        type: string
+                        maxLength: 1024
+                      default: {}
                   x-kubernetes-validations:
                   - rule: self.znodes.all(z, !(z in ['/zookeeper', '/keeper', '/.', '/..'])) && (size(self.znodes)
                       > 0 || !(self.name in ['zookeeper', 'keeper']))
@@ -1544,6 +1561,27 @@ spec:
                       #|:.*:[cdrwa]+$'')'
                     message: must end with the ID, without permissions or a comment
                     fieldPath: .identity
+                  - rule: '!has(self.identity) || !self.identity.matches(''^x509:.*(@raftkeeper"?$| sha256=)'')'
+                    message: subjects that end in @raftkeeper, and sha256=, are reserved for the certificates
+                      that the operator issues; omit the identity to get one
+                    fieldPath: .identity
+                  - rule: '!has(self.home) || self.home != ''/'' && !(self.home in [''/zookeeper'', ''/keeper'',
+                      ''/.'', ''/..'']) && (size(self.znodes) == 0 ? self.home == ''/'' + self.name :
+                      ''/'' in self.znodes || self.home in self.znodes)'
+                    message: must be a top-level znode that the application may use; add it to znodes
+                    fieldPath: .home
+                  - rule: 'has(self.home) || ((has(self.home) ? self.home : (size(self.znodes) == 0 ?
+                      ''/'' + self.name : (''/'' in self.znodes || ''/clickhouse'' in self.znodes ? ''/clickhouse''
+                      : self.znodes[0]))) == (has(oldSelf.home) ? oldSelf.home : (size(oldSelf.znodes)
+                      == 0 ? ''/'' + oldSelf.name : (''/'' in oldSelf.znodes || ''/clickhouse'' in oldSelf.znodes
+                      ? ''/clickhouse'' : oldSelf.znodes[0]))) && (has(self.home) ? self.home : (size(self.znodes)
+                      == 0 ? ''/'' + self.name : (''/'' in self.znodes || ''/hbase'' in self.znodes ?
+                      ''/hbase'' : self.znodes[0]))) == (has(oldSelf.home) ? oldSelf.home : (size(oldSelf.znodes)
+                      == 0 ? ''/'' + oldSelf.name : (''/'' in oldSelf.znodes || ''/hbase'' in oldSelf.znodes
+                      ? ''/hbase'' : oldSelf.znodes[0]))))'
+                    message: this change would move the application's HBase or ClickHouse to another znode;
+                      set home to the znode that it uses now, or to the one that it should move to
+                    fieldPath: .home
                 default: []
               services:
                 type: object
@@ -3212,6 +3250,24 @@ spec:
                     x-kubernetes-list-type: atomic
                     items:
                       type: string
+              applications:
+                type: array
+                maxItems: 100
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+                items:
+                  type: object
+                  description: An application that has a certificate from the operator.
+                  required:
+                  - identity
+                  - name
+                  properties:
+                    name:
+                      type: string
+                    identity:
+                      type: string
+                      description: The certificate's identity, written as in an ACL.
               requests:
                 type: array
                 maxItems: 16

@@ -1,11 +1,13 @@
 """Tests for the validation of spec.applications."""
 
+import itertools
 from typing import Any
 
 import pydantic
 import pytest
 from tests.api.cel import violations
 from tests.api.test_security import with_sites
+from tests.manifests.test_client_config import files_of
 
 from raftkeeper.server.clients.applications import parse_applications
 from raftkeeper_operator.api.applications import APPLICATION_RULES, Application
@@ -72,7 +74,7 @@ def test_accepted_identity_is_one_line_for_the_members(identity: str) -> None:
     "identity",
     ["", "app", "sasl:", "sasl:a\n/ world:anyone", "sasl:a\rb", "sasl:a\n", "sasl:a ", "sasl:a:cdrwa", "sasl:a # b",
      "sasl:a\xa0#", "x509:a", "world:all", "auth:a", "digest:user:password", "ip:10.0.0", "ip:10.0.0.0/33",
-     "ip:::ffff:10.0.0.1"],
+     "ip:::ffff:10.0.0.1", "x509:UID=a@raftkeeper", 'x509:uid="a@raftkeeper"', "x509:CN=a sha256=00"],
 )  # fmt: skip
 def test_identity_that_would_spoil_the_file_is_refused(identity: str) -> None:
     assert not is_accepted(identity)
@@ -91,3 +93,36 @@ def test_znode_must_be_a_plain_top_level_name(znode: str) -> None:
 def test_reserved_znodes_are_refused(name: str, znodes: list[str], is_valid: bool) -> None:
     application = {"name": name, "znodes": znodes}
     assert (not violations(Application.rules, Application, application, application)) == is_valid
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_valid"),
+    [
+        ({"home": "/a"}, True),
+        ({"home": "/b"}, False),
+        ({"home": "/b", "znodes": ["/a", "/b"]}, True),
+        ({"home": "/b", "znodes": ["/"]}, True),
+        ({"home": "/b", "znodes": ["/a"]}, False),
+        ({"home": "/", "znodes": ["/"]}, False),
+        ({"home": "/zookeeper", "znodes": ["/"]}, False),
+    ],
+)
+def test_home_must_be_a_znode_of_the_application(fields: dict[str, Any], is_valid: bool) -> None:
+    application = {"name": "a"} | fields
+    assert (not violations(Application.rules, Application, application, application)) == is_valid
+
+
+def test_edit_without_home_is_refused_exactly_if_it_changes_a_file() -> None:
+    znodes = ([], ["/a", "/b"], ["/b", "/a"], ["/a", "/hbase"], ["/a", "/clickhouse"], ["/"])
+    entries = [{"znodes": one} for one in znodes]
+    pinned = [{"znodes": ["/a", "/hbase"], "home": home} for home in ("/a", "/hbase")]
+
+    def files(fields: dict[str, Any]) -> list[str]:
+        return [files_of(**fields)[name] for name in ("clickhouse.xml", "hbase-site.xml")]
+
+    for before, after in itertools.product(entries + pinned, repeat=2):
+        refusals = violations(
+            Application.rules, Application, {"name": "a"} | after, {"name": "a"} | before
+        )
+        moves = "home" not in after and files(before) != files(after)
+        assert len(refusals) == moves, (before, after)

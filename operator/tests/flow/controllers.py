@@ -35,7 +35,7 @@ class Controllers:
         self.disks: dict[str, Disk] = {}
         self.bad_images: set[str] = set()
         self.old_images: set[str] = set()
-        """The images of a release from before spec.applications."""
+        """The images of a release that does not pin certificates."""
         self.slow_kubelets: set[str] = set()
         """The running pods whose mounted Secrets are not updated."""
         self.admission_error = ""
@@ -216,7 +216,7 @@ class Controllers:
             address = variables["RAFTKEEPER__PEER__ADDRESS"].replace("$(POD_NAME)", name)
             node = Node(name, address, self.disks[claim], dict(bootstrap))
             node.applications = self._applications_file(pod)
-            node.knows_applications = image not in self.old_images
+            node.pins_certificates = image not in self.old_images
             ip = f"{NETWORK}.{next(self._addresses)}"
             peer_tls = next(one for one in pod["spec"]["volumes"] if one["name"] == "peer-tls")
             secret = self.api.objects.get(("secrets", SPACE, peer_tls["secret"]["secretName"]))

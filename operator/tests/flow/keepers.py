@@ -52,7 +52,7 @@ class Node:
     shed_rounds: list[dict[str, int]] = field(default_factory=list)
     applications: str | None = None
     """The file of applications that it has loaded, or None without the setting."""
-    knows_applications: bool = True
+    pins_certificates: bool = True
 
 
 @dataclass
@@ -177,7 +177,8 @@ class Keepers:
             else hashlib.sha256(node.applications.encode()).hexdigest()
         )
         return STARTING | {
-            **({"applications_sha256": sha256} if node.knows_applications else {}),
+            "applications_sha256": sha256,
+            **({"pins_certificates": True} if node.pins_certificates else {}),
             "progress": {"work": "", "idle_ms": IDLE_MS},
             "role": role,
             "term": self.term,

@@ -4,18 +4,22 @@ import base64
 import tomllib
 
 import pytest
+from cryptography.x509 import ExtendedKeyUsage, ExtendedKeyUsageOID, Name
 from tests.fake_api.objects import Object
 from tests.flow.controllers import SPACE, decode
 from tests.flow.test_exposure import require_login
 from tests.flow.test_flow import KEY, World, world
 
+from raftkeeper_operator.api.names import owned_labels
 from raftkeeper_operator.observe.fields import condition
 from raftkeeper_operator.tls.authority import (
+    _leaf,
     certificates_in,
+    fingerprint_of,
+    identity_of,
     is_signed_by,
     issue,
     make_authority,
-    subject_of,
 )
 
 __all__ = ["world"]
@@ -48,7 +52,11 @@ def secret(world: World, name: str) -> dict[str, str]:
 
 
 def identity(world: World, name: str) -> str:
-    return f"x509:{subject_of(secret(world, f'app-{name}')['tls.crt'])}"
+    return identity_of(secret(world, f"app-{name}")["tls.crt"])
+
+
+def pin(world: World, name: str) -> str:
+    return fingerprint_of(secret(world, f"app-{name}")["tls.crt"])
 
 
 def in_force(world: World) -> set[str | None]:
@@ -70,10 +78,17 @@ def client_settings(world: World) -> Object:
 async def test_each_application_gets_its_own_login_despite_operator_crashes(world: World) -> None:
     world.want(tls=TLS, applications=[CLICKHOUSE, HBASE])
     await world.settle()
-    lines = f"/clickhouse {identity(world, 'clickhouse')}\n/hbase {identity(world, 'hbase')}\n"
+    lines = "".join(
+        f"/{name} x509:UID={name}@raftkeeper sha256={pin(world, name)}\n"
+        for name in ("clickhouse", "hbase")
+    )
     assert in_force(world) == {lines}
     assert (enforced(world)["status"], enforced(world)["reason"]) == ("True", "ListEnforced")
     files, members = secret(world, "app-hbase"), secret(world, "tls")
+    assert files["identity"] == identity(world, "hbase") == "x509:UID=hbase@raftkeeper"
+    assert {"name": "hbase", "identity": files["identity"]} in world.cluster()["status"][
+        "applications"
+    ]
     assert is_signed_by(members["tls.crt"], files["ca.crt"])
     clients_authority = secret(world, "applications")["ca.crt"]
     assert is_signed_by(files["tls.crt"], clients_authority)
@@ -116,9 +131,9 @@ async def test_secret_waits_until_every_member_accepts_certificates(world: World
 
 
 @pytest.mark.parametrize("hibernate", [False, True])
-async def test_removed_identity_never_returns(world: World, hibernate: bool) -> None:
+async def test_removed_certificate_never_returns(world: World, hibernate: bool) -> None:
     await converge(world, replicas=1, tls=TLS, applications=[CLICKHOUSE, HBASE])
-    kept, removed = identity(world, "clickhouse"), identity(world, "hbase")
+    kept, removed = pin(world, "clickhouse"), pin(world, "hbase")
     copy = world.controllers.of("secrets")["zoo-app-hbase"]
     metadata = {"namespace": SPACE, "name": "zoo-copy", "labels": copy["metadata"]["labels"]}
     world.api.put({"kind": "Secret", "metadata": metadata, "data": copy["data"]})
@@ -129,8 +144,9 @@ async def test_removed_identity_never_returns(world: World, hibernate: bool) -> 
     assert not secret(world, "app-hbase")
     assert secret(world, "copy")
     await converge(world, hibernate=False, applications=[CLICKHOUSE, HBASE])
-    assert identity(world, "clickhouse") == kept
-    assert identity(world, "hbase") != removed
+    assert pin(world, "clickhouse") == kept
+    assert identity(world, "hbase") == "x509:UID=hbase@raftkeeper"
+    assert pin(world, "hbase") != removed
     assert removed not in str(in_force(world))
     assert len(world.controllers.created_pods) == 1 + hibernate
 
@@ -165,18 +181,79 @@ async def test_list_ends_without_cutting_off_those_who_may_stay(world: World, la
     assert not [name for name in world.controllers.of("secrets") if name.startswith("zoo-app")]
 
 
-async def test_list_is_refused_while_the_members_cannot_enforce_it(world: World) -> None:
+def store_unpinned_certificate(world: World, name: str) -> str:
+    """Write the list Secret as the release before pins did, and return the application's identity."""
+    now_ms, usage = world.controllers.now_ms, ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH])
+    authority = make_authority("clients", now_ms)
+    subject = f"CN={name},OU=b7b857ee7f25e6b2"
+    issued = _leaf(authority, Name.from_rfc4514_string(subject), [usage], now_ms, 100)
+    files = {
+        "applications": f"/{name} x509:{subject}\n",
+        "ca.crt": authority.certificate,
+        "tls.crt": authority.certificate,
+        "tls.key": authority.key,
+        f"{name}.tls.crt": issued.certificate,
+        f"{name}.tls.key": issued.key,
+    }
+    metadata = {"namespace": SPACE, "name": "zoo-applications", "labels": owned_labels("zoo")}
+    world.api.put({"kind": "Secret", "metadata": metadata, "data": encoded(files)})
+    return f"x509:{subject}"
+
+
+def encoded(files: dict[str, str]) -> dict[str, str]:
+    return {key: base64.b64encode(value.encode()).decode() for key, value in files.items()}
+
+
+async def test_new_certificate_waits_until_the_members_pin_it(world: World) -> None:
     world.controllers.old_images.add("localhost/raftkeeper:1.0.0")
-    await converge(world, replicas=1, tls=TLS)
-    world.want(applications=[HBASE])
-    await world.run_until("runs a release that cannot enforce spec.applications")
+    old = store_unpinned_certificate(world, "clickhouse")
+    by_address = {"name": "office", "identity": "ip:192.0.2.0/24"}
+    await converge(world, replicas=1, tls=TLS, applications=[CLICKHOUSE, by_address])
+    assert secret(world, "app-clickhouse")["identity"] == old
+
+    world.want(applications=[CLICKHOUSE, HBASE])
+    await reconcile(world, 4)
     assert condition(world.cluster(), "Stalled")["reason"] == "VersionSkew"
+    assert enforced(world)["reason"] == "VersionSkew"
+    assert in_force(world) == {f"/clickhouse {old}\n"}
+    assert not secret(world, "app-office")
     assert not secret(world, "app-hbase")
-    await converge(world, applications=[])
-    assert len(world.controllers.created_pods) == 1
+
     await converge(world, image={"tag": "new"})
-    await converge(world, applications=[HBASE])
     assert enforced(world)["reason"] == "ListEnforced"
+    assert identity(world, "clickhouse") == old
+    assert identity(world, "hbase") == "x509:UID=hbase@raftkeeper"
+
+    await converge(world, image={})
+    assert "does not pin certificates" in condition(world.cluster(), "Upgraded")["message"]
+    assert world.plan()["reason"] == "RolledBack"
+
+
+async def test_new_cluster_on_an_old_image_publishes_no_certificate(world: World) -> None:
+    world.controllers.old_images.add("localhost/raftkeeper:1.0.0")
+    world.want(replicas=1, tls=TLS, applications=[HBASE])
+    await reconcile(world, 30)
+    assert world.cluster()["status"]["ready"] == "1/1"
+    assert enforced(world)["reason"] == "VersionSkew"
+    assert not secret(world, "app-hbase")
+
+
+async def test_secret_can_be_copied_and_annotated(world: World) -> None:
+    annotated = HBASE | {"secretAnnotations": {"example.com/mirror": "data"}}
+    await converge(world, replicas=1, tls=TLS, applications=[annotated])
+    metadata = world.controllers.of("secrets")["zoo-app-hbase"]["metadata"]
+    assert metadata["annotations"]["example.com/mirror"] == "data"
+    assert "ownerReferences" not in metadata
+
+
+async def test_line_that_was_added_by_hand_is_removed(world: World) -> None:
+    await converge(world, replicas=1, tls=TLS, applications=[HBASE])
+    before = secret(world, "applications")
+    for text in ("/ world:anyone", "nonsense\n"):
+        edited = {"applications": before["applications"] + text}
+        world.controllers.of("secrets")["zoo-applications"]["data"] |= encoded(edited)
+        await reconcile(world, 2)
+        assert secret(world, "applications") == before
 
 
 async def test_list_counts_as_a_login_once_no_member_has_an_open_entry(world: World) -> None:
@@ -237,6 +314,26 @@ async def test_credentials_are_deleted_only_with_the_volumes(world: World, polic
     await reconcile(world, 3)
     metadata = world.controllers.of("secrets")["zoo-applications"]["metadata"]
     assert ("ownerReferences" in metadata) == (policy == "Delete")
+    assert not secret(world, "app-hbase")
+
+
+async def test_secrets_are_deleted_with_a_cluster_whose_spec_is_invalid(world: World) -> None:
+    await converge(world, replicas=1, tls=TLS, applications=[HBASE])
+    world.want(replicas="many")
+    world.cluster()["metadata"]["deletionTimestamp"] = world.controllers.timestamp()
+    await reconcile(world, 1)
+    assert not secret(world, "app-hbase")
+
+
+@pytest.mark.parametrize("restores", [False, True])
+async def test_leftover_list_closes_a_new_cluster_only_if_it_gets_data(
+    world: World, restores: bool
+) -> None:
+    store_unpinned_certificate(world, "hbase")
+    source = {"volume": {"claimName": "backups"}, "file": "one.snap"}
+    await converge(world, replicas=1, bootstrap={"restore": {"source": source}} if restores else {})
+    assert in_force(world) == {"" if restores else None}
+    assert bool(secret(world, "applications")) == restores
 
 
 async def test_name_conflict_is_reported_and_blocks_no_rollout(world: World) -> None:
@@ -256,8 +353,9 @@ async def test_users_authority_is_trusted_only_if_the_spec_verifies_with_it(
     authority = make_authority("theirs", world.controllers.now_ms)
     port = issue(authority, ["zoo.ns.svc.cluster.local"], world.controllers.now_ms)
     files = {"tls.crt": port.certificate, "tls.key": port.key, "ca.crt": authority.certificate}
-    data = {key: base64.b64encode(value.encode()).decode() for key, value in files.items()}
-    world.api.put({"kind": "Secret", "metadata": {"namespace": SPACE, "name": "own"}, "data": data})
+    world.api.put(
+        {"kind": "Secret", "metadata": {"namespace": SPACE, "name": "own"}, "data": encoded(files)}
+    )
     mode = "Required" if client_auth == "Need" else "Permissive"
     client = {"mode": mode, "secretName": "own", "clientAuth": client_auth}
     await converge(world, replicas=1, tls={"client": client}, applications=[HBASE])

@@ -667,10 +667,12 @@ class World:
                 kube.orphans -= {one.uid for one in kube.stateful_sets.values() if one.name == name}
             case acts.ApplyObject(kind, name):
                 self.drifted = tuple(r for r in self.drifted if (r.kind, r.name) != (kind, name))
-            case acts.RecordGoodRevision(revision, rejected, level, seen):
+            case acts.RecordGoodRevision(revision, rejected, level, seen, pins):
                 self._check_record(seen)
                 known = tuple({revision, rejected} - {""})
-                record = Revisions(revision, rejected, known, good_level=level)
+                record = Revisions(
+                    revision, rejected, known, good_level=level, good_pins_certificates=pins
+                )
                 self._write_record(record)
             case acts.RejectRevision(revision, _, seen):
                 self._check_record(seen)

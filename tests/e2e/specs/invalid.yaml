@@ -384,6 +384,26 @@
   kind: RaftKeeperCluster
   spec: {applications: [{name: a, identity: 'world:anyone', znodes: [/a/b]}]}
   message: should match
+- case: added znode that would move an application
+  kind: RaftKeeperCluster
+  from: {applications: [{name: standby, identity: 'world:anyone'}]}
+  spec: {applications: [{name: standby, identity: 'world:anyone', znodes: [/standby, /hbase]}]}
+  message: set home to the znode that it uses now
+- case: reordered znodes that would move an application
+  kind: RaftKeeperCluster
+  from: {applications: [{name: a, identity: 'world:anyone', znodes: [/a, /b]}]}
+  spec: {applications: [{name: a, identity: 'world:anyone', znodes: [/b, /a]}]}
+  message: set home to the znode that it uses now
+- case: home outside the znodes
+  kind: RaftKeeperCluster
+  spec: {applications: [{name: a, identity: 'world:anyone', home: /b}]}
+  message: add it to znodes
+- case: identity of an issued certificate
+  kind: RaftKeeperCluster
+  spec:
+    applications: [{name: a, identity: 'x509:UID=b@raftkeeper'}]
+    tls: {client: {mode: Required, clientAuth: Want, secretName: t}}
+  message: are reserved for the certificates that the operator issues
 - case: identity with a second line
   kind: RaftKeeperCluster
   spec: {applications: [{name: a, identity: "sasl:a\n/ world:anyone"}]}

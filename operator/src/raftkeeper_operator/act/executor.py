@@ -10,6 +10,7 @@ from typing import Any, get_args
 import structlog
 
 from raftkeeper_operator.act import (
+    application_actions,
     bootstrap_actions,
     import_actions,
     member_actions,
@@ -42,6 +43,7 @@ EFFECTS: dict[type, Effect] = {
     plans.ApplyObject: object_actions.apply_object,
     plans.AdoptObject: object_actions.adopt_object,
     plans.RenewCertificate: object_actions.renew_certificate,
+    plans.WriteApplicationList: application_actions.write_list,
     plans.SetDisruptionBudget: object_actions.set_budget,
     plans.DeleteDisruptionBudget: object_actions.delete_budget,
     plans.CreateBootstrapConfig: bootstrap_actions.create_bootstrap_config,

@@ -5,9 +5,9 @@ import secrets as randomness
 from raftkeeper_operator.act.action_context import (
     ActionContext,
     PreconditionFailed,
-    create_owned,
     get_owned,
 )
+from raftkeeper_operator.act.application_actions import delete_application_secrets
 from raftkeeper_operator.clients.resources import BUDGETS, SECRETS, Resource, resource_of
 from raftkeeper_operator.decide.plan import (
     AdoptObject,
@@ -41,7 +41,7 @@ async def apply_object(context: ActionContext, action: ApplyObject) -> None:
     elif (resource, action.name) == (SECRETS, context.observation.cluster.names.admin_secret):
         await _ensure_admin_secret(context)
     elif resource is SECRETS and action.name in context.observation.application_secrets:
-        await _write_application_secret(context, action.name)
+        await apply_owned(context, context.observation.application_secrets[action.name])
     else:
         for desired in find_wanted(context.observation.cluster, context.observation.objects):
             if (desired["kind"], name_of(desired)) == (action.kind, action.name):
@@ -122,28 +122,15 @@ async def renew_certificate(context: ActionContext, action: RenewCertificate) ->
 
 
 async def finish_deletion(context: ActionContext, _action: FinishDeletion) -> None:
-    """Let Kubernetes delete the CAs and the applications' credentials too, unless the volumes are retained."""
+    """Delete the applications' Secrets. Let Kubernetes delete the CAs and the list, unless the volumes are retained."""
     cluster = context.observation.cluster
+    await delete_application_secrets(context.clients.kube, cluster.names, cluster.uid)
     for name in (cluster.names.ca_secret, cluster.names.applications_secret):
         secret = context.observation.objects.get(SECRETS, name)
         if secret is not None and context.observation.state.desired.delete_volumes:
             desired = build_secret(cluster, name, decode(secret))
             desired["metadata"]["resourceVersion"] = version_of(secret)
             await context.clients.kube.replace(desired)
-
-
-async def _write_application_secret(context: ActionContext, name: str) -> None:
-    """Write an application's Secret, or the list Secret if that is unchanged since the observation."""
-    observation = context.observation
-    desired = observation.application_secrets[name]
-    if name != observation.cluster.names.applications_secret:
-        await apply_owned(context, desired)
-    elif (before := observation.objects.get(SECRETS, name)) is None:
-        await create_owned(context, desired)
-    else:
-        # A stale write could bring back a revoked certificate.
-        metadata = desired["metadata"] | {"resourceVersion": version_of(before)}
-        await context.clients.kube.replace(desired | {"metadata": metadata})
 
 
 async def _ensure_admin_secret(context: ActionContext) -> None:

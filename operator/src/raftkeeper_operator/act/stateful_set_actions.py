@@ -35,6 +35,7 @@ from raftkeeper_operator.observe.secret_data import decode
 from raftkeeper_operator.observe.stored_state import (
     GOOD,
     GOOD_LEVEL,
+    GOOD_PINS,
     REJECTED,
     TEMPLATE_PREFIX,
     WHY_REJECTED,
@@ -162,6 +163,7 @@ async def record_good_revision(context: ActionContext, action: RecordGoodRevisio
             data.setdefault(TEMPLATE_PREFIX + action.revision, _as_text(wanted.template))
         data[GOOD] = action.revision
         data[GOOD_LEVEL] = str(action.level)
+        data[GOOD_PINS] = "true" if action.pins_certificates else ""
         data[REJECTED] = action.rejected
         if not action.rejected:
             data.pop(WHY_REJECTED, None)

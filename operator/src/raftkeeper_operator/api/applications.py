@@ -1,12 +1,15 @@
 """Spec fields for the applications that may use a cluster, and the znodes to which each is confined."""
 
 import ipaddress
+import re
 from typing import Annotated, ClassVar, Final
 
 from pydantic import AfterValidator, Field
 
 from raftkeeper_operator.api.model import ApiModel, Rule, map_list, set_list
+from raftkeeper_operator.api.scalars import StringMap
 
+APPLICATIONS_MAX: Final = 100
 ANYONE: Final = "world:anyone"
 ANONYMOUS_SCHEMES: Final = ("world:", "ip:")
 IDENTITY: Final = (
@@ -14,6 +17,19 @@ IDENTITY: Final = (
     r"|(sasl:|x509:[A-Za-z0-9][A-Za-z0-9.]*=)\S(.*\S)?)$"
 )
 """The identities that the members accept. One other line makes them ignore the whole file, and every later removal."""
+ISSUED_SUFFIX: Final = "@raftkeeper"
+CLICKHOUSE_HOME, HBASE_HOME = DEFAULT_HOMES = "/clickhouse", "/hbase"
+"""Where the programs that the Secret configures keep their znodes by default."""
+
+
+def issued_user_id(application: str) -> str:
+    """Return the UID that is the subject of an application's certificate. A CN could not hold the longest name."""
+    return application + ISSUED_SUFFIX
+
+
+def is_issued(identity: str) -> bool:
+    """Return whether an identity has the reserved form, which members give only to a certificate that a line pins."""
+    return re.fullmatch(f"x509:UID=[^,]*{ISSUED_SUFFIX}", identity) is not None
 
 
 def is_anonymous(identity: str) -> bool:
@@ -34,12 +50,26 @@ Identity = Annotated[str, Field(max_length=512, pattern=IDENTITY), AfterValidato
 Znode = Annotated[str, Field(max_length=128, pattern=r"^/[-A-Za-z0-9._:@+=~]*$")]
 
 
+def _home_of(entry: str, default: str) -> str:
+    """Return `Application.home_for` as a CEL expression."""
+    znodes = f"{entry}.znodes"
+    may_use = f"'/' in {znodes} || '{default}' in {znodes}"
+    implied = f"size({znodes}) == 0 ? '/' + {entry}.name : ({may_use} ? '{default}' : {znodes}[0])"
+    return f"(has({entry}.home) ? {entry}.home : ({implied}))"
+
+
+_KEEPS_HOMES: Final = " && ".join(
+    f"{_home_of('self', default)} == {_home_of('oldSelf', default)}" for default in DEFAULT_HOMES
+)
+_RESERVED: Final = "['/zookeeper', '/keeper', '/.', '/..']"
+
+
 class Application(ApiModel):
     """An application, and the znodes that it may use."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
-            "self.znodes.all(z, !(z in ['/zookeeper', '/keeper', '/.', '/..'])) && "
+            f"self.znodes.all(z, !(z in {_RESERVED})) && "
             "(size(self.znodes) > 0 || !(self.name in ['zookeeper', 'keeper']))",
             "/zookeeper, /keeper, /. and /.. are reserved; name other znodes",
             ".znodes",
@@ -50,6 +80,25 @@ class Application(ApiModel):
             "must end with the ID, without permissions or a comment",
             ".identity",
         ),
+        Rule(
+            f"!has(self.identity) || !self.identity.matches('^x509:.*({ISSUED_SUFFIX}\"?$| sha256=)')",
+            f"subjects that end in {ISSUED_SUFFIX}, and sha256=, are reserved for the certificates that the "
+            "operator issues; omit the identity to get one",
+            ".identity",
+        ),
+        Rule(
+            f"!has(self.home) || self.home != '/' && !(self.home in {_RESERVED}) && "
+            "(size(self.znodes) == 0 ? self.home == '/' + self.name : "
+            "'/' in self.znodes || self.home in self.znodes)",
+            "must be a top-level znode that the application may use; add it to znodes",
+            ".home",
+        ),
+        Rule(
+            f"has(self.home) || ({_KEEPS_HOMES})",
+            "this change would move the application's HBase or ClickHouse to another znode; set home "
+            "to the znode that it uses now, or to the one that it should move to",
+            ".home",
+        ),
     )
 
     name: Annotated[str, Field(max_length=63, pattern=r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")]
@@ -59,24 +108,33 @@ class Application(ApiModel):
 
     Several applications may share a znode.
     """
+    home: Znode | None = None
+    """The one of `znodes` in which the Secret's files make HBase and ClickHouse keep their own state.
+
+    Without it, each uses its default, `/hbase` or `/clickhouse`, if `znodes` allows that, and otherwise the first of
+    `znodes`. An edit that would change either is refused unless it sets this field.
+    """
     identity: Identity | None = None
     """A login that the application already has, written as in an ACL. By default, it gets a client certificate.
 
     One of `sasl:USER`, `x509:SUBJECT`, `digest:USER:HASH`, `ip:ADDRESS[/BITS]` or `world:anyone`. The last two admit
     clients without a credential.
     """
+    secret_annotations: StringMap = {}
+    """Annotations for the application's Secret, such as those that let a tool mirror it to other namespaces."""
 
     @property
     def subtrees(self) -> tuple[str, ...]:
         """The znodes, with the default applied."""
         return self.znodes or (f"/{self.name}",)
 
-    def may_use(self, znode: str) -> bool:
-        """Return whether the application may use a top-level znode."""
-        return not {"/", znode}.isdisjoint(self.subtrees)
+    def home_for(self, default: str) -> str:
+        """Return the znode in which a program keeps its state, given the one that it uses by default."""
+        may_use_default = not {"/", default}.isdisjoint(self.subtrees)
+        return self.home or (default if may_use_default else self.subtrees[0])
 
 
-Applications = Annotated[tuple[Application, ...], map_list("name", max_length=100)]
+Applications = Annotated[tuple[Application, ...], map_list("name", max_length=APPLICATIONS_MAX)]
 
 
 def _has_identity(prefix: str) -> str:

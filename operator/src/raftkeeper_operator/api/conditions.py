@@ -133,7 +133,7 @@ class Reason(StrEnum):
     POD_NOT_RUNNING = "PodNotRunning"
     """The rollout is waiting for a pod that is not running."""
     VERSION_SKEW = "VersionSkew"
-    """The requested version is incompatible with the running members or with their data."""
+    """The requested version is incompatible with the members or their data, or an application needs a newer one."""
     UPGRADE_STALLED = "UpgradeStalled"
     """A pod did not become ready with the new template, and the rollout has stopped."""
     ROLLED_BACK = "RolledBack"

@@ -4,6 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from raftkeeper_operator.api.applications import APPLICATIONS_MAX
 from raftkeeper_operator.api.conditions import Conditions
 from raftkeeper_operator.api.imports import ImportStatus
 from raftkeeper_operator.api.model import ApiModel, atomic_list, map_list
@@ -73,6 +74,14 @@ class MemberStatus(ApiModel):
     """Time of the leader's last contact with the member. Set only while the member is unresponsive."""
     last_failure: str | None = None
     """Time and cause of the container's last crash in the current pod, such as an OOM kill."""
+
+
+class ApplicationStatus(ApiModel):
+    """An application that has a certificate from the operator."""
+
+    name: str
+    identity: str
+    """The certificate's identity, written as in an ACL."""
 
 
 class ZoneStatus(ApiModel):
@@ -270,5 +279,8 @@ class ClusterStatus(ApiModel):
     import_: Annotated[ImportStatus | None, Field(alias="import")] = None
     recovery: RecoveryStatus | None = None
     endpoints: Endpoints | None = None
+    applications: Annotated[
+        tuple[ApplicationStatus, ...], map_list("name", max_length=APPLICATIONS_MAX)
+    ] = ()
     requests: Annotated[tuple[RequestStatus, ...], map_list("name", max_length=16)] = ()
     conditions: Conditions = ()

@@ -6,9 +6,11 @@ from typing import Any
 
 import structlog
 
+from raftkeeper_operator.act.application_actions import delete_application_secrets
 from raftkeeper_operator.act.executor import Executor
 from raftkeeper_operator.api import labels
 from raftkeeper_operator.api.conditions import Reason
+from raftkeeper_operator.api.names import Names
 from raftkeeper_operator.app.backup_reconciler import reconcile_backups
 from raftkeeper_operator.app.failure_tracker import FailureTracker
 from raftkeeper_operator.app.health import Key
@@ -67,7 +69,7 @@ class ClusterReconciler:
             is_transient = isinstance(error, KubeError) and not isinstance(error, Rejected)
             if not is_transient and (body := await self._kube.get(CLUSTERS, *key)):
                 if not isinstance(error, KubeError) and await self._can_abandon(key, body):
-                    return self._finish(key)
+                    return await self._abandon(key, body)
                 message = f"the reconcile failed with {type(error).__name__}: {error}"
                 await self._reporter.report_unobserved(body, Reason.RECONCILE_FAILED, message)
             raise
@@ -93,8 +95,10 @@ class ClusterReconciler:
 
     async def _handle_invalid_spec(self, key: Key, error: InvalidSpec) -> ReconcileResult:
         body = await self._kube.get(CLUSTERS, *key)
-        if body is None or await self._can_abandon(key, body):
+        if body is None:
             return self._finish(key)
+        if await self._can_abandon(key, body):
+            return await self._abandon(key, body)
         log.warning("reconcile.spec_invalid", namespace=key[0], cluster=key[1], error=str(error))
         await self._reporter.report_unobserved(body, Reason.SPEC_INVALID, str(error))
         return ReconcileResult(INVALID_SPEC_S)
@@ -109,6 +113,11 @@ class ClusterReconciler:
             VOLUME_CLAIMS, key[0], labels=f"{labels.CLUSTER}={key[1]}"
         )
         return not any(map(stateful_set_owners, claims))
+
+    async def _abandon(self, key: Key, body: Mapping[str, Any]) -> ReconcileResult:
+        namespace, name = key
+        await delete_application_secrets(self._kube, Names(name, namespace), uid_of(body))
+        return self._finish(key)
 
     def _finish(self, key: Key) -> ReconcileResult:
         uid = self._uids.pop(key, "")

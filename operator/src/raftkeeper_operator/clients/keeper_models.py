@@ -126,7 +126,8 @@ class Status(Response):
     memory: Memory | None = None
     import_: Annotated[Import | None, Field(alias="import")] = None
     applications_sha256: str | None = None
-    """Null without a list of applications, and absent if the release cannot enforce one."""
+    """Null without a list of applications."""
+    pins_certificates: bool = False
 
 
 class Verdict(Response):

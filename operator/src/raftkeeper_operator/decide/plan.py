@@ -8,6 +8,7 @@ import hashlib
 from dataclasses import dataclass, field, fields
 
 from raftkeeper_operator.api.plan_reasons import PlanReason
+from raftkeeper_operator.observe.observed_applications import ApplicationList
 
 OPERATION_DIGEST_LENGTH = 24
 """Number of hex digits of the hash in an operation ID. Hashing keeps the ID within the nodes' length limit."""
@@ -43,6 +44,16 @@ class RenewCertificate(Action):
     """Renew the certificate in a Secret. Nodes reload it automatically."""
 
     secret: str
+
+
+@dataclass(frozen=True, slots=True)
+class WriteApplicationList(Action):
+    """Write the list Secret, and issue a certificate for each holder that has none."""
+
+    content: ApplicationList = field(repr=False, compare=False)
+    """It is left out of logs and of the backoff key, because a line may have a password's hash."""
+    resource_version: str = ""
+    """Resource version of the existing Secret, or '' if there is none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -210,6 +221,8 @@ class RecordGoodRevision(Action):
     """Feature level of the nodes running this revision."""
     resource_version: str = ""
     """Observed resource version of the revisions Secret, or '' if it did not exist."""
+    pins_certificates: bool = False
+    """Whether the nodes running this revision pin certificates."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from raftkeeper_operator.api.applications import Application
+from raftkeeper_operator.api.applications import CLICKHOUSE_HOME, HBASE_HOME, Application
 from raftkeeper_operator.api.names import CLIENT_TLS_PORT
 
 MOUNT_PATH: Final = "/etc/raftkeeper/client"
@@ -17,6 +17,9 @@ KEY_STORE: Final = "keystore.pem"
 """The key and the certificate in one file, as the Java client reads them."""
 CLICKHOUSE_SESSION_TIMEOUT_MS: Final = 10_000
 """ClickHouse never resumes a session, and its DDL queries wait until the old one has expired. Its default is 30 s."""
+EARLIER_NODES_MAX: Final = 9
+"""The size of the largest ensemble whose nodes an application's file removes from ClickHouse's configuration."""
+SOCKET_CLASS: Final = "ClientCnxnSocketNetty"
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,24 +37,25 @@ class ClientConfig:
         return self.port == CLIENT_TLS_PORT
 
     def instead_of(self, default: str) -> str:
-        """Return the znode that must replace a program's default one, or '' if it may use that."""
-        if self.application is None or self.application.may_use(default):
-            return ""
-        return self.application.subtrees[0]
+        """Return the znode that must replace a program's default one, or '' if it keeps that."""
+        home = default if self.application is None else self.application.home_for(default)
+        return "" if home == default else home
 
 
 def clickhouse_config(config: ClientConfig) -> str:
     """Return a file for ClickHouse's `config.d`."""
     secure = _element("secure", "1") if config.uses_tls else []
-    zookeeper: list[str] = []
+    # Releases before 22.3 would take a removal that matches nothing for a node. The ConfigMap also serves those.
+    zookeeper = _remove_earlier_nodes() if config.application is not None else []
     for host in config.hosts:
         address = [*_element("host", host), *_element("port", str(config.port))]
         zookeeper += _element("node", [*address, *secure])
     zookeeper += _element("session_timeout_ms", str(CLICKHOUSE_SESSION_TIMEOUT_MS))
     others: list[str] = []
     # ClickHouse's `root` would be shorter, but it refuses to start unless that znode exists.
-    if znode := config.instead_of("/clickhouse"):
-        zookeeper += _element("sessions_path", f"{znode}/sessions")
+    if znode := config.instead_of(CLICKHOUSE_HOME):
+        # A member recognizes ClickHouse by this part of the path, and frees its locks in a planned stop.
+        zookeeper += _element("sessions_path", f"{znode}/clickhouse/sessions")
         queue = _element("path", f"{znode}/task_queue/ddl")
         queue += _element("replicas_path", f"{znode}/task_queue/replicas")
         others += _element("distributed_ddl", queue)
@@ -68,15 +72,29 @@ def clickhouse_config(config: ClientConfig) -> str:
     return "\n".join(_element("clickhouse", [*_element("zookeeper", zookeeper), *others])) + "\n"
 
 
+def _remove_earlier_nodes() -> list[str]:
+    """Return the elements that remove the nodes of an earlier `<zookeeper>` section, and keep its other settings.
+
+    ClickHouse pairs each element with one earlier element that has the same attributes, and keeps all others.
+    Replacing the whole section would also drop the user's `root` and `identity`.
+    """
+    indexes = [f' index="{index}"' for index in range(EARLIER_NODES_MAX + 1)]
+    attributes = [*indexes, *[""] * EARLIER_NODES_MAX]
+    return [f'<node{one} remove="remove"/>' for one in attributes]
+
+
 def hbase_config(config: ClientConfig) -> str:
     """Return properties to include in hbase-site.xml."""
     # HBase passes the properties with this prefix to ZooKeeper's client.
     client = {"clientPort": str(config.port), **_java_properties(config)}
+    if config.uses_tls:
+        # The class has another package in HBase's shaded client. ZooKeeper before 3.5.10 needs the full name, though.
+        client["clientCnxnSocket"] = SOCKET_CLASS
     properties = {
         "hbase.zookeeper.quorum": ",".join(config.hosts),
         **{f"hbase.zookeeper.property.{name}": value for name, value in client.items()},
     }
-    if znode := config.instead_of("/hbase"):
+    if znode := config.instead_of(HBASE_HOME):
         properties["zookeeper.znode.parent"] = znode
     lines = "".join(
         f"  <property><name>{name}</name><value>{value}</value></property>\n"
@@ -98,7 +116,7 @@ def _java_properties(config: ClientConfig) -> Mapping[str, str]:
         return {}
     found = {
         "client.secure": "true",
-        "clientCnxnSocket": "org.apache.zookeeper.ClientCnxnSocketNetty",
+        "clientCnxnSocket": f"org.apache.zookeeper.{SOCKET_CLASS}",
     }
     if config.has_certificate:
         found |= {"ssl.keyStore.location": f"{MOUNT_PATH}/{KEY_STORE}", "ssl.keyStore.type": "PEM"}

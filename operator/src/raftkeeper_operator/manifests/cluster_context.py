@@ -97,8 +97,8 @@ class ClusterContext:
     """The hosts that members advertise or are about to, and those of the client Service's load balancer."""
     why_no_routes: str = ""
     """Why clients could not authenticate the members through the route Services, or '' if they can."""
-    stays_closed: bool = False
-    """Whether the members keep enforcing a list of applications, although the spec no longer has one."""
+    has_list: bool = False
+    """Whether there is a list of applications whose end has not been recorded. The spec need not have one."""
 
     @cached_property
     def names(self) -> Names:
@@ -153,7 +153,7 @@ class ClusterContext:
     @property
     def confines_clients(self) -> bool:
         """Whether the members should enforce a list of applications."""
-        return bool(self.spec.applications) or self.stays_closed
+        return bool(self.spec.applications) or self.has_list
 
     @property
     def client_ports(self) -> tuple[int, ...]:

@@ -22,11 +22,9 @@ def build_admin_secret(cluster: ClusterContext, data: Mapping[str, str]) -> Obje
 def build_authority_secret(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
     """Build the Secret with the CA certificate and key. No pod mounts it.
 
-    It has no owner, because it is retained with the volumes: clients keep trusting a recreated cluster.
+    It is retained with the volumes, so that clients keep trusting a recreated cluster.
     """
-    secret = build_secret(cluster, cluster.names.ca_secret, data)
-    del secret["metadata"]["ownerReferences"]
-    return secret
+    return build_unowned_secret(cluster, cluster.names.ca_secret, data)
 
 
 def build_certificate_secret(cluster: ClusterContext, data: Mapping[str, str]) -> Object:
@@ -62,6 +60,13 @@ def build_secret(
             key: base64.b64encode(value.encode()).decode("ascii") for key, value in data.items()
         },
     }
+
+
+def build_unowned_secret(cluster: ClusterContext, name: str, data: Mapping[str, str]) -> Object:
+    """Build a Secret that Kubernetes does not delete with the cluster."""
+    secret = build_secret(cluster, name, data)
+    del secret["metadata"]["ownerReferences"]
+    return secret
 
 
 def has_client_certificate(cluster: ClusterContext) -> bool:

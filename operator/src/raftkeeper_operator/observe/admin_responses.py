@@ -19,7 +19,6 @@ from raftkeeper_operator.observe.observed_import import ImportRecord
 def read_status(status: models.Status, site: Names | None = None) -> NodeStatus:
     """Convert a node's status. `site` has the local names if the ensemble has several sites."""
     identity, disk, memory, tail = status.identity, status.disk, status.memory, status.lost_tail
-    knows_applications = "applications_sha256" in status.model_fields_set
     return NodeStatus(
         state=identity.state,
         member_id=identity.member_id,
@@ -56,7 +55,8 @@ def read_status(status: models.Status, site: Names | None = None) -> NodeStatus:
             for error in status.peer_errors
         ),
         config=tuple(_read_member(row, site) for row in status.config),
-        applications_sha256=(status.applications_sha256 or "") if knows_applications else None,
+        applications_sha256=status.applications_sha256 or "",
+        pins_certificates=status.pins_certificates,
     )
 
 

@@ -227,8 +227,10 @@ class NodeStatus:
     """Epoch of the last forced recovery applied to the node's data."""
     config: tuple[Member, ...] = ()
     """The newest membership in the node's log, which may be uncommitted."""
-    applications_sha256: str | None = ""
-    """The checksum of the list of applications in force, '' if there is none, or None if the node does not say."""
+    applications_sha256: str = ""
+    """The checksum of the list of applications in force, or '' if there is none."""
+    pins_certificates: bool = False
+    """Whether its release gives an issued identity only to the certificate that the list pins."""
 
     @property
     def log_end(self) -> tuple[int, int]:

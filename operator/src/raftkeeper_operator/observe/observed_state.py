@@ -14,6 +14,7 @@ from decimal import Decimal
 from raftkeeper_operator.api.status import BackupReference
 from raftkeeper_operator.observe.desired_state import DesiredState
 from raftkeeper_operator.observe.ensemble import Ensemble, Member, NodeStatus, SiteReport
+from raftkeeper_operator.observe.observed_applications import ObservedApplications
 from raftkeeper_operator.observe.observed_import import ImportRecord, ObservedImport
 
 BOOTSTRAP_SUFFIX = "-bootstrap"
@@ -315,6 +316,8 @@ class Revisions:
     """Human-readable reason for the rollback."""
     resource_version: str = ""
     """Resource version of the Secret, or '' if it does not exist."""
+    good_pins_certificates: bool = False
+    """Whether the release of the last healthy revision is known to pin certificates."""
 
     def target(self, wanted: str) -> str:
         """Return the revision to run: `wanted`, or the last healthy revision if `wanted` was rolled back."""
@@ -353,30 +356,6 @@ class DriftedObject:
     unwanted: bool = False
     """Whether the object exists but is no longer required by the spec."""
     missing: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class ObservedApplications:
-    """How far the members and the Secrets follow spec.applications."""
-
-    is_wanted: bool = False
-    """Whether the members should enforce a list. If not, what is left of an earlier one is being removed."""
-    count: int = 0
-    """The number of applications in the spec."""
-    admits_anonymous: bool = False
-    """Whether the list has a `world` or `ip` entry."""
-    enforcing: tuple[str, ...] = ()
-    """The pods that have loaded the current list."""
-    lagging: tuple[str, ...] = ()
-    """The pods that may serve without the current list, now or when their containers next start."""
-    changes: tuple[DriftedObject, ...] = ()
-    """The Secrets that may be written or deleted now."""
-    unpublished: tuple[str, ...] = ()
-    """The applications' Secrets that are missing or outdated."""
-
-    @property
-    def is_enforced(self) -> bool:
-        return bool(self.enforcing) and not self.lagging
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,7 @@ from raftkeeper_operator.manifests.cluster_context import ClusterContext, Operat
 from raftkeeper_operator.manifests.pod_template import PodTemplate, build_pod_template
 from raftkeeper_operator.manifests.supporting_objects import UNHEALTHY_POD_EVICTION_POLICY
 from raftkeeper_operator.observe.admission import as_admitted, injected_tolerations
-from raftkeeper_operator.observe.applications import read_applications, stays_closed
+from raftkeeper_operator.observe.applications import has_list, read_applications
 from raftkeeper_operator.observe.claim_ownership import read_claims
 from raftkeeper_operator.observe.client_addresses import read_assigned_hosts, read_client_addresses
 from raftkeeper_operator.observe.credentials import read_credentials
@@ -138,7 +138,7 @@ class Observation:
     """The last pod template on which all voters were healthy, or None if none is recorded."""
 
     application_secrets: Mapping[str, Object] = field(default_factory=dict, repr=False)
-    """The desired content of the Secrets in `state.applications.changes`, by name."""
+    """The desired content of the applications' Secrets, by name."""
     without_zones: bool = False
     """True if none of the Kubernetes nodes has the zone label."""
 
@@ -209,7 +209,7 @@ class Observer:
             cluster,
             existing_pods=frozenset(pods),
             superuser_fingerprint=credentials.superuser_fingerprint,
-            stays_closed=stays_closed(cluster, objects),
+            has_list=has_list(cluster, objects),
         )
         template = build_pod_template(cluster)
         revisions_secret = objects.get(SECRETS, cluster.names.revisions_secret)
@@ -262,21 +262,13 @@ class Observer:
         state = await self._state(observation, pods, revisions, kube_nodes)
         state = await self._with_claims(observation, state)
         local_nodes = await self._nodes_of_local_volumes(state.volumes)
-        applications = read_applications(
-            cluster,
-            objects,
-            state.pods,
-            referenced=secrets,
-            applied=self._applied,
-            now_ms=state.now_ms,
-        )
+        applications, wanted = read_applications(cluster, objects, secrets, self._applied)
         return replace(
             observation,
-            application_secrets=applications.wanted,
+            application_secrets=wanted,
             state=replace(
                 state,
-                drifted=(*applications.prerequisites, *state.drifted),
-                applications=applications.state,
+                applications=applications,
                 local_nodes=read_local_nodes(cluster, objects, target, local_nodes, kube_nodes),
                 withheld_services=read_withheld_services(cluster),
                 unusable_credentials=credentials.problems,

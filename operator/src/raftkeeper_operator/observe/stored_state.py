@@ -27,7 +27,7 @@ from raftkeeper_operator.observe.fields import Object, get_field, parse_json_obj
 from raftkeeper_operator.observe.observed_state import BootstrapConfig, RecoveryOrder, Revisions
 from raftkeeper_operator.observe.secret_data import decode
 
-GOOD, GOOD_LEVEL = "good", "goodFeatureLevel"
+GOOD, GOOD_LEVEL, GOOD_PINS = "good", "goodFeatureLevel", "goodPinsCertificates"
 REJECTED, WHY_REJECTED = "rejected", "whyRejected"
 TEMPLATE_PREFIX = "template-"
 """Prefix of the revisions Secret keys (`template-<revision>`) that hold pod templates as JSON."""
@@ -74,6 +74,7 @@ def read_revisions(body: Mapping[str, Any] | None, wanted: PodTemplate | None = 
             if good in requirements and required != requirements[good]
         ),
         good_level=int(level) if level.isdecimal() else 0,
+        good_pins_certificates=bool(data.get(GOOD_PINS)),
         why_rejected=str(data.get(WHY_REJECTED) or ""),
         resource_version=version_of(body or {}),
     )

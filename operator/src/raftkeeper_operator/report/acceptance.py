@@ -10,8 +10,10 @@ from raftkeeper_operator.api.conditions import REMOVE_RESTORE, ConditionType, Re
 from raftkeeper_operator.api.names import CLIENT_TLS_PORT
 from raftkeeper_operator.api.placement import DEFAULT_TOPOLOGY_KEY
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.lifecycle.applications import secret_changes
 from raftkeeper_operator.decide.lifecycle.apply_objects import plan_for_object
 from raftkeeper_operator.decide.lifecycle.bootstrap import explain_other_source
+from raftkeeper_operator.decide.plan import ApplyObject, Plan
 from raftkeeper_operator.decide.storage.foreign_claims import conflicting_claims, describe_conflict
 from raftkeeper_operator.manifests.cluster_context import ClusterContext
 from raftkeeper_operator.manifests.exposure import (
@@ -78,9 +80,8 @@ def _why_not_applied(observation: Observation) -> str:
     """Describe the supporting objects that the operator keeps failing to create or update, or return ''."""
     state = observation.state
     facts = Facts(state)
-    secrets = state.applications.changes if state.applications else ()
-    drifted = dict.fromkeys((*state.drifted, *secrets))
-    plans = [plan_for_object(resource) for resource in drifted if not resource.unwanted]
+    changes = (*map(plan_for_object, state.drifted), *secret_changes(facts))
+    plans = [plan for plan in changes if not _is_deletion(plan)]
     errors = [
         f"{plan.message}, and cannot be applied: {backoff.message}"
         for plan in plans
@@ -94,6 +95,10 @@ def _why_not_applied(observation: Observation) -> str:
         if plans and is_current and last.get("reason") == R.OBJECT_NOT_APPLIED:
             return str(last["message"])
     return ""
+
+
+def _is_deletion(plan: Plan) -> bool:
+    return isinstance(plan.action, ApplyObject) and plan.action.unwanted
 
 
 def _accepted(observation: Observation, report: Report | None, not_applied: str) -> Verdict:

@@ -2,7 +2,12 @@
 
 from raftkeeper_operator.api.conditions import ConditionType, Reason
 from raftkeeper_operator.decide.facts import Facts
-from raftkeeper_operator.decide.lifecycle.applications import await_enforcement
+from raftkeeper_operator.decide.lifecycle.application_list import (
+    admits_anonymous,
+    enforcement,
+    is_confining,
+)
+from raftkeeper_operator.decide.lifecycle.applications import await_enforcement, secret_changes
 from raftkeeper_operator.report.verdict import Verdict, no, yes
 
 KIND = ConditionType.APPLICATIONS_ENFORCED
@@ -11,25 +16,26 @@ KIND = ConditionType.APPLICATIONS_ENFORCED
 def applications_condition(facts: Facts) -> Verdict | None:
     """Return whether every serving member enforces the list, and every application has its Secret."""
     applications = facts.state.applications
-    if applications is None or not applications.is_wanted:
+    if applications is None or not is_confining(facts):
         return None
     if facts.desired.hibernate and not facts.state.pods:
         return KIND.value, "Unknown", Reason.HIBERNATED.value, "no member is running"
     if waiting := await_enforcement(facts):
-        return no(KIND, Reason.LIST_PENDING, waiting.message)
-    if not applications.is_enforced:
+        return no(KIND, Reason(waiting.reason), waiting.message)
+    if not enforcement(facts, applications).is_complete:
         return no(KIND, Reason.LIST_PENDING, "no member has loaded spec.applications yet")
-    if pending := {*applications.unpublished, *(one.name for one in applications.changes)}:
+    outdated = (secret.name for secret in applications.secrets.values() if not secret.is_current)
+    if pending := {*outdated, *(plan.target for plan in secret_changes(facts))}:
         message = f"these Secrets do not match the spec yet: {', '.join(sorted(pending))}"
         return no(KIND, Reason.LIST_PENDING, message)
-    if not applications.count:
+    if not applications.requested:
         return yes(
             KIND,
             Reason.NO_APPLICATIONS,
             "spec.applications was emptied, so only superusers are admitted; to admit anyone, "
             "list {name: anyone, identity: 'world:anyone', znodes: [/]}",
         )
-    if applications.admits_anonymous:
+    if admits_anonymous(applications.requested):
         return yes(
             KIND,
             Reason.OPEN_TO_ANONYMOUS_CLIENTS,

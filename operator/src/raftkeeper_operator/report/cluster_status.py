@@ -106,6 +106,7 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         "lostFiles": _lost_files(facts),
         "retiredVolumes": _retired(observation),
         "endpoints": _endpoints(observation),
+        "applications": _applications(facts),
         "requests": _requests(facts, result, before),
         "recovery": recovery_status(facts, before).model_dump(
             mode="json", by_alias=True, exclude_defaults=True
@@ -115,6 +116,12 @@ def build_status(observation: Observation, result: PlanResult) -> Object:
         status["import"] = progress.model_dump(by_alias=True, exclude_none=True)
     status |= _ensemble(facts, ensemble, before)
     return {key: value for key, value in status.items() if value not in (None, "", [], {})}
+
+
+def _applications(facts: Facts) -> list[Object]:
+    stored = facts.state.applications.stored if facts.state.applications is not None else None
+    identities = stored.identities if stored is not None else {}
+    return [{"name": name, "identity": identities[name]} for name in sorted(identities)]
 
 
 def _heartbeat(facts: Facts) -> str | None:

@@ -3,7 +3,6 @@
 Keys use P-256, which is compact, fast and supported by every TLS library.
 """
 
-import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -21,7 +20,7 @@ AUTHORITY_DAYS = 3650
 LEAF_DAYS = 90
 """Lifetime of a leaf certificate. It is short so that a broken renewal is noticed early."""
 CLIENT_DAYS = 36_500
-"""Lifetime of the clients' CA and certificates. Applications never reload them, and the list revokes them instead."""
+"""Lifetime of the clients' CA and certificates. Not every client reloads them, and the list revokes them instead."""
 BACKDATED = timedelta(minutes=5)
 """Amount by which certificates are backdated, to tolerate clock skew."""
 COMMON_NAME_CHARACTERS_MAX = 64
@@ -79,16 +78,21 @@ def issue(authority: Issued, names: Sequence[str], now_ms: int) -> Issued:
     return _leaf(authority, _name(common_name), extensions, now_ms, LEAF_DAYS)
 
 
-def issue_client(authority: Issued, name: str, now_ms: int) -> Issued:
-    """Issue a certificate for client authentication only, with the subject `CN=<name>,OU=<random digits>`."""
-    unique = x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, secrets.token_hex(8))
+def issue_client(authority: Issued, user_id: str, now_ms: int) -> Issued:
+    """Issue a certificate for client authentication only, with the subject `UID=<user_id>`."""
+    subject = x509.Name([x509.NameAttribute(NameOID.USER_ID, user_id)])
     usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH])
-    return _leaf(authority, x509.Name([unique, *_name(name)]), [usage], now_ms, CLIENT_DAYS)
+    return _leaf(authority, subject, [usage], now_ms, CLIENT_DAYS)
 
 
-def subject_of(certificate: str) -> str:
-    """Return the subject of a certificate from `issue_client`, as the members write it in an `x509` identity."""
-    return _certificate(certificate).subject.rfc4514_string()
+def identity_of(certificate: str) -> str:
+    """Return the identity of a certificate from the clients' CA, as the members write it in an ACL."""
+    return f"x509:{_certificate(certificate).subject.rfc4514_string()}"
+
+
+def fingerprint_of(certificate: str) -> str:
+    """Return the SHA-256 of a certificate's DER encoding, in hex."""
+    return _certificate(certificate).fingerprint(hashes.SHA256()).hex()
 
 
 def read_certificate_info(certificate: str) -> CertificateInfo:

@@ -39,8 +39,12 @@ def why_incompatible(facts: Facts, pod: Pod) -> str:
     pod is compared with the last good revision or the active level. Comparing it with another pod would not show
     which of the two is wrong.
     """
-    level = pod.node.feature_level if pod.node is not None else 0
-    if not level:
+    if pod.node is None:
+        return ""
+    stored = facts.state.applications.stored if facts.state.applications is not None else None
+    if stored is not None and stored.has_pins and not pod.node.pins_certificates:
+        return "it does not pin certificates, which spec.applications needs"
+    if not (level := pod.node.feature_level):
         return ""
     used, leader = level_in_use(facts, excluding=pod.name), _leading_pod(facts)
     if level < used:
@@ -68,36 +72,24 @@ def _leading_pod(facts: Facts) -> Pod | None:
     return facts.pod_of(leader) if leader is not None else None
 
 
-def reject_incompatible_version(facts: Facts, target: str) -> Plan | None:
-    """Block a rollout that skips a minor release, or that has a setting which the running release would reject."""
-    if target != facts.desired.revision:
-        return None
-    return _reject_skipped_release(facts, target) or _reject_applications(facts)
+def why_cannot_pin(facts: Facts) -> str:
+    """Name a member or a rollback that would take a removed certificate for its successor, or return ''.
 
-
-def _reject_applications(facts: Facts) -> Plan | None:
-    """Block a list of applications until every member runs a release that knows it.
-
-    The version cannot tell, because builds share it. An upgrade in the same change is no exception: its new image may
-    lack the setting too, and a sole voter would then be down until the rollback.
+    The version cannot tell, because builds share it.
     """
-    applications = facts.state.applications
-    if applications is None or not applications.is_wanted:
-        return None
     for pod in facts.state.pods:
-        if pod.ready and pod.node is not None and pod.node.applications_sha256 is None:
-            return wait(
-                Reason.VERSION_SKEW,
-                f"{pod.name} runs a release that cannot enforce spec.applications; revert that "
-                "change, upgrade the members, and then apply it again",
-                target=pod.name,
-            )
-    return None
+        if pod.node is not None and not pod.node.pins_certificates:
+            return f"{pod.name} runs a release that does not pin certificates"
+    revisions = facts.state.revisions
+    if revisions.good and not revisions.good_pins_certificates:
+        return f"a rollback would restore revision {revisions.good}, which is not known to pin certificates"
+    return ""
 
 
-def _reject_skipped_release(facts: Facts, target: str) -> Plan | None:
+def reject_incompatible_version(facts: Facts, target: str) -> Plan | None:
+    """Block a rollout that skips a minor release."""
     wanted = _major_minor(facts.desired.version)
-    if wanted is None:
+    if wanted is None or target != facts.desired.revision:
         return None
     for pod in facts.state.pods:
         running_version = (

@@ -12,6 +12,10 @@ from raftkeeper_operator.decide.availability.local_volumes import is_template_he
 from raftkeeper_operator.decide.availability.rejoining import why_secrets_unusable
 from raftkeeper_operator.decide.availability.sites import why_sites_differ
 from raftkeeper_operator.decide.facts import Facts
+from raftkeeper_operator.decide.lifecycle.application_list import (
+    plan_for_list,
+    why_pods_wait_for_list,
+)
 from raftkeeper_operator.decide.plan import (
     AdoptObject,
     ApplyObject,
@@ -34,7 +38,7 @@ def missing_prerequisite(facts: Facts) -> str:
     for resource in facts.state.drifted:
         if resource.missing and resource.kind in POD_PREREQUISITES:
             return f"{resource.kind} {resource.name} does not exist yet"
-    return why_secrets_unusable(facts) or why_sites_differ(facts)
+    return why_pods_wait_for_list(facts) or why_secrets_unusable(facts) or why_sites_differ(facts)
 
 
 def adopt_objects(facts: Facts) -> Plan | None:
@@ -62,6 +66,9 @@ def plan_for_object(resource: DriftedObject) -> Plan:
 
 
 def _differences(facts: Facts) -> Iterator[Plan]:
+    # `update_applications` comes first. This only makes the status report a write that keeps failing.
+    if plan := plan_for_list(facts):
+        yield plan
     yield from map(plan_for_object, facts.state.drifted)
     for stateful_set in facts.state.stateful_sets:
         if is_template_held(facts, stateful_set.name):

@@ -32,6 +32,7 @@ from raftkeeper_operator.decide.availability.sites import must_join, wait_for_si
 from raftkeeper_operator.decide.facts import Facts, Slot
 from raftkeeper_operator.decide.forced_recovery.recovery import retained_epoch
 from raftkeeper_operator.decide.forced_recovery.restored_volumes import isolate
+from raftkeeper_operator.decide.lifecycle.application_list import why_pods_wait_for_list
 from raftkeeper_operator.decide.lifecycle.apply_objects import apply_objects
 from raftkeeper_operator.decide.plan import (
     CloseBootstrap,
@@ -245,7 +246,8 @@ def _prerequisites_pending(facts: Facts) -> bool:
         for drifted in state.drifted
         if not drifted.unwanted and drifted.kind not in MONITORING
     ]
-    return bool(needed) or any(not certificate.covers_all for certificate in state.certificates)
+    lacks_names = any(not certificate.covers_all for certificate in state.certificates)
+    return bool(needed or lacks_names or why_pods_wait_for_list(facts))
 
 
 def _first_revision(facts: Facts, name: str) -> str:

@@ -45,6 +45,7 @@ from raftkeeper_operator.decide.availability.pods_not_running import is_overdue
 from raftkeeper_operator.decide.availability.quorum import known_voters, why_lost
 from raftkeeper_operator.decide.availability.version_skew import incompatible_pod, level_in_use
 from raftkeeper_operator.decide.facts import Facts, Slot, quorum
+from raftkeeper_operator.decide.lifecycle.application_list import would_rollback_open_tree
 from raftkeeper_operator.decide.plan import Plan, RejectRevision, act, wait
 from raftkeeper_operator.decide.rollouts.change_order import precedes_outage
 from raftkeeper_operator.decide.rollouts.target_template import is_rolled_back, target_revision
@@ -96,6 +97,8 @@ def _why_not_roll_back(facts: Facts) -> str:
             f"cannot roll back to {revisions.good}, which supports feature level "
             f"{revisions.good_level} while level {used} is active"
         )
+    if would_rollback_open_tree(facts):
+        return f"cannot roll back to {revisions.good}, which does not enforce spec.applications"
     if (pod := _voter_without_way_back(facts)) is not None:
         return f"cannot roll back to {revisions.good}, whose nodes have no place for {pod.name}"
     return "" if facts.desired.on_failure == "Rollback" else "onFailure is Pause"

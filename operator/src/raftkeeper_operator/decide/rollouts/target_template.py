@@ -64,12 +64,14 @@ def record_good_revision(facts: Facts) -> Plan | None:
     # A pod that does not answer must not erase the level that later releases are compared with.
     recorded_level = revisions.good_level if revision == revisions.good else 0
     level = min(pod.node.feature_level if pod.node else recorded_level for pod in pods)
-    as_recorded = (revisions.good, revisions.rejected, revisions.good_level)
+    recorded_pins = revisions.good_pins_certificates and revision == revisions.good
+    pins = all(pod.node.pins_certificates if pod.node else recorded_pins for pod in pods)
+    as_recorded = (revisions.good, revisions.rejected, revisions.good_level, recorded_pins)
     unrecorded = revision == facts.desired.revision and revision not in revisions.known
-    if as_recorded == (revision, rejected, level) and not superfluous and not unrecorded:
+    if as_recorded == (revision, rejected, level, pins) and not superfluous and not unrecorded:
         return None
     return act(
-        RecordGoodRevision(revision, rejected, level, revisions.resource_version),
+        RecordGoodRevision(revision, rejected, level, revisions.resource_version, pins),
         Activity.RECORDING_REVISION,
         f"all {len(pods)} voters are healthy on revision {revision}",
     )

@@ -1,0 +1,74 @@
+"""Model-based tests of spec.applications."""
+
+from collections.abc import Callable
+
+import pytest
+from tests.model.applications import (
+    ENTRIES,
+    ApplicationsRun,
+    ApplicationsWorld,
+    play_applications,
+)
+from tests.model.world import first_desired
+
+from raftkeeper_operator.decide.rules import decide
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_no_change_opens_a_closed_tree_or_revives_a_removed_certificate(seed: int) -> None:
+    play_applications(decide, seed)
+
+
+def start(build: str, replicas: int = 3) -> ApplicationsRun:
+    run = ApplicationsRun(ApplicationsWorld(first_desired(replicas, ()), build), decide)
+    run.work(40)
+    return run
+
+
+def until(run: ApplicationsRun, is_reached: Callable[[], object]) -> None:
+    for _ in range(300):
+        if is_reached():
+            return
+        run.move("kubelet", 0)
+        run.work(1)
+    raise AssertionError("\n".join(run.history[-20:]))
+
+
+def test_rollback_does_not_drop_a_list_that_is_in_force() -> None:
+    run = start("new")
+    world = run.world
+    world.entries = ENTRIES[:1]
+    until(run, lambda: world.is_closed)
+    assert world.revisions.good == "new"
+    world.build = "bad"
+    until(run, lambda: "does not enforce spec.applications" in run.history[-1])
+    run.finish()
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_first_list_that_fails_to_start_is_rolled_back(replicas: int) -> None:
+    run = start("new", replicas)
+    run.world.entries, run.world.build = ENTRIES[:1], "bad"
+    until(run, lambda: run.world.revisions.rejected == "bad+list")
+    run.finish()
+
+
+def test_certificate_waits_until_no_rollback_can_restore_the_old_build() -> None:
+    run = start("old")
+    world = run.world
+    world.entries, world.build = ENTRIES[:1], "new"
+    until(run, lambda: all(pod.revision == "new+list" for pod in world.kube.pods.values()))
+    until(run, lambda: world.stored.identities)
+    assert world.revisions.good == "new+list"
+
+
+def test_emptied_list_stays_while_the_only_pod_is_gone() -> None:
+    run = start("new", 1)
+    world = run.world
+    world.entries = ENTRIES[:1]
+    until(run, lambda: world.published)
+    assert world.revisions.good == "new"
+    world.entries = ()
+    world.kube.pods.clear()
+    run.finish()
+    assert world.desired.revision == "newest+list"
