@@ -67,6 +67,8 @@ def restrict(client: Client, path: str, permissions: str) -> None:
         ("delete /app/a/job-1 --version 7", 1, "BAD_VERSION"),
         ("delete -r /app --plan 0123", 1, "PLAN_CHANGED"),
         ("delete -r /app/", 1, "USAGE"),
+        ("delete -r /app --plan=", 2, "USAGE"),
+        ("find /app --delete --plan=", 2, "USAGE"),
         ("find --delete", 1, "USAGE"),
         ("find /app/ --delete", 1, "USAGE"),
         ("find /app --data= --delete", 1, "USAGE"),
@@ -91,6 +93,19 @@ def test_every_command_reports_a_usage_error_as_one_object(
     for name in (name for top in ENTRIES if top != "server" for name in find_commands(top)):
         assert main([*name.split(), "--json", "--no-such-option"]) == 2
         assert json.loads(capsys.readouterr().err)["code"] == "USAGE"
+
+
+def test_empty_value_is_an_error_in_every_command(
+    capsys: pytest.CaptureFixture[str], client: Client
+) -> None:
+    for words in ("apply -", "backup prune /missing --keep 1", "restore /app"):
+        assert main([*words.split(), "--plan", ""]) == 2
+        assert "--plan is empty" in capsys.readouterr().err
+    assert main(["export", "/app", "--exclude", "/app/a", "--exclude", ""]) == 2
+    shell = ("shell", "--server", client.session.server.addresses)
+    done = run_command(*shell, stdin=b"deleteall /app --plan ''\n", code=1)
+    assert "--plan is empty" in done.stderr
+    assert client.exists("/app")
 
 
 def test_outage_differs_from_a_missing_znode() -> None:

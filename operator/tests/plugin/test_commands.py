@@ -388,3 +388,12 @@ def test_timeout_is_a_duration_or_a_number_of_seconds(capsys: pytest.CaptureFixt
     with pytest.raises(SystemExit):
         parse(["plan", "zoo", "--timeout", "1w"])
     assert "invalid duration '1w'" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("words", [["--survivor", ""], ["--survivor="], ["-n", ""]])
+def test_empty_value_is_a_usage_error(
+    words: list[str], capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        main(["recover", "zoo", f"--kubeconfig={tmp_path}/missing", *words])
+    assert "is empty" in capsys.readouterr().err

@@ -13,7 +13,7 @@ from typer.completion import (  # type: ignore[attr-defined]
 from typer.core import TyperCommand, TyperGroup
 from typer.main import get_command
 
-from raftkeeper.cli.commands import Command, Commands
+from raftkeeper.cli.commands import Command, Commands, StrictCommand
 from raftkeeper.cli.failures import (
     reporting_failures,
     run_parser,
@@ -176,7 +176,7 @@ def _epilog(examples: Sequence[str]) -> str:
     return "\b\nExamples:\n" + "\n".join(f"  {example}" for example in examples)
 
 
-class _Command(TyperCommand):
+class _Command(StrictCommand):
     """A command that answers an option of the wrong port with the option to use instead."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:

@@ -5,9 +5,10 @@ import inspect
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
 import typer
+from typer.core import TyperCommand, TyperOption
 
 from raftkeeper.cli.failures import (
     find_code,
@@ -29,6 +30,26 @@ ResultFileOption = Annotated[
     Path | None,
     typer.Option(hidden=True, help="Also write the result or the error to this file, as JSON."),
 ]
+
+MAY_BE_EMPTY: Final = frozenset({"--cursor", "--data", "--zone"})
+"""The options whose empty value has a meaning: the first page, any data, and no zone."""
+
+
+class StrictCommand(TyperCommand):
+    """A command that rejects an empty value, which an unset variable leaves, and which would pass for no option."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        given, _, _ = self.make_parser(ctx).parse_args(list(args))
+        for option in () if ctx.resilient_parsing else self.params:
+            value = given.get(option.name or "")
+            is_empty = "" in (value if isinstance(value, list) else [value])
+            if (
+                is_empty
+                and isinstance(option, TyperOption)
+                and MAY_BE_EMPTY.isdisjoint(option.opts)
+            ):
+                ctx.fail(f"{option.opts[0]} is empty. Give it a value, or omit it.")
+        return super().parse_args(ctx, args)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 import signal
 import sys
 from collections.abc import Sequence
@@ -28,7 +29,12 @@ CUTOVER_TIMEOUT_S = 1_800.0
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run a command and return the exit status: 0 on success, 1 on failure, 3 on timeout."""
-    parsed = build_parser().parse_args(arguments)
+    parser, words = build_parser(), sys.argv[1:] if arguments is None else arguments
+    # An unset variable must not select the default namespace, survivor or destination.
+    for previous, word in zip(("", *words), words, strict=False):
+        if not word or re.fullmatch("--[a-z-]+=", word):
+            parser.error(f"the value after {word or previous or parser.prog} is empty")
+    parsed = parser.parse_args(words)
     if parsed.command == "console":
         # Treat these signals like Ctrl-C, so that the console pod is deleted when the terminal closes.
         for name in ("SIGINT", "SIGTERM", "SIGHUP"):

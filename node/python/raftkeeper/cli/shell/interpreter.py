@@ -10,7 +10,7 @@ from typing import Annotated, Any, Final
 import typer
 from typer.main import get_command
 
-from raftkeeper.cli.commands import group_of
+from raftkeeper.cli.commands import StrictCommand, group_of
 from raftkeeper.cli.failures import (
     reporting_failures,
     run_parser,
@@ -197,5 +197,7 @@ def _build_parser(function: Callable[..., None]) -> Any:
     collect.__annotations__ = {item.name: item.annotation for item in parameters}
     collect.__doc__ = function.__doc__
     app = typer.Typer(add_completion=False, rich_markup_mode=None)
-    app.command(context_settings={"help_option_names": ["-h", "--help"]})(collect)
+    app.command(cls=StrictCommand, context_settings={"help_option_names": ["-h", "--help"]})(
+        collect
+    )
     return get_command(app)
