@@ -163,6 +163,21 @@ def test_find_deletes_only_old_matches_whose_children_go_too(run: Run, client: C
     assert client.count_descendants("/app") == 1
 
 
+def test_find_keeps_its_starting_znode_and_a_queue_that_was_just_drained(
+    run: Run, client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old_ms = client.stat("/app/b/job-2").mtime
+    while client.set("/", b"").mtime < old_ms + 2:
+        pass
+    client.delete("/app/a/job-1")
+    monkeypatch.setattr(SystemClock, "wall_ms", lambda: old_ms + 1 + 3_600_000)
+    plan = run("find", "/app", "--older-than", "1h", "--delete")["plan"]
+    assert plan["steps"] == {"delete": ["/app/b", "/app/b/job-2"]}
+    assert "1 matching znode whose children may have changed" in plan["warnings"][0]
+    assert run("find", "/app", "--delete")["plan"]["steps"] == {"delete": ["/app/a"]}
+    assert client.exists("/app")
+
+
 def test_find_keeps_the_znodes_of_the_server(node: Node) -> None:
     done = run_command("find", "/zookeeper", "--delete", "--json", "--server", node.address)
     assert json.loads(done.stdout)["znodes"] == 0

@@ -4,7 +4,7 @@ import fnmatch
 import json
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Annotated
 
@@ -21,7 +21,7 @@ from raftkeeper.cli.znodes.table import OptionalPath, ZnodeCommands
 from raftkeeper.client.errors import InvalidArgument, ZnodeError
 from raftkeeper.client.outcome import DELETES
 from raftkeeper.client.znodes.deletion import check_unchanged, forbid_unreadable, plan_matches
-from raftkeeper.client.znodes.subtree import ReadOptions, Sender, read_values, walk
+from raftkeeper.client.znodes.subtree import ReadOptions, Sender, Visited, read_values, walk
 from raftkeeper.protocol.plans import Plan
 from raftkeeper.protocol.wire import Stat
 from raftkeeper.server.basics.clock import SystemClock
@@ -75,8 +75,8 @@ def find(
         bool,
         typer.Option(
             "--delete",
-            help="Delete the matches, except those with other children, and ephemeral ones without --ephemeral. "
-            "On a terminal, shows the plan and asks for confirmation.",
+            help="Delete the matches, except the starting znode, those with other children, and ephemeral ones "
+            "without --ephemeral. With --older-than, also keeps those whose children may have changed since. On a terminal, shows the plan and asks for confirmation.",
         ),
     ] = False,
     yes: YesOption = False,
@@ -115,7 +115,9 @@ def find(
     elif yes or dry_run or digest:
         raise InvalidArgument("--yes, --dry-run and --plan require --delete")
     else:
-        for found, _ in search.run(context.client, context.report, context.choose_reads()):
+        client, reads = context.client, context.choose_reads()
+        znodes = walk(client, search.root, context.report, reads, depth_max=depth)
+        for found, _ in search.run(client, znodes, context.report, reads):
             context.print_name(json.dumps({"path": found}) if as_json else found)
 
 
@@ -133,12 +135,16 @@ class _Search:
     written_before_ms: float | None
 
     def run(
-        self, client: Sender, on_error: Callable[[ZnodeError], None], reads: ReadOptions
+        self,
+        client: Sender,
+        znodes: Iterable[Visited],
+        on_error: Callable[[ZnodeError], None],
+        reads: ReadOptions,
     ) -> Iterator[tuple[str, Stat]]:
-        """Yield each match in the order of the walk, with the Stat of the version that matched."""
+        """Yield each match among the znodes of a walk, with the Stat of the version that matched."""
         candidates = (
             znode
-            for znode in walk(client, self.root, on_error, reads, depth_max=self.depth_max)
+            for znode in znodes
             if (self.name is None or self.name.match(znode.path.rpartition("/")[2]))
             and self._matches(znode.stat)
         )
@@ -160,15 +166,55 @@ class _Search:
         )
 
 
+class _Activity:
+    """Finds the old znodes whose children may have changed recently, such as a queue that was just drained.
+
+    A Stat has no time for that change, only its zxid. It is known to be old if an old write came at or after it.
+    """
+
+    def __init__(self) -> None:
+        self._old_zxid = 0
+        self._doubtful: dict[str, int] = {}
+        """The `pzxid` of each old znode at which it was above `_old_zxid`."""
+
+    def observe(self, znodes: Iterable[Visited], written_before_ms: float) -> Iterator[Visited]:
+        for znode in znodes:
+            stat = znode.stat
+            if stat.mtime < written_before_ms:
+                self._old_zxid = max(self._old_zxid, stat.mzxid)
+                if stat.pzxid > self._old_zxid:
+                    self._doubtful[znode.path] = stat.pzxid
+            yield znode
+
+    def is_recent(self, path: str) -> bool:
+        """Return whether a znode's children may have changed recently. The walk must have ended."""
+        return self._doubtful.get(path, 0) > self._old_zxid
+
+
 def _delete_matches(deletion: Deletion, search: _Search) -> None:
     client = deletion.context.client
     target, limits = deletion.identify()
 
     def plan_search(reads: ReadOptions) -> Plan:
-        matches = search.run(client, forbid_unreadable, reads)
+        znodes = walk(client, search.root, forbid_unreadable, reads, depth_max=search.depth_max)
+        activity = _Activity()
+        if search.written_before_ms is not None:
+            znodes = activity.observe(znodes, search.written_before_ms)
+        # The starting znode is the place that is cleaned. Its ACL and its sequence counter must survive.
+        matches = (
+            one
+            for one in search.run(client, znodes, forbid_unreadable, reads)
+            if one[0] != search.root
+        )
         title = f"Delete the matching znodes at {search.root}"
         return plan_matches(
-            client, matches, title, target, limits, deletes_ephemerals=search.is_ephemeral
+            client,
+            matches,
+            title,
+            target,
+            limits,
+            deletes_ephemerals=search.is_ephemeral,
+            is_in_use=activity.is_recent,
         )
 
     plan = deletion.make_plan(plan_search)

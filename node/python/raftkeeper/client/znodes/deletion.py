@@ -113,10 +113,12 @@ def plan_matches(
     limits: Limits,
     *,
     deletes_ephemerals: bool,
+    is_in_use: Callable[[str], bool],
 ) -> Plan:
     """Plan to delete the znodes that a walk has selected, and check the permissions, changing nothing.
 
-    A znode is left out if the server manages it, or if it has a child that stays.
+    A znode is left out if the server manages it, if it has a child that stays, or if `is_in_use`, which is
+    called after the walk, says so.
 
     Raises:
         Forbidden: An ACL forbids deleting one of the znodes.
@@ -135,11 +137,13 @@ def plan_matches(
         candidates.append((_step(path, stat), stat.children))
     steps: list[Step] = []
     planned_children: Counter[str] = Counter()
-    kept_parents = 0
+    kept_parents = kept_in_use = 0
     while candidates:
         step, children = candidates.pop()
         if planned_children.pop(step.subject, 0) < children:
             kept_parents += 1
+        elif is_in_use(step.subject):
+            kept_in_use += 1
         else:
             steps.append(step)
             planned_children[parent_of(step.subject)] += 1
@@ -148,6 +152,10 @@ def plan_matches(
     if kept_parents:
         warnings.append(
             f"This keeps {count(kept_parents, 'matching znode')} with children that stay."
+        )
+    if kept_in_use:
+        warnings.append(
+            f"This keeps {count(kept_in_use, 'matching znode')} whose children may have changed recently."
         )
     if kept_ephemerals:
         warnings.append(
