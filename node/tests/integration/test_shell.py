@@ -359,13 +359,33 @@ def test_sigterm_ends_the_prompt_although_ctrl_c_does_not(root: str, tmp_path: P
         assert process.wait(TIMEOUT_S) == -signal.SIGTERM
 
 
+def test_hard_limit_that_would_be_ignored_is_refused_or_warned_of(node: Node) -> None:
+    servers = node.address
+    script(servers, "create /ignored x")
+    refused = run(servers, "quota", "set", "/ignored", "--hard-bytes", "5")
+    assert refused.exit_code == 1
+    assert "features.enforce_quotas" in refused.stderr
+    assert run(servers, "quota", "show", "/ignored").stderr == ""
+    assert "features.enforce_quotas" in run(servers, "shell", "-c", "setquota -N 5 /ignored").stderr
+    assert "features.enforce_quotas" in run(servers, "quota", "show", "/ignored").stderr
+    script(servers, "delquota /ignored")
+
+
+def test_hard_limit_is_set_where_it_is_enforced() -> None:
+    with Node(features_enforce_quotas="true") as node:
+        script(node.address, "create /limited x")
+        done = run(node.address, "quota", "set", "/limited", "-N", "5", "--json")
+    assert json.loads(done.stdout)["hard_znodes"] == 5
+    assert done.stderr == ""
+
+
 def test_acls_and_quotas_can_be_managed_with_cli_subcommands(node: Node) -> None:
     servers = node.address
     script(servers, "create -p /limited/a x")
     assert run(servers, "acl", "set", "-R", "/limited", "world:anyone:cdrw").exit_code == 0
     assert run(servers, "acl", "get", "/limited/a").stdout == "world:anyone:cdrw\n"
-    quota = json.loads(run(servers, "quota", "set", "/limited", "-N", "5", "--json").stdout)
-    assert (quota["znodes"], quota["hard_znodes"], quota["soft_bytes"]) == (2, 5, None)
+    quota = json.loads(run(servers, "quota", "set", "/limited", "-n", "5", "--json").stdout)
+    assert (quota["znodes"], quota["soft_znodes"], quota["soft_bytes"]) == (2, 5, None)
     assert "has a parent /limited" in run(servers, "quota", "set", "/limited/a", "-n", "1").stderr
     assert script(servers, "delquota /limited\nls /zookeeper/quota") == ["[]"]
 

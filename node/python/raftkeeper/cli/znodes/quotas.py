@@ -1,5 +1,6 @@
 """Commands that manage quotas."""
 
+from collections.abc import Mapping
 from typing import Annotated, Final
 
 import typer
@@ -9,9 +10,10 @@ from raftkeeper.cli.durations import size_option
 from raftkeeper.cli.output import format_fields, print_json, print_result
 from raftkeeper.cli.znodes.context import Context
 from raftkeeper.cli.znodes.table import PathArgument, ZnodeCommands
-from raftkeeper.client.errors import InvalidArgument
+from raftkeeper.client.errors import ClientError, InvalidArgument
 from raftkeeper.client.znodes import quotas
 from raftkeeper.client.znodes.quotas import BYTES, BYTES_HARD, COUNT, COUNT_HARD, UNLIMITED
+from raftkeeper.protocol.failures import Failure
 
 LIMIT_FIELDS: Final = {
     COUNT: "soft_znodes",
@@ -20,6 +22,12 @@ LIMIT_FIELDS: Final = {
     BYTES_HARD: "hard_bytes",
 }
 LIMIT_MAX: Final = (1 << 63) - 1
+NOT_ENFORCED: Final = (
+    "hard limits have no effect, because features.enforce_quotas is off on this member"
+)
+ENFORCE_HINT: Final = (
+    "turn it on for every member; see docs/operating/confining-applications.md#limit-its-size"
+)
 
 commands = ZnodeCommands()
 
@@ -29,6 +37,8 @@ def show_quota(context: Context, path: PathArgument, *, as_json: JsonOption = Fa
     """Show the limits and the usage of a quota."""
     path = context.resolve(path)
     found = quotas.read_quota(context.client, path)
+    if found and not context.is_zkcli and _is_ignored(context, found[0]):
+        context.notify(f"warning: {NOT_ENFORCED}")
     if as_json or not context.in_shell:
         fields = _describe(path, found)
         print_result(fields, format_fields(fields), as_json=as_json)
@@ -80,8 +90,8 @@ def set_quota(
 ) -> None:
     """Limit the znode count or the data bytes of a subtree.
 
-    Hard limits apply only if the servers enforce quotas. As in ZooKeeper, everyone can change a
-    new quota until you set the ACLs of its znodes under /zookeeper/quota.
+    Hard limits need features.enforce_quotas, or enforceQuota on ZooKeeper. As in ZooKeeper,
+    everyone can change a new quota until you set the ACLs of its znodes under /zookeeper/quota.
     """
     path = context.resolve(path)
     given = zip(LIMIT_FIELDS, (soft_znodes, soft_bytes, hard_znodes, hard_bytes), strict=True)
@@ -92,7 +102,13 @@ def set_quota(
         lowest = 1 if name in {COUNT, COUNT_HARD} else 0
         if not lowest <= value <= LIMIT_MAX:
             raise InvalidArgument(f"invalid limit {value}; expected {lowest} to {LIMIT_MAX}")
+    is_ignored = _is_ignored(context, limits)
+    # Scripts that were written for ZooKeeper's shell must keep running.
+    if is_ignored and not context.in_shell:
+        raise ClientError(NOT_ENFORCED, ENFORCE_HINT, Failure.REJECTED)
     quotas.set_quota(context.client, path, limits)
+    if is_ignored:
+        context.notify(f"warning: {NOT_ENFORCED}")
     found = quotas.read_quota(context.client, path)
     current, usage = found or ({}, {})
     for used, hard in ((COUNT, COUNT_HARD), (BYTES, BYTES_HARD)):
@@ -132,6 +148,12 @@ def delete_quota(
         quotas.delete_quota(context.client, path)
     if as_json:
         print_json(_describe(path, quotas.read_quota(context.client, path)))
+
+
+def _is_ignored(context: Context, limits: Mapping[str, int]) -> bool:
+    """Return whether there is a hard limit, and the server says that it enforces none. ZooKeeper does not say."""
+    is_hard = any(limits.get(name, UNLIMITED) != UNLIMITED for name in (COUNT_HARD, BYTES_HARD))
+    return is_hard and context.client.describe_server().enforces_quotas is False
 
 
 def _describe(path: str, quota: tuple[quotas.Amounts, quotas.Amounts] | None) -> dict[str, object]:
