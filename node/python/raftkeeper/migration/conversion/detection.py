@@ -47,6 +47,8 @@ def detect_source(directory: Path, log_directory: Path | None = None) -> Source:
             "snapshot, so later writes would be lost. Pass the log directory with --log-dir (`log` in an import). "
             "If the log is lost, or this member has never written one, pass the snapshot directory as --log-dir"
         )
+    if isinstance(source, ZookeeperSource):
+        source.check_log_directory()
     return source
 
 

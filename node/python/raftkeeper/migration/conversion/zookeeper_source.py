@@ -108,6 +108,25 @@ class ZookeeperSource:
         """Whether the log is complete: it reaches the newest snapshot, or that snapshot came from a leader sync."""
         return self._log_reaches_snapshot or self._ends_with_synchronization()
 
+    def check_log_directory(self) -> None:
+        """Raise ConversionError if a separate log directory has no log, and no sign that ZooKeeper has used it.
+
+        Such a directory looks like that of a member that has logged nothing since it synchronized with a leader.
+        """
+        snapshots, logs = self.directories
+        if self._logs or logs.samefile(snapshots):
+            return
+        if _numbered(snapshots, LOG):
+            problem = f"it has no transaction log, but {snapshots} has"
+        elif VERSION_DIRECTORY not in {logs.name, logs.resolve().name}:
+            problem = f"it has no transaction log, and no {VERSION_DIRECTORY}, which ZooKeeper creates when it starts"
+        else:
+            return
+        raise ConversionError(
+            f"{logs} is not this member's log directory: {problem}. Later writes would be lost. Pass the dataLogDir "
+            "of zoo.cfg as --log-dir (`log` in an import), or omit that if zoo.cfg has none"
+        )
+
     def _ends_with_synchronization(self) -> bool:
         """Return whether this member logged no transaction after it last synchronized with a leader.
 

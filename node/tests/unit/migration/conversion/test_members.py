@@ -124,11 +124,30 @@ def test_member_whose_log_ends_before_its_snapshot_is_converted(
         (directory / "log.100000001").unlink()
         with pytest.raises(ConversionError, match="--log-dir"):
             load(directory.parent)
-    (tmp_path / "datalog").mkdir()
+    (tmp_path / "datalog/version-2").mkdir(parents=True)
     source = detect_source(directory.parent, None if has_log else tmp_path / "datalog")
     loaded = source.load(lambda _: None, verify_digest=True)
     assert content(loaded)[0] == server.tree
     assert "dataLogDir" in loaded.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("logs", "named"), [("far/away/version-2", "text"), ("data/version-2", "text/version-2")]
+)
+@pytest.mark.parametrize("command", [["data", "convert", "--dry-run"], ["import", "position"]])
+def test_log_directory_that_zookeeper_does_not_use_is_refused(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], command: list[str], logs: str, named: str
+) -> None:
+    directory = tmp_path / "data/version-2"
+    server = write_zookeeper(directory, 3, 2)
+    (directory / f"snapshot.{EPOCH + 2:x}").write_bytes(
+        snapshot(server.tree.items(), {}, server.acls)
+    )
+    os.renames(directory / "log.100000001", tmp_path / logs / "log.100000001")
+    (tmp_path / named).mkdir(parents=True)
+    (tmp_path / "text/zookeeper.log").touch()
+    assert main([*command, str(directory.parent), f"--log-dir={tmp_path}/text"]) == 1
+    assert "is not this member's log directory" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
