@@ -25,14 +25,15 @@ from raftkeeper.client.health import Health, assess_reports
 from raftkeeper.client.probes import MemberReport, probe_ensemble
 from raftkeeper.client.session import Server
 from raftkeeper.protocol.failures import Failure
-from raftkeeper.protocol.problems import Problem
+from raftkeeper.protocol.problems import Problem, Runbook
 from raftkeeper.server.basics.node_error import EXIT_FAILED
 from raftkeeper.text.wording import format_size
 
 UNREACHABLE_HINT = (
-    "a node opens its client port only once it can serve requests. To see what a running node is "
-    "waiting for: curl http://HOST:8080/health/ready"
+    "check that the node is running. If it is, it opens its client port only once it can serve requests. To see "
+    "what it is waiting for: curl http://HOST:8080/health/ready"
 )
+EXPIRED_HINT = f"see docs/runbook/{Runbook.CERTIFICATE_EXPIRED}.md"
 TLS_HINT = "if the port uses TLS, pass --ca"
 
 COLUMNS = {
@@ -77,11 +78,7 @@ def status(
     server = with_node_defaults(Server(addresses, tls=tls))
     reports = probe_ensemble(server.addresses.split(","), timeout_s, server.tls)
     if not any(report.responded for report in reports):
-        hint = UNREACHABLE_HINT if any(report.role == "unreachable" for report in reports) else ""
-        is_refused = all(report.is_port_closed for report in reports)
-        if hint and server.tls is None and not is_refused:
-            # A TLS port closes a plaintext connection without saying why.
-            hint = f"{TLS_HINT}. Otherwise, {hint}"
+        hint = _explain_silence(reports, uses_tls=server.tls is not None)
         fail("; ".join(report.error for report in reports), hint=hint, code=Failure.UNREACHABLE)
     health, reason, problems = assess_reports(reports)
     if as_json:
@@ -114,6 +111,18 @@ def format_metric(name: str, value: str) -> str:
     return f"{number:,}"
 
 
+def _explain_silence(reports: Sequence[MemberReport], *, uses_tls: bool) -> str:
+    """Return the hint for an ensemble of which no member has responded."""
+    if any(report.has_expired_certificate for report in reports):
+        return EXPIRED_HINT
+    if not any(report.role == "unreachable" for report in reports):
+        return ""
+    if uses_tls or all(report.is_port_closed for report in reports):
+        return UNREACHABLE_HINT
+    # A TLS port closes a plaintext connection without saying why.
+    return f"{TLS_HINT}. Otherwise, {UNREACHABLE_HINT}"
+
+
 def _is_unfinalized(report: MemberReport) -> bool:
     return report.metrics.get("feature_level") != report.metrics.get("ensemble_feature_level")
 
@@ -125,6 +134,8 @@ def _format_members(reports: Sequence[MemberReport], problems: Sequence[Problem]
         rows.append((report.id, report.role, *values, report.address))
     shown = " ".join(problem.message for problem in problems)
     errors = [paragraph(report.error) for report in reports if report.error not in shown]
+    if any(report.has_expired_certificate for report in reports):
+        errors.append(f"hint: {EXPIRED_HINT}")
     return "\n".join([format_table(rows), *([""] if errors else []), *errors])
 
 

@@ -33,6 +33,10 @@ _NOT_ALLOWED = "is not executed"
 """Part of the response to a command that the whitelist lacks."""
 _ALLOW_COMMANDS = f"four_letter.whitelist must include {' and '.join(STATUS_COMMANDS)}"
 
+_X509_EXPIRED = 10
+"""OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED."""
+_EXPIRED_ALERT = "SSLV3_ALERT_CERTIFICATE_EXPIRED"
+
 _SERVER_ID = re.compile(r"\bserverId=(\d+)")
 _MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;([^;\s]*))?(?:;(\S*))?")
 """A server line: its ID, its peer ports and role, its client address, and the TLS address of ZooKeeper 3.10."""
@@ -61,6 +65,10 @@ class NotListening(Refused):
     """A server's host refused the connection, which TLS settings cannot cause."""
 
 
+class CertificateExpired(ProbeError):
+    """The TLS handshake failed, because a certificate of either side has expired."""
+
+
 class CommandNotAllowed(ProbeError):
     """A server responded, but its whitelist lacks the command."""
 
@@ -79,6 +87,7 @@ class MemberReport:
     refused: bool = False
     is_port_closed: bool = False
     """Whether nothing listens on the port. A TLS port refuses a plaintext request too."""
+    has_expired_certificate: bool = False
     state: ServingState | None = None
     """None if the server did not respond, or is not serving and does not say why."""
     reason: str = ""
@@ -161,6 +170,14 @@ def send_command(
         advice = "; if this is a TLS port, pass --ca" if tls is None else ""
         raise ProbeError(f"{address} did not respond within {timeout_s:g} s{advice}") from error
     except OSError as error:
+        if getattr(error, "verify_code", None) == _X509_EXPIRED:
+            raise CertificateExpired(
+                f"the certificate of {address}, or its CA, has expired"
+            ) from error
+        if getattr(error, "reason", None) == _EXPIRED_ALERT:
+            raise CertificateExpired(
+                f"{address} says that your certificate, or its CA, has expired"
+            ) from error
         reason = error.strerror or str(error) or "it closed the connection"
         kind = Refused if isinstance(error, ConnectionError) else ProbeError
         if isinstance(error, ConnectionRefusedError):
@@ -255,6 +272,7 @@ def _probe(
         report.role, report.error = "unreachable", str(error)
         report.refused = isinstance(error, Refused)
         report.is_port_closed = isinstance(error, NotListening)
+        report.has_expired_certificate = isinstance(error, CertificateExpired)
         return report
     report.responded = True
     # The health report is still useful without these commands, which the server may not allow.
