@@ -2,6 +2,7 @@
 
 import io
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,7 +12,7 @@ from tests.clock import Clock
 
 from raftkeeper_operator.plugin import commands
 from raftkeeper_operator.plugin.commands import CommandContext, TimedOut
-from raftkeeper_operator.plugin.main import build_parser, open_console, run
+from raftkeeper_operator.plugin.main import build_parser, main, open_console, run
 from raftkeeper_operator.plugin.resources_api import CLUSTERS, Object, RequestFailed
 
 NOW = datetime(2026, 5, 1, 12, 0, tzinfo=UTC)

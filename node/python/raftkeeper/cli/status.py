@@ -113,7 +113,7 @@ def format_metric(name: str, value: str) -> str:
 
 def _explain_silence(reports: Sequence[MemberReport], *, uses_tls: bool) -> str:
     """Return the hint for an ensemble of which no member has responded."""
-    if any(report.has_expired_certificate for report in reports):
+    if any(report.is_certificate_refused for report in reports):
         return EXPIRED_HINT
     if not any(report.role == "unreachable" for report in reports):
         return ""
@@ -134,7 +134,7 @@ def _format_members(reports: Sequence[MemberReport], problems: Sequence[Problem]
         rows.append((report.id, report.role, *values, report.address))
     shown = " ".join(problem.message for problem in problems)
     errors = [paragraph(report.error) for report in reports if report.error not in shown]
-    if any(report.has_expired_certificate for report in reports):
+    if any(report.is_certificate_refused for report in reports):
         errors.append(f"hint: {EXPIRED_HINT}")
     return "\n".join([format_table(rows), *([""] if errors else []), *errors])
 

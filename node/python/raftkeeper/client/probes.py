@@ -35,7 +35,8 @@ _ALLOW_COMMANDS = f"four_letter.whitelist must include {' and '.join(STATUS_COMM
 
 _X509_EXPIRED = 10
 """OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED."""
-_EXPIRED_ALERT = "SSLV3_ALERT_CERTIFICATE_EXPIRED"
+_EXPIRED_ALERTS = ("SSLV3_ALERT_CERTIFICATE_EXPIRED", "SSLV3_ALERT_CERTIFICATE_UNKNOWN")
+"""What a server sends for an expired client certificate. It sends the second for other faults of one too."""
 
 _SERVER_ID = re.compile(r"\bserverId=(\d+)")
 _MEMBER = re.compile(r"(?<!\S)server\.(\d+)=([^;\s]*)(?:;([^;\s]*))?(?:;(\S*))?")
@@ -65,8 +66,8 @@ class NotListening(Refused):
     """A server's host refused the connection, which TLS settings cannot cause."""
 
 
-class CertificateExpired(ProbeError):
-    """The TLS handshake failed, because a certificate of either side has expired."""
+class CertificateRefused(ProbeError):
+    """The TLS handshake failed, because a certificate of either side has expired, or may have."""
 
 
 class CommandNotAllowed(ProbeError):
@@ -87,7 +88,7 @@ class MemberReport:
     refused: bool = False
     is_port_closed: bool = False
     """Whether nothing listens on the port. A TLS port refuses a plaintext request too."""
-    has_expired_certificate: bool = False
+    is_certificate_refused: bool = False
     state: ServingState | None = None
     """None if the server did not respond, or is not serving and does not say why."""
     reason: str = ""
@@ -171,12 +172,12 @@ def send_command(
         raise ProbeError(f"{address} did not respond within {timeout_s:g} s{advice}") from error
     except OSError as error:
         if getattr(error, "verify_code", None) == _X509_EXPIRED:
-            raise CertificateExpired(
+            raise CertificateRefused(
                 f"the certificate of {address}, or its CA, has expired"
             ) from error
-        if getattr(error, "reason", None) == _EXPIRED_ALERT:
-            raise CertificateExpired(
-                f"{address} says that your certificate, or its CA, has expired"
+        if getattr(error, "reason", None) in _EXPIRED_ALERTS:
+            raise CertificateRefused(
+                f"{address} rejects your certificate, which may have expired"
             ) from error
         reason = error.strerror or str(error) or "it closed the connection"
         kind = Refused if isinstance(error, ConnectionError) else ProbeError
@@ -272,7 +273,7 @@ def _probe(
         report.role, report.error = "unreachable", str(error)
         report.refused = isinstance(error, Refused)
         report.is_port_closed = isinstance(error, NotListening)
-        report.has_expired_certificate = isinstance(error, CertificateExpired)
+        report.is_certificate_refused = isinstance(error, CertificateRefused)
         return report
     report.responded = True
     # The health report is still useful without these commands, which the server may not allow.

@@ -76,7 +76,8 @@ def find(
         typer.Option(
             "--delete",
             help="Delete the matches, except the starting znode, those with other children, and ephemeral ones "
-            "without --ephemeral. With --older-than, also keeps those whose children may have changed since. On a terminal, shows the plan and asks for confirmation.",
+            "without --ephemeral. With --older-than, also keeps those whose children may have changed since. "
+            "On a terminal, shows the plan and asks for confirmation.",
         ),
     ] = False,
     yes: YesOption = False,
